@@ -1,1 +1,1 @@
-"""The active controller: decides on changes of the cluster, and writes them to the metadata log."""
+"""The active controller, which decides changes to the cluster and writes them to the metadata log. Start at `manager`."""

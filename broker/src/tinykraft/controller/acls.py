@@ -1,4 +1,4 @@
-"""Decisions about ACLs: create them, and delete those that match filters. Source: ``AclControlManager``, ``AclApis``."""
+"""Decides CreateAcls and DeleteAcls requests, as Kafka's ``AclControlManager`` and ``AclApis`` do."""
 
 from uuid import UUID
 
@@ -22,7 +22,7 @@ from tinykraft.core import Result
 
 
 def create_acls(request: CreateAclsRequest, context: DecisionContext) -> Result[Record, CreateAclsResponse]:
-    """Each ACL is decided on its own; one that exists is no error."""
+    """Create the requested ACLs. Each succeeds or fails on its own, and one that already exists is not an error."""
     if not context.authorizer.is_enabled:
         return Result(refuse_create(request, KafkaError(ErrorCode.SECURITY_DISABLED, NO_AUTHORIZER)))
     known = set(context.image.acls.values())
@@ -57,7 +57,7 @@ def refuse_create(request: CreateAclsRequest, error: KafkaError) -> CreateAclsRe
 
 
 def delete_acls(request: DeleteAclsRequest, context: DecisionContext) -> Result[Record, DeleteAclsResponse]:
-    """An ACL that matches several filters is removed once, and reported for each."""
+    """Delete the ACLs that match the filters. One that matches several is removed once, and reported for each filter."""
     if not context.authorizer.is_enabled:
         return Result(refuse_delete(request, KafkaError(ErrorCode.SECURITY_DISABLED, NO_AUTHORIZER)))
     by_name: dict[str | None, list[tuple[UUID, Acl]]] = {None: list(context.image.acls.items())}
@@ -84,7 +84,7 @@ def filter_of(one: DeleteAclsFilter | DescribeAclsRequest) -> AclFilter:
 
 
 def exact_name(wanted: AclFilter) -> str | None:
-    """The name that every matching ACL has; None when the filter must look at all."""
+    """Return the resource name that every matching ACL has, or None if the filter must be tried on all ACLs."""
     return None if wanted.pattern_type == PatternType.MATCH else wanted.resource_name
 
 

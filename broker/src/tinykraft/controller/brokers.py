@@ -1,8 +1,11 @@
-"""Decisions about brokers: registration, heartbeats, fencing, controlled shutdown, producer ids, and the initial records.
+"""Decides the life cycle of brokers: registration, heartbeats, fencing and controlled shutdown.
 
-A broker registers as fenced, its epoch is the offset of its registration, and the first heartbeat with that offset replayed
-unfences it. After an unclean shutdown it may have lost the end of its logs: it leaves every ISR and ELR. Fencing is always
-safe: the next heartbeat unfences the broker. Source: ``ClusterControlManager``, ``ReplicationControlManager``.
+It also allocates producer ids, registers controllers, and builds the first records of a new cluster.
+
+A broker registers as fenced, and its broker epoch is the offset of its registration. It is unfenced by its first heartbeat that
+shows it has replayed the log up to there. After an unclean shutdown it may have lost the end of its logs, so it leaves every ISR
+and ELR. Fencing a live broker by mistake is safe, because its next heartbeat unfences it. This corresponds to Kafka's
+``ClusterControlManager`` and parts of ``ReplicationControlManager``.
 """
 
 import logging
@@ -43,21 +46,21 @@ from tinykraft.metadata.records import CONTROLLER_RECORDS_SINCE, DIRECTORY_RECOR
 
 log = logging.getLogger("tinykraft.controller")
 PRODUCER_ID_BLOCK = 1000
-# Brokers send a heartbeat as soon as they know of a new controller.
+# How long a new controller waits for the first heartbeats. Brokers send one as soon as they learn of it.
 FIRST_HEARTBEAT_MS = 500
-# Directory ids below this number are not given to directories (``DirectoryId``).
+# Directory ids below this number are reserved for special meanings (Kafka's ``DirectoryId``).
 RESERVED_DIRECTORIES = 100
-# BrokerRegistrationChangeRecord: what its fields say.
+# The values of the fields `fenced` and `in_controlled_shutdown` in a BrokerRegistrationChangeRecord.
 FENCE, UNFENCE, IN_CONTROLLED_SHUTDOWN = 1, -1, 1
 
 
 def activation_records(
     image: MetadataImage, config: BrokerConfig, levels: Mapping[str, int] = NEWEST_LEVELS, users: Sequence[Record] = ()
 ) -> list[Record]:
-    """What an empty log begins with: feature `levels`, first `users`, and one min.insync.replicas for all (KIP-966).
+    """Return the records that a controller appends when it becomes active, as Kafka's ``ActivationRecordsGenerator`` does.
 
-    A transaction in which another controller of Apache Kafka was cut off is aborted before (KIP-868).
-    Source: ``ActivationRecordsGenerator``.
+    First it aborts a metadata transaction that an Apache Kafka controller left open (KIP-868). An empty log then gets the feature
+    `levels` and the first `users`. With ELR, the cluster also needs a single min.insync.replicas (KIP-966).
     """
     records: list[Record] = []
     if image.before_transaction is not None:
@@ -71,7 +74,12 @@ def activation_records(
 
 
 def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Result[Record, BrokerRegistrationResponse]:
-    """A broker registers; its epoch is the offset of the first record of its registration."""
+    """Register a broker. Its new broker epoch is the offset of the first record that the registration appends.
+
+    A repeated request of the same incarnation keeps its epoch and its fenced state. A new incarnation is refused while the old
+    one may be alive. Once accepted, it leaves every ISR, and after an unclean shutdown every ELR too. The shutdown was clean if
+    the broker presents its previous epoch.
+    """
     if request.cluster_id != context.cluster_id:
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
     lowered = room_for_older_voter(request, context)
@@ -81,14 +89,14 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     known = context.image.brokers.get(request.broker_id)
     same_incarnation = known is not None and known.incarnation_id == request.incarnation_id
     if known is not None and not same_incarnation and context.sessions.is_valid(known.broker_id, known.epoch, context.now_ms):
-        # Either it has just died, or two brokers have one id; the end of the session tells.
+        # Either the old incarnation has just died, or two brokers share an id. Its session expires only in the first case.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
     has_moved = known is not None and not same_incarnation and _has_moved(known, request)
     if known is not None and has_moved and not known.fenced and known.broker_id != context.config.node_id:
-        # The broker at the old address may be alive and not heard yet. Only of its own node does a controller know better.
+        # The broker at the old address may be alive and not heard from yet, unless it is this controller's own node.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.DUPLICATE_BROKER_REGISTRATION))
     if has_moved and context.sessions.awaits_any(context.image, request.broker_id, context.now_ms - FIRST_HEARTBEAT_MS):
-        # They would be fenced below, though a new controller has not had the time to hear them.
+        # Other brokers would be fenced below, before this new controller has had time to get their heartbeats.
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.BROKER_NOT_AVAILABLE))
     for name, level in lowered.items():
         log.warning("this new cluster goes back to %s %d: voter %d has an older release", name, level, request.broker_id)
@@ -105,16 +113,17 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
 
 
 def _has_moved(known: BrokerImage, request: BrokerRegistrationRequest) -> bool:
-    """Whether the broker has left an address at which others know it."""
+    """Return whether the broker no longer listens on one of its registered addresses."""
     addresses = {(one.host, one.port) for one in request.listeners}
     return any((one.host, one.port) not in addresses for one in known.endpoints)
 
 
 def _fence_unheard(context: DecisionContext, decided: Sequence[Record]) -> list[Record]:
-    """Fence the brokers that this controller does not hear, after the records that are `decided`.
+    """Return records that fence every broker without a valid session. They will follow the records in `decided`.
 
-    A broker that has moved may be part of a copy of a cluster, and then their addresses are those of the originals. It begins to
-    follow the metadata at its registration, so neither its fetchers nor its clients ever get them (docs/adr/0039).
+    A broker with a new address may be part of a copy of a cluster, in which the other brokers still have the addresses of the
+    originals. It starts to follow the metadata at its registration, so with those fenced, neither its fetchers nor its clients
+    are ever sent to the original cluster (docs/adr/0039).
     """
     records: list[Record] = []
     for broker_id in sorted(context.image.brokers):
@@ -131,7 +140,7 @@ def _fence_unheard(context: DecisionContext, decided: Sequence[Record]) -> list[
 
 
 def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str, int], context: DecisionContext) -> ErrorCode:
-    """Log directories belong to one broker, and every broker must support the finalized features."""
+    """Return why a broker may not register, or NONE. It needs unique directory ids and support for all feature `levels`."""
     directories = request.log_dirs
     others = [known for known in context.image.brokers.values() if known.broker_id != request.broker_id]
     taken = {directory for known in others for directory in known.directories}
@@ -187,7 +196,7 @@ def _registration(
 
 @dataclass(frozen=True)
 class _Next:
-    """What a heartbeat leads to."""
+    """The state that a broker is in after a heartbeat. `shut_down` means that it may now stop."""
 
     fenced: bool
     shut_down: bool = False
@@ -195,7 +204,12 @@ class _Next:
 
 
 def heartbeat(request: BrokerHeartbeatRequest, context: DecisionContext) -> Result[Record, BrokerHeartbeatResponse]:
-    """A sign of life with a wish. Source: ``BrokerHeartbeatManager.calculateNextBrokerState``."""
+    """Renew a broker's session, and fence, unfence or shut it down as it asks.
+
+    A fenced broker is unfenced once it has replayed its own registration, unless it wants to stay fenced or to stop. An unfenced
+    one is fenced if it asks for that. If it asks to stop, it enters controlled shutdown, in which its partitions first get other
+    leaders. This corresponds to Kafka's ``BrokerHeartbeatManager.calculateNextBrokerState``.
+    """
     known = context.image.brokers.get(request.broker_id)
     if known is None or known.epoch != request.broker_epoch:
         return Result(BrokerHeartbeatResponse(error_code=ErrorCode.STALE_BROKER_EPOCH))
@@ -212,7 +226,7 @@ def heartbeat(request: BrokerHeartbeatRequest, context: DecisionContext) -> Resu
         step = _Next(fenced=False)
     records = _records(known, step, context)
     if step.shut_down:
-        # It goes by its own wish, and may be back soon in another life.
+        # It stops voluntarily, so its next incarnation need not wait for the session to expire.
         context.sessions.close(known.broker_id)
     if step.in_controlled_shutdown and (records or session.shutdown_offset < 0):
         session.shutdown_offset = context.next_offset + len(records) - 1
@@ -221,7 +235,7 @@ def heartbeat(request: BrokerHeartbeatRequest, context: DecisionContext) -> Resu
 
 
 def _step_of_shutdown(known: BrokerImage, shutdown_offset: int, context: DecisionContext) -> _Next:
-    """A broker may shut down when it leads no partition, and all unfenced brokers have replayed that."""
+    """Let a broker stop once it leads no partition and all active brokers have replayed the log up to `shutdown_offset`."""
     moved = not leads_any(context, known.broker_id)
     if not known.in_controlled_shutdown:
         return _Next(fenced=True, shut_down=True) if moved else _Next(fenced=False, in_controlled_shutdown=True)
@@ -231,6 +245,7 @@ def _step_of_shutdown(known: BrokerImage, shutdown_offset: int, context: Decisio
 
 
 def _records(known: BrokerImage, step: _Next, context: DecisionContext) -> list[Record]:
+    """Return the records that take the broker from its current state to `step`, with the elections that this causes."""
     if step.fenced:
         return [] if known.fenced else fence(known, context)
     if known.fenced:
@@ -248,12 +263,12 @@ def _change(known: BrokerImage, *, fenced: int = 0, in_controlled_shutdown: int 
 
 
 def fence(known: BrokerImage, context: DecisionContext) -> list[Record]:
-    """Nobody may rely on this broker for the time being."""
+    """Return the records that fence a broker: first it leaves the ISRs and its partitions get new leaders."""
     return [*changes_without(context, known.broker_id), _change(known, fenced=FENCE)]
 
 
 def unregister(request: UnregisterBrokerRequest, context: DecisionContext) -> Result[Record, UnregisterBrokerResponse]:
-    """Forget a broker that will not come back."""
+    """Remove a broker that will not come back from the metadata, and from every ISR and ELR."""
     known = context.image.brokers.get(request.broker_id)
     if known is None:
         return Result(
@@ -271,7 +286,7 @@ def unregister(request: UnregisterBrokerRequest, context: DecisionContext) -> Re
 def register_controller(
     request: ControllerRegistrationRequest, context: DecisionContext
 ) -> Result[Record, ControllerRegistrationResponse]:
-    """A controller makes its endpoints known. One that nobody votes for has other voters in its settings."""
+    """Record a controller's endpoints and features. A node that is not a voter here is misconfigured, and is refused."""
     if metadata_version(context.image) < CONTROLLER_RECORDS_SINCE:
         message = f"controllers register from {METADATA_VERSION_FEATURE} {CONTROLLER_RECORDS_SINCE} on"
         return Result(ControllerRegistrationResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=message))
@@ -304,7 +319,7 @@ def register_controller(
 def allocate_producer_ids(
     request: AllocateProducerIdsRequest, context: DecisionContext
 ) -> Result[Record, AllocateProducerIdsResponse]:
-    """The next block of producer ids, for this broker alone."""
+    """Reserve the next block of producer ids for the requesting broker."""
     known = context.image.brokers.get(request.broker_id)
     if known is None or known.epoch != request.broker_epoch:
         return Result(AllocateProducerIdsResponse(error_code=ErrorCode.STALE_BROKER_EPOCH))

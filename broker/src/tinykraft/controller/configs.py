@@ -1,4 +1,7 @@
-"""Decisions about settings of topics, brokers and groups. Source: ``ConfigurationControlManager``."""
+"""Validates and decides changes to the dynamic configuration of topics, brokers and groups.
+
+AlterConfigs is translated into IncrementalAlterConfigs. This corresponds to Kafka's ``ConfigurationControlManager``.
+"""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -35,7 +38,7 @@ PARSERS = {TOPIC_RESOURCE: parse_topic, GROUP_RESOURCE: parse_group}
 
 
 class Operation(IntEnum):
-    """What to do with a value."""
+    """An operation of IncrementalAlterConfigs. APPEND and SUBTRACT apply only to lists."""
 
     SET = 0
     DELETE = 1
@@ -46,7 +49,7 @@ class Operation(IntEnum):
 def alter_configs(
     request: IncrementalAlterConfigsRequest, context: DecisionContext
 ) -> Result[Record, IncrementalAlterConfigsResponse]:
-    """Change single settings; all changes of one resource are taken, or none."""
+    """Decide IncrementalAlterConfigs. The changes to one resource are applied all or not at all."""
     times = Counter((resource.resource_type, resource.resource_name) for resource in request.resources)
     responses: list[AlterConfigsResourceResponse] = []
     records: list[Record] = []
@@ -67,7 +70,7 @@ def alter_configs(
 
 
 def _forgotten_elrs(changed: Sequence[Record]) -> list[Record]:
-    """Clear ELRs: members from before a change of min.insync.replicas may lack records committed after it (KIP-966)."""
+    """Clear the ELRs where min.insync.replicas changes: their members may lack records committed afterwards (KIP-966)."""
     forgotten: list[Record] = []
     for record in changed:
         if isinstance(record, ConfigRecord) and record.name == MIN_INSYNC_REPLICAS:
@@ -91,7 +94,7 @@ def refuse_alter(request: IncrementalAlterConfigsRequest, error: KafkaError) -> 
 
 
 def replace_configs(request: AlterConfigsRequest, context: DecisionContext) -> Result[Record, AlterConfigsResponse]:
-    """Replace all settings of each resource: those that the request does not name return to their defaults."""
+    """Decide AlterConfigs, which replaces all settings of a resource: those that it omits return to their defaults."""
     changes = _as_changes(request)
     for resource in changes.resources:
         named = {item.name for item in resource.configs}
@@ -118,6 +121,7 @@ def _as_changes(request: AlterConfigsRequest) -> IncrementalAlterConfigsRequest:
 
 
 def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Record]:
+    """Return a record for each setting of the resource that changes. Raises KafkaError if any change is not allowed."""
     kind, name = resource.resource_type, resource.resource_name
     if context.caller is not None:
         context.authorizer.check_configs(context.caller, AclOperation.ALTER_CONFIGS, kind, name)
@@ -148,7 +152,7 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
 
 
 def _check_defaults(dynamic: Mapping[str, str], context: DecisionContext) -> None:
-    """Defaults that contradict each other would make every new topic fail."""
+    """Reject broker settings whose topic defaults contradict each other, since every new topic would then fail."""
     try:
         TopicConfig.from_overrides(context.config, {}, dynamic).check()
     except ConfigError as error:
@@ -156,7 +160,7 @@ def _check_defaults(dynamic: Mapping[str, str], context: DecisionContext) -> Non
 
 
 def check_together(settings: Mapping[str, str], context: DecisionContext) -> None:
-    """KafkaError when the settings of a topic contradict each other, or the defaults."""
+    """Raise KafkaError if a topic's settings contradict each other or the defaults."""
     try:
         TopicConfig.from_overrides(context.config, settings, context.dynamic).check()
     except ConfigError as error:
@@ -164,7 +168,7 @@ def check_together(settings: Mapping[str, str], context: DecisionContext) -> Non
 
 
 def _check_minimum(kind: int, resource: str, name: str, value: str | None) -> None:
-    """The whole cluster has one minimum, or eligible leader replicas would not be what they are called."""
+    """Keep min.insync.replicas cluster-wide: an ELR is only safe if the controller and all leaders use the same value."""
     if kind == BROKER_RESOURCE and name == MIN_INSYNC_REPLICAS:
         if resource:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Broker-level {name} cannot be altered while ELR is enabled.")
@@ -173,7 +177,7 @@ def _check_minimum(kind: int, resource: str, name: str, value: str | None) -> No
 
 
 def _check_stores(broker: str, names: Sequence[str]) -> None:
-    """Key stores and trust stores change for one listener of one broker. Source: ``DynamicBrokerConfig.validateConfigs``."""
+    """Allow a key or trust store to change only for one listener of one broker (``DynamicBrokerConfig.validateConfigs``)."""
     stores = tuple(setting.name for setting in STORE_SETTINGS)
     if bare := ", ".join(name for name in names if name in stores):
         problem = f"These security configs can be dynamically updated only per-listener using the listener prefix: [{bare}]"
@@ -227,7 +231,7 @@ def _setting(kind: int, name: str) -> Setting:
 
 
 def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], context: DecisionContext) -> str | None:
-    """The value after the operation; None removes it."""
+    """Return the setting's validated value after the operation, or None if it is removed."""
     if item.config_operation not in list(Operation):
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"Unknown operation type {item.config_operation} for {item.name}.")
     operation = Operation(item.config_operation)
@@ -240,13 +244,14 @@ def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], contex
     try:
         value = PARSERS[kind](item.name, text) if kind in PARSERS else setting.parse_change(text)
     except ConfigError as error:
-        # Kafka's brokers answer for their own settings in another way than the controller for those of topics and groups.
+        # Kafka uses one error code for topic and group settings, and another for broker settings.
         code = ErrorCode.INVALID_CONFIG if kind in PARSERS else ErrorCode.INVALID_REQUEST
         raise KafkaError(code, str(error)) from error
     return value.value if isinstance(value, Password) else setting.render(value)
 
 
 def _listed(setting: Setting, item: AlterableConfig, current: dict[str, str], context: DecisionContext, *, append: bool) -> str:
+    """Apply APPEND or SUBTRACT to a comma-separated list, starting from the broker's value if the resource has none."""
     if setting.type != "list":
         what = "APPEND" if append else "SUBTRACT"
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {item.name} because its type is not LIST.")

@@ -1,4 +1,4 @@
-"""The input of every decision of the controller, besides the request."""
+"""Defines `DecisionContext`: everything besides the request that a decision of the controller may read."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -14,14 +14,14 @@ from tinykraft.controller.sessions import BrokerSessions
 from tinykraft.metadata.image import BROKER_RESOURCE, MetadataImage
 from tinykraft.principal import Caller
 
-# What one request may ask for, so that its records fit into one batch (Kafka: MAX_RECORDS_PER_USER_OP).
+# The most records that one request may produce, so that they fit into one batch (Kafka's MAX_RECORDS_PER_USER_OP).
 RECORDS_PER_REQUEST_MAX = 10_000
 
 
 class Wait(NamedTuple):
-    """An unclean election that waits for reports (`recovery`).
+    """An unclean election that is waiting for the replicas to report their log ends (see `recovery`).
 
-    `usual`: whom Apache Kafka would elect. `for_absent`: whether it waits for brokers that are down as well.
+    `usual` is the replica that Apache Kafka would elect. With `for_absent`, brokers that are down are awaited too.
     """
 
     leader_epoch: int
@@ -32,7 +32,11 @@ class Wait(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DecisionContext:
-    """The state after all appended records, the offset of the next one, and the live brokers at `now_ms` (monotonic)."""
+    """The controller's state at the time of one decision.
+
+    `image` includes all appended records, even uncommitted ones, and `next_offset` is the offset that the decision's first record
+    will get. `now_ms` is monotonic time.
+    """
 
     image: MetadataImage
     next_offset: int
@@ -41,19 +45,19 @@ class DecisionContext:
     sessions: BrokerSessions
     cluster_id: str
     now_ms: int
-    # By topic id and index; soft state, like the sessions.
+    # The pending unclean elections by topic id and partition index. Like the sessions, they exist only in memory.
     waits: dict[tuple[UUID, int], Wait] = field(default_factory=dict)
     authorizer: Authorizer = field(default_factory=Authorizer)
-    # None when this node asks for itself.
+    # The sender of the request; None for this node's own requests, which are always allowed.
     caller: Caller | None = None
 
     def allows(self, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
-        """As `Authorizer.allows`, for whoever has sent the request."""
+        """Return whether the sender has the permission on the named resource. With `quiet`, a denial is not logged or counted."""
         return self.caller is None or self.authorizer.allows(self.caller, permission, name, quiet=quiet)
 
     @property
     def dynamic(self) -> Mapping[str, str]:
-        """Broker settings changed at run time for all brokers."""
+        """The cluster-wide dynamic broker settings."""
         return self.image.config(BROKER_RESOURCE, "")
 
     @property

@@ -1,7 +1,7 @@
-"""In which directory a broker of Apache Kafka's has each of its replicas (KIP-858).
+"""Records in which log directory an Apache Kafka broker has each of its replicas (AssignReplicasToDirs, KIP-858).
 
-Brokers of this project have one directory, which is known when the partition is made. Source:
-``ReplicationControlManager.handleAssignReplicasToDirs``.
+A tinykraft broker never sends this request: it has one directory, which is recorded when the partition is created. This
+corresponds to Kafka's ``ReplicationControlManager.handleAssignReplicasToDirs``.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -27,7 +27,7 @@ from tinykraft.metadata.records import DIRECTORY_RECORDS_SINCE
 def assign_replicas(
     request: AssignReplicasToDirsRequest, context: DecisionContext
 ) -> Result[Record, AssignReplicasToDirsResponse]:
-    """Each replica is decided on its own; a broker with another epoch than it is registered under is refused as a whole."""
+    """Decide each replica's assignment on its own. A stale broker epoch fails the whole request."""
     if metadata_version(context.image) < DIRECTORY_RECORDS_SINCE:
         return Result(AssignReplicasToDirsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION))
     broker = context.image.brokers.get(request.broker_id)
@@ -60,7 +60,7 @@ def _refusal(topic: TopicImage | None, partition: PartitionImage | None, broker_
 
 
 def _assign(context: DecisionContext, topic: TopicImage, index: int, broker_id: int, directory: UUID) -> list[Record]:
-    """A replica in a directory that the broker has lost leaves the ISR. Nothing when it is asked again."""
+    """Return the record that assigns one replica, or none if nothing changes. A replica in a lost directory leaves the ISR."""
     before = topic.partitions[index]
     known = before.directories or (ZERO_UUID,) * len(before.replicas)
     record = None

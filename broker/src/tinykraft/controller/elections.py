@@ -1,11 +1,16 @@
-"""The leader, ISR and ELR of a partition after a change of its brokers: one function decides all such changes.
+"""Computes a partition's new leader, ISR and ELR when its brokers change. All such changes go through `change_partition`.
 
-A leader comes from the ISR in the order of the replicas; when the ISR is empty, from the eligible leader replicas (KIP-966);
-then the last known leader when no replica is eligible, and any live replica only if unclean elections are allowed. In the last
-two cases a replica with a more complete log takes its place (`recovery`).
-Below the minimum ISR, replicas that leave it join the ELR. Where that feature is off, the last replica stays in the ISR.
-Source: ``PartitionChangeBuilder``, ``ReplicationControlManager``.
-Not done: reassignments, log directories of their own.
+The ELR (eligible leader replicas, KIP-966) holds replicas that left the ISR while it was below min.insync.replicas, and so still
+have every committed record. Where that feature is off, the last replica stays in the ISR instead.
+
+The leader is the first live replica, in assignment order, from:
+- the ISR, where the current leader keeps its place unless the election is for the preferred leader;
+- the ELR, if the ISR is empty;
+- the last known leader, if the ELR is empty too;
+- all replicas, if unclean elections are allowed.
+
+The last two are unclean elections, in which `recovery` substitutes a replica with a more complete log. This corresponds to
+Kafka's ``PartitionChangeBuilder``. Reassignments and separate log directories are not supported.
 """
 
 from collections.abc import Callable, Iterator
@@ -21,14 +26,17 @@ from tinykraft.metadata.features import has_elr
 from tinykraft.metadata.image import NO_LEADER, TOPIC_RESOURCE, PartitionImage, TopicImage
 
 RECOVERED, RECOVERING = 0, 1
-# PartitionChangeRecord: the leader, or the recovery state, does not change.
+# The values by which a PartitionChangeRecord says that the leader, or the recovery state, does not change.
 NO_LEADER_CHANGE, NO_STATE_CHANGE = -2, -1
 Replicas = tuple[int, ...]
 Acceptable = Callable[[int], bool]
 
 
 class Election(Enum):
-    """Whom an election prefers, and how far it goes."""
+    """The type of an election.
+
+    ONLINE keeps a valid leader, PREFERRED favours the first replica, and UNCLEAN may fall back to any live replica.
+    """
 
     PREFERRED = "preferred"
     ONLINE = "online"
@@ -36,9 +44,11 @@ class Election(Enum):
 
 
 class PartitionChange:
-    """One partition on its way from one state to the next. `acceptable(replica)`: whether it is alive and may lead.
+    """Builds the record for one change of one partition.
 
-    `improve(replica)`: whom an unclean election takes instead of Kafka's choice; NO_LEADER when it waits.
+    `acceptable(replica)` says whether a replica is alive and may lead. `target_isr` is the wanted ISR, by default the current
+    one. Replicas in `unclean_shutdowns` may have lost records, and are kept out of the ELR. In an unclean election, `improve`
+    gets Kafka's choice and returns the replica to elect instead, or NO_LEADER to wait.
     """
 
     def __init__(
@@ -54,7 +64,7 @@ class PartitionChange:
         improve: Callable[[int], int] = lambda replica: replica,
         with_elr: bool = True,
     ) -> None:
-        # A partition whose ISR became empty before the feature was turned off has nothing else to elect from.
+        # If the ISR became empty before the feature was turned off, the ELR is all that is left to elect from.
         self._with_elr = with_elr or not before.isr
         self._improve = improve
         self._before = before
@@ -67,7 +77,7 @@ class PartitionChange:
         self._recovery_state = before.leader_recovery_state if leader_recovery_state is None else leader_recovery_state
 
     def record(self, topic: TopicImage, index: int) -> PartitionChangeRecord | None:
-        """What is to be written; None when nothing changes."""
+        """Run the election and return the record to append, or None if nothing changes."""
         before = self._before
         self._fill_elr()
         leader, unclean = self._elect()
@@ -84,7 +94,7 @@ class PartitionChange:
         return made if made != PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id) else None
 
     def _fill_elr(self) -> None:
-        """Below the minimum ISR the high watermark does not advance, so a replica that leaves now has all committed records."""
+        """Move replicas that leave a too small ISR to the ELR. The high watermark stands still, so they stay complete."""
         if len(self._isr) >= self._minimum or not self._with_elr:
             self._elr = ()
             return
@@ -94,7 +104,7 @@ class PartitionChange:
     # Electing.
 
     def _elect(self) -> tuple[int, bool]:
-        """The leader, and whether its election was unclean."""
+        """Return the new leader or NO_LEADER, and whether the election is unclean."""
         before = self._before
         first = before.replicas[0] if self._election is Election.PREFERRED else before.leader
         for replica in (first, before.leader, *before.replicas):
@@ -116,7 +126,7 @@ class PartitionChange:
         return eligible and self._acceptable(replica)
 
     def _can_elect_last_known_leader(self) -> bool:
-        """No replica is eligible: the last known leader is the best choice."""
+        """Return whether both ISR and ELR are empty and the last known leader, then the best choice, is alive."""
         known = self._before.last_known_elr
         return self._with_elr and not self._elr and not self._isr and len(known) == 1 and self._acceptable(known[0])
 
@@ -126,13 +136,14 @@ class PartitionChange:
             self._elr = tuple(replica for replica in self._elr if replica != leader)
         made.leader = leader
         if unclean:
-            # Its log is the truth now, whatever the others have: that may lose records.
+            # The new leader's log is authoritative from now on, so records that only others have are lost.
             self._isr, self._elr = (leader,), ()
             made.isr = [leader]
             if self._before.leader_recovery_state != RECOVERING:
                 made.leader_recovery_state = RECOVERING
 
     def _note_last_leader(self, made: PartitionChangeRecord) -> None:
+        """Remember the leader when the partition loses it, and forget it when one is elected. The field is `last_known_elr`."""
         known = self._before.last_known_elr
         if made.leader == NO_LEADER and not known and self._with_elr:
             made.last_known_elr = [self._before.leader]
@@ -152,9 +163,10 @@ def change_partition(
     leader_recovery_state: int | None = None,
     at_once: bool = False,
 ) -> PartitionChangeRecord | None:
-    """The record that changes a partition; `election` None is what the topic's settings allow.
+    """Return the record that changes a partition's leader, ISR or ELR, or None if nothing changes.
 
-    An unclean election waits for the reports of the replicas, unless it is wanted `at_once`.
+    The arguments are those of `PartitionChange`; without `election`, the topic's settings choose the type. An unclean election
+    waits for the replicas to report their log ends, unless `at_once` is set.
     """
     config = topic_config(context, topic.name)
     allowed = Election.UNCLEAN if config.unclean_leader_election_enable else Election.ONLINE
@@ -162,7 +174,7 @@ def change_partition(
     def improve(usual: int) -> int:
         if at_once:
             return recovery.best_at_hand(context, topic, index, acceptable, usual)
-        # Who enables unclean elections prefers availability.
+        # A topic that enables unclean elections prefers availability, so it does not wait for brokers that are down.
         wait = recovery.begin_wait(context, topic, index, usual, for_absent=allowed is Election.ONLINE)
         return recovery.choose(context, topic, index, acceptable, wait)
 
@@ -185,13 +197,13 @@ def topic_config(context: DecisionContext, name: str) -> TopicConfig:
 
 
 def is_active(context: DecisionContext, broker_id: int) -> bool:
-    """Whether a broker may lead: registered, unfenced, and not about to stop."""
+    """Return whether a broker may lead: it is registered, unfenced, and not in controlled shutdown."""
     known = context.image.brokers.get(broker_id)
     return known is not None and not known.fenced and not known.in_controlled_shutdown
 
 
 def changes_without(context: DecisionContext, broker_id: int, *, unclean_shutdown: bool = False) -> list[Record]:
-    """A broker went: what becomes of the partitions that have it in their ISR, and after an unclean end in their ELR."""
+    """Return records that remove a broker from every ISR, and after an unclean shutdown every ELR, and elect new leaders."""
 
     def acceptable(replica: int) -> bool:
         return replica != broker_id and is_active(context, replica)
@@ -215,7 +227,7 @@ def changes_without(context: DecisionContext, broker_id: int, *, unclean_shutdow
 
 
 def changes_with(context: DecisionContext, broker_id: int | None) -> list[Record]:
-    """A broker was unfenced, or (None) this controller is new: elect leaders of partitions without one."""
+    """Elect leaders for partitions without one, after `broker_id` is unfenced or, with None, a controller becomes active."""
 
     def acceptable(replica: int) -> bool:
         return replica == broker_id or is_active(context, replica)
@@ -230,7 +242,7 @@ def changes_with(context: DecisionContext, broker_id: int | None) -> list[Record
 
 
 def partitions(context: DecisionContext) -> Iterator[tuple[TopicImage, int, PartitionImage]]:
-    """All of them, in a fixed order."""
+    """Yield (topic, index, partition) for all partitions, in a deterministic order."""
     for _, topic in sorted(context.image.topics.items()):
         for index, partition in sorted(topic.partitions.items()):
             yield topic, index, partition

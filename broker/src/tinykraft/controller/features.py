@@ -1,7 +1,7 @@
-"""Decisions about feature levels: those of a new cluster, and UpdateFeatures.
+"""Decides feature levels: those of a new cluster, and changes by UpdateFeatures.
 
-Invariant: every registered broker and every voter supports every finalised level. So a level rises only when an operator asks
-for it; the older release cannot register afterwards (docs/adr/0053). Source: ``FeatureControlManager``.
+Every registered broker and every voter must support every finalised level. Once a level has risen, an older release can no longer
+register, so it rises only when an operator asks for it (docs/adr/0053). This corresponds to Kafka's ``FeatureControlManager``.
 """
 
 import logging
@@ -39,24 +39,24 @@ from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, 
 
 log = logging.getLogger("tinykraft.controller")
 ALL_FAILED = "The update failed for all features since the following feature had an error: "
-# A reason repeats the name of the feature, which may be as long as a whole error message.
+# Reasons are cut to this length, because they repeat the feature's name, which alone can fill an error message.
 REASON_LENGTH_MAX = 1000
-# An envelope is refused like this by a controller that does not know the request in it.
+# The explanation for INVALID_REQUEST, with which an older controller rejects a forwarded request that it does not know.
 TOO_OLD = "the release of the active controller cannot change feature levels: restart every node on this release first"
 # Features that came after the first release, and the internal topic that exists once a client has used them.
 STORED_IN = {TRANSACTION_FEATURE: TRANSACTION_STATE, GROUP_FEATURE: CONSUMER_OFFSETS, SHARE_FEATURE: SHARE_GROUP_STATE}
 
 
 def level_records(levels: Mapping[str, int]) -> list[Record]:
-    """The metadata version first, as the others depend on it. The quorum keeps kraft.version in records of its own."""
+    """Return records for the levels, metadata.version first since others depend on it. kraft.version is the quorum's own."""
     names = sorted(levels.keys() - {KRAFT_FEATURE}, key=lambda name: (name != METADATA_VERSION_FEATURE, name))
     return [FeatureLevelRecord(name=name, feature_level=levels[name]) for name in names]
 
 
 def one_minimum(image: MetadataImage, config: BrokerConfig) -> list[Record]:
-    """With eligible leader replicas all nodes have to count with one min.insync.replicas, whatever their own files say.
+    """Return records that set a cluster-wide min.insync.replicas if there is none, and remove per-broker values.
 
-    It is written down once, and changed for all (KIP-966). Source: ``maybeGenerateElrSafetyRecords``.
+    ELR requires all nodes to use one value, whatever their own files say (KIP-966; Kafka's ``maybeGenerateElrSafetyRecords``).
     """
     values: dict[str, str | None] = {}
     if MIN_INSYNC_REPLICAS not in image.config(BROKER_RESOURCE, ""):
@@ -71,9 +71,9 @@ def one_minimum(image: MetadataImage, config: BrokerConfig) -> list[Record]:
 
 
 def room_for_older_voter(request: BrokerRegistrationRequest, context: DecisionContext) -> dict[str, int]:
-    """The levels to take back so that a voter of an earlier release can join a new cluster.
+    """Return the features to turn off (level 0) so that a voter running an older release can join a new cluster.
 
-    The first controller chose the levels before it knew the other voters. Its choice binds once a feature may be in use.
+    The first controller chose the levels before it knew the other voters. A feature that may already be in use stays on.
     """
     image, node_id = context.image, request.broker_id
     if node_id not in context.voter_ids or node_id in image.brokers or node_id in image.controllers:
@@ -83,7 +83,7 @@ def room_for_older_voter(request: BrokerRegistrationRequest, context: DecisionCo
 
 
 def update_features(request: UpdateFeaturesRequest, context: DecisionContext) -> Result[Record, UpdateFeaturesResponse]:
-    """All levels change, or none. As in Kafka, `allow_downgrade` of version 0 has no effect: that version only upgrades."""
+    """Change all requested levels or none. As in Kafka, version 0 only upgrades: its `allow_downgrade` has no effect."""
     updates = {one.feature: one for one in request.feature_updates}
     levels = {name: one.max_version_level for name, one in updates.items()}
     after = {**context.image.features, **levels}
@@ -109,7 +109,7 @@ def refuse_update(request: UpdateFeaturesRequest, error: KafkaError) -> UpdateFe
 
 
 def _refusal(update: FeatureUpdateKey, after: Mapping[str, int], context: DecisionContext) -> str | None:
-    """The words are Kafka's, since its tools print them."""
+    """Return why an update is refused, or None. The wording is Kafka's, since its tools print it."""
     name, level = update.feature, update.max_version_level
     before = context.image.features.get(name, 0)
     if (reason := next(_objections(update, before, after, context), None)) is not None:
@@ -123,7 +123,7 @@ def _refusal(update: FeatureUpdateKey, after: Mapping[str, int], context: Decisi
 
 
 def _objections(update: FeatureUpdateKey, before: int, after: Mapping[str, int], context: DecisionContext) -> Iterator[str]:
-    """In Kafka's order."""
+    """Yield the reasons against an update, in the order in which Kafka checks them."""
     name, level = update.feature, update.max_version_level
     if update.upgrade_type not in tuple(UpgradeType):
         yield "The controller does not support the given upgrade type."
@@ -146,7 +146,7 @@ def _objections(update: FeatureUpdateKey, before: int, after: Mapping[str, int],
 
 
 def _supported(name: str, context: DecisionContext) -> Iterator[tuple[str, tuple[int, int] | None]]:
-    """Each node and the levels that it supports; None for a voter of which nothing is known. Fenced brokers count."""
+    """Yield each node, fenced brokers included, with its range of supported levels; None for an unregistered voter."""
     image, own_id = context.image, context.config.node_id
     yield f"Local controller {own_id}", SUPPORTED_FEATURES.get(name, (0, 0))
     for node_id, broker in sorted(image.brokers.items()):

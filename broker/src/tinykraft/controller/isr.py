@@ -1,8 +1,9 @@
-"""Decisions about ISR changes that leaders request. Source: ``ReplicationControlManager.alterPartition``.
+"""Decides the ISR changes that partition leaders request with AlterPartition.
 
-Invariant: a change is accepted only if the leader's leader epoch and partition epoch are current, and only with members that
-are registered, unfenced, not shutting down, and fetch with their current broker epoch.
-A leader that leaves itself out hands over to one of the others; Kafka rejects that (docs/adr/0017).
+A change is accepted only if its leader epoch and partition epoch are current, and every member of the new ISR is registered,
+unfenced, not shutting down, and fetching under its current broker epoch. This corresponds to Kafka's
+``ReplicationControlManager.alterPartition``, with one addition: a leader may leave itself out of the ISR to hand over to another
+member, which Kafka rejects (docs/adr/0017).
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -25,7 +26,7 @@ ANY_EPOCH = -1
 
 
 def alter_partition(request: AlterPartitionRequest, context: DecisionContext) -> Result[Record, AlterPartitionResponse]:
-    """Each partition is decided on its own; a leader with another epoch than it is registered under is refused as a whole."""
+    """Decide each partition's ISR change on its own. A stale broker epoch fails the whole request."""
     broker = context.image.brokers.get(request.broker_id)
     if broker is None or broker.epoch != request.broker_epoch:
         return Result(AlterPartitionResponse(error_code=ErrorCode.STALE_BROKER_EPOCH))
@@ -43,6 +44,7 @@ def alter_partition(request: AlterPartitionRequest, context: DecisionContext) ->
 def _alter(
     leader_id: int, topic: TopicImage | None, data: PartitionData, context: DecisionContext, records: list[Record]
 ) -> ResponsePartitionData:
+    """Decide one partition's change, add its record to `records`, and return the resulting state or an error."""
     partition = topic.partitions.get(data.partition_index) if topic is not None else None
     code = ErrorCode.UNKNOWN_TOPIC_ID if topic is None else _refusal(leader_id, partition, data, context)
     if topic is None or partition is None or code is not ErrorCode.NONE:
@@ -72,7 +74,7 @@ def _alter(
 
 
 def _members(data: PartitionData) -> list[BrokerState]:
-    """Version 2 does not say the epochs of the brokers."""
+    """Return the requested ISR with broker epochs. Version 2 of the request has none, so any epoch matches."""
     return data.new_isr_with_epochs or [BrokerState(broker_id=one, broker_epoch=ANY_EPOCH) for one in data.new_isr]
 
 

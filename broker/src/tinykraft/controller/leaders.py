@@ -1,6 +1,7 @@
-"""Leader elections on request and periodic ones: ElectLeaders, unclean elections, the rebalance to preferred leaders.
+"""Runs the leader elections that no broker failure triggers: ElectLeaders, unclean elections and preferred-leader balancing.
 
-Source: ``ReplicationControlManager.electLeaders``, ``maybeElectUncleanLeaders``, ``maybeBalancePartitionLeaders``.
+They correspond to ``electLeaders``, ``maybeElectUncleanLeaders`` and ``maybeBalancePartitionLeaders`` in Kafka's
+``ReplicationControlManager``. Each partition's election itself is in `elections`.
 """
 
 from collections.abc import Iterable
@@ -24,12 +25,12 @@ from tinykraft.metadata.image import NO_LEADER, TopicImage
 from tinykraft.metadata.topic_names import NAME_MAX
 
 PREFERRED, UNCLEAN = 0, 1
-# Preferred leaders given back at once; the rest follows at the next turn (``maxElectionsPerImbalance``).
+# The most preferred-leader elections in one run; the rest wait for the next (Kafka's ``maxElectionsPerImbalance``).
 BALANCED_MAX = 1000
 
 
 def elect_leaders(request: ElectLeadersRequest, context: DecisionContext) -> Result[Record, ElectLeadersResponse]:
-    """Elections for the named partitions, or for all that need one."""
+    """Decide ElectLeaders for the named partitions or, if the request names none, for all that need an election."""
     if request.election_type not in (PREFERRED, UNCLEAN):
         return Result(ElectLeadersResponse(error_code=ErrorCode.INVALID_REQUEST))
     records: list[Record] = []
@@ -54,7 +55,7 @@ def _wanted(request: ElectLeadersRequest, context: DecisionContext) -> list[tupl
 
 
 def refuse_elections(request: ElectLeadersRequest, error: KafkaError) -> ElectLeadersResponse:
-    """Said of the whole and of each partition: the first version has no error of the whole."""
+    """Fail the request both at the top level and for each partition, since version 0 has no top-level error."""
     results = [
         ReplicaElectionResult(
             topic=topic.topic,
@@ -72,7 +73,7 @@ def _elect(name: str, index: int, election_type: int, context: DecisionContext) 
     topic = context.image.topics.get(name)
     partition = topic.partitions.get(index) if topic is not None else None
     if topic is None or partition is None:
-        # No name that exists is longer; one that is would not fit into an answer of the first versions.
+        # No real topic has a longer name, and a longer one would not fit into a response of the first versions.
         what = f"topic as {name[:NAME_MAX]}" if topic is None else f"partition as {name}-{index}"
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such {what}")
     preferred = election_type == PREFERRED
@@ -93,7 +94,7 @@ def _change(topic: TopicImage, index: int, election: Election, context: Decision
 
 
 def elect_unclean(context: DecisionContext) -> list[Record]:
-    """Leaders for partitions without one, where their topic allows anybody (unclean.leader.election.enable)."""
+    """Elect leaders for partitions that have none and whose topic has unclean.leader.election.enable."""
     records: list[Record] = []
     for topic, index, partition in partitions(context):
         if partition.leader == NO_LEADER and topic_config(context, topic.name).unclean_leader_election_enable:
@@ -104,7 +105,7 @@ def elect_unclean(context: DecisionContext) -> list[Record]:
 
 
 def elect_awaited(context: DecisionContext) -> list[Record]:
-    """Leaders for partitions whose reports have arrived, or that have waited long enough."""
+    """Finish the pending unclean elections whose log-end reports have arrived, or whose timeout has expired."""
     records: list[Record] = []
     acceptable = partial(is_active, context)
     for (topic_id, index), wait in list(context.waits.items()):
@@ -113,7 +114,7 @@ def elect_awaited(context: DecisionContext) -> list[Record]:
             del context.waits[topic_id, index]
         elif not acceptable(wait.usual) or recovery.choose(context, topic, index, acceptable, wait) != NO_LEADER:
             if not acceptable(wait.usual):
-                # The time counts only while somebody could be elected.
+                # The timeout runs only while some replica could be elected, so start it again later.
                 del context.waits[topic_id, index]
             record = change_partition(context, topic, index, acceptable)
             if record is not None:
@@ -122,7 +123,7 @@ def elect_awaited(context: DecisionContext) -> list[Record]:
 
 
 def unclean_elections(records: Iterable[Record], context: DecisionContext) -> list[str]:
-    """Words for each of these records that elects a replica from outside the ISR and ELR; `context` is the one before them."""
+    """Return a log text for each record that elects a replica outside the ISR and ELR. `context` precedes the records."""
     found = []
     for record in records:
         if isinstance(record, PartitionChangeRecord) and record.leader >= 0:
@@ -133,7 +134,7 @@ def unclean_elections(records: Iterable[Record], context: DecisionContext) -> li
 
 
 def balance(context: DecisionContext) -> list[Record]:
-    """Give preferred leaders back that are in the ISR again (auto.leader.rebalance.enable)."""
+    """Return leadership to preferred replicas that are back in the ISR (auto.leader.rebalance.enable)."""
     records: list[Record] = []
     for topic, index, partition in partitions(context):
         preferred = partition.replicas[0]

@@ -1,8 +1,9 @@
-"""The controller's shell: passes requests to decisions, appends their records, and responds when these are committed.
+"""Runs the controller: passes each request to its decision function, appends the records, and responds after their commit.
 
-Invariants: decisions see every appended record (replayed at once), so that two requests in one turn cannot contradict each other,
-and the response waits for the commit; a controller that resigns discards everything uncommitted, and restarts from the committed
-image when it becomes active again. Source: ``QuorumController``.
+A decision is a function of the request and a `DecisionContext`, and returns a response and metadata records. The manager has two
+images of the metadata: the committed one, and one that also includes all appended records. Decisions see the second, so two
+requests cannot contradict each other even before the first is committed. A controller that resigns discards that image, and
+starts from the committed one when it becomes active again. This corresponds to Kafka's ``QuorumController``.
 """
 
 import contextlib
@@ -52,11 +53,11 @@ from tinykraft.raft.driver import RaftDriver
 log = logging.getLogger("tinykraft.controller")
 Decide = Callable[[Any, DecisionContext], Result[Record, Any]]
 Refuse = Callable[[Any, KafkaError], Response]
-# After these a broker says nothing more until it is answered.
+# A broker sends no further heartbeat until it has the response to one of these requests.
 LIVENESS_REQUESTS = (BrokerRegistrationRequest, BrokerHeartbeatRequest)
-# A heartbeat that waits in our own loop is heard before its session is judged.
+# The least delay between session checks. It lets a heartbeat that is queued in our own event loop be handled first.
 SESSION_CHECK_MS = 100
-# When it is tried again to begin an empty log.
+# The backoff before activation is retried, if its records could not be appended.
 ACTIVATE_AGAIN_MS = 1000
 
 
@@ -95,12 +96,12 @@ def _decision(request: Request) -> tuple[Decide, Refuse]:
 
 
 def refuse(request: Request, code: ErrorCode, message: str | None = None) -> Response:
-    """The answer to a request that no controller decided on."""
+    """Build the error response to a request that no controller has decided."""
     return _decision(request)[1](request, KafkaError(code, message))
 
 
 def is_undecided(response: Response) -> bool:
-    """Whether nobody decided: `refuse` and a former controller say so in the response or in each of its parts."""
+    """Return whether the response, or each of its parts, says NOT_CONTROLLER, so that the request should be sent again."""
     if getattr(response, "error_code", None) == ErrorCode.NOT_CONTROLLER:
         return True
     for name in ("topics", "responses", "results", "filter_results", "entries"):
@@ -111,9 +112,10 @@ def is_undecided(response: Response) -> bool:
 
 
 class ControllerManager:
-    """See the module. It listens to the Raft driver. `on_active` is called when this controller begins to decide.
+    """This node's controller. It listens to the Raft driver, and is active while the node leads the quorum.
 
-    `first_levels`: the feature levels, and `first_users`: the SCRAM credentials that it gives to an empty metadata log.
+    `on_active` is called on each activation. An empty metadata log gets the feature levels `first_levels` and the SCRAM
+    credentials `first_users`.
     """
 
     def __init__(
@@ -146,7 +148,7 @@ class ControllerManager:
         self.unclean_elections = 0
         self.active = False
 
-    # The quorum's side.
+    # The quorum's callbacks (`MetadataListener`).
 
     def handle_commit(self, values: Sequence[bytes], last_offset: int) -> None:
         if is_no_op(values):
@@ -160,7 +162,7 @@ class ControllerManager:
         self._committed = MetadataImage.from_snapshot(records, last_offset)
 
     def handle_leader_change(self, leader_id: int, epoch: int) -> None:
-        """This node's controller becomes active, or is so no longer."""
+        """Activate the controller if this node is the quorum's new leader; otherwise deactivate it."""
         leads = leader_id == self._config.node_id
         if leads and not self.active:
             self._activate(epoch)
@@ -168,7 +170,7 @@ class ControllerManager:
             self.stop()
 
     def _activate(self, epoch: int) -> None:
-        """Nothing is decided before that is agreed on which everybody must know; a full disk makes it wait."""
+        """Append the activation records, then begin to decide. If the append fails, as on a full disk, retry later."""
         self._image = self._committed
         if not self._append_own(brokers.activation_records(self._image, self._config, self._first_levels, self._first_users)):
             again = self._clock.monotonic_ms() + ACTIVATE_AGAIN_MS
@@ -177,7 +179,7 @@ class ControllerManager:
         log.info("controller on node %d became active in epoch %d", self._config.node_id, epoch)
         self.active = True
         self._sessions.begin(self._image.brokers.values(), self._clock.monotonic_ms())
-        # The controller before may have been waiting for reports.
+        # The previous controller may have left unclean elections pending; start them again.
         self._waits = {}
         self._append_own(elections.changes_with(self._context(), None))
         self._schedule_sessions()
@@ -186,7 +188,7 @@ class ControllerManager:
         self._on_active()
 
     def stop(self) -> None:
-        """Resign: discard everything uncommitted."""
+        """Deactivate the controller: discard uncommitted state and cancel the timers."""
         if self.active:
             log.info("controller on node %d resigned", self._config.node_id)
         self.active = False
@@ -198,9 +200,10 @@ class ControllerManager:
     # Requests.
 
     def submit(self, request: Request, version: int, on_done: Callable[[Any], None], caller: Caller | None = None) -> None:
-        """Decide; `on_done(response)` is called when what was decided is committed, or refused as NOT_CONTROLLER.
+        """Decide a request, and call `on_done` with the response after the commit, or with an error such as NOT_CONTROLLER.
 
-        `caller`: whose permissions for topics and settings count. One for the whole request is checked before, by the API table.
+        The permissions of `caller` are checked here for each topic and setting. The API table has already checked any permission
+        that covers the whole request.
         """
         if not self.active:
             on_done(refuse(request, ErrorCode.NOT_CONTROLLER))
@@ -219,12 +222,13 @@ class ControllerManager:
                 if isinstance(request, LIVENESS_REQUESTS):
                     held = self._sessions.hold(request.broker_id)
                 if isinstance(request, AlterConfigsRequest | IncrementalAlterConfigsRequest):
-                    # What may lead may have changed.
+                    # The change may have enabled unclean elections for a partition without a leader.
                     self._append_own(leaders.elect_unclean(self._context()))
             elif isinstance(request, BrokerHeartbeatRequest):
-                # A sign of life that changes nothing is answered at once: it must not queue behind the disk.
+                # A heartbeat that changes nothing gets its response at once, so that it never waits for the disk.
                 on_done(result.response)
             else:
+                # The response may depend on records that are appended but not committed yet.
                 self._driver.when_committed(committed)
         except KafkaError as error:
             log.error("failed to append the records of %s: %s", type(request).__name__, error)
@@ -233,12 +237,12 @@ class ControllerManager:
             self._elect_awaited()
 
     def _elect_awaited(self) -> None:
-        """Heartbeats bring the reports of logs, and come often enough to notice the time-out."""
+        """Retry the pending unclean elections. Heartbeats carry their reports, and are frequent enough to notice a timeout."""
         if self._waits and self.active:
             self._append_own(leaders.elect_awaited(self._context()))
 
     def decides(self, request: type[Request]) -> bool:
-        """Whether requests of this kind are decided on here."""
+        """Return whether the controller handles this type of request."""
         return request in DECISIONS or request.API_KEY in LOADED_LATER
 
     def _context(self, caller: Caller | None = None) -> DecisionContext:
@@ -256,6 +260,7 @@ class ControllerManager:
         )
 
     def _append(self, records: Sequence[Record], done: Callable[[ErrorCode], None]) -> None:
+        """Append records to the metadata log and apply them to the uncommitted image. Raises KafkaError if that is refused."""
         unclean = leaders.unclean_elections(records, self._context())
         level = metadata_version(self._image)
         last_offset = self._driver.append([encode_record(record, level) for record in records], done)
@@ -265,7 +270,7 @@ class ControllerManager:
             log.warning("unclean leader election of %s; records that it lacks are lost", election)
 
     def _append_own(self, records: Sequence[Record]) -> bool:
-        """Append the controller's own decisions; False when that fails, and the decision must be repeated later."""
+        """Append records that no request asked for. Return False if that failed, so that the decision must be repeated."""
         if records:
             try:
                 self._append(records, lambda code: None)
@@ -274,7 +279,7 @@ class ControllerManager:
                 return False
         return True
 
-    # Brokers that are gone.
+    # Fencing dead brokers.
 
     def _schedule_sessions(self) -> None:
         deadline = self._sessions.next_deadline()
@@ -296,35 +301,35 @@ class ControllerManager:
         if known is not None and not known.fenced:
             log.warning("fencing broker %d: %s", broker_id, why)
             if not self._append_own(brokers.fence(known, self._context())):
-                return  # The end of its session comes to it again.
+                return  # The session stays, so its expiry tries again.
         self._sessions.close(broker_id)
 
     def doubt(self, broker_id: int) -> None:
-        """A connection with a broker has ended: if another life of it registers now, this one is over."""
+        """Note that a connection with a broker ended. Until its next heartbeat, a new incarnation may register in its place."""
         self._sessions.doubt(broker_id)
 
     def node_down(self, broker_id: int) -> None:
-        """A broker's connections have ended and it accepts no new ones: fence it, unless it has sent a heartbeat since.
+        """Fence a broker that the failure detector reports dead, unless it has sent a heartbeat since its connections ended.
 
-        Such a broker is alive, and only the way to it is blocked, or its name still has the address of its former machine.
+        Such a broker is alive: only the route to it is blocked, or its name still resolves to its former machine.
         """
         if not self.is_heard(broker_id):
             self.fence(broker_id, "its connections have ended and it accepts no new ones")
 
     def is_heard(self, broker_id: int) -> bool:
-        """Whether a broker has a session, and has sent a heartbeat since a connection with it last ended."""
+        """Return whether a broker has a session, and has sent a heartbeat since a connection with it last ended."""
         known = self._image.brokers.get(broker_id)
         return known is not None and self._sessions.is_valid(broker_id, known.epoch, self._clock.monotonic_ms())
 
     def unheard_brokers(self, since_ms: int) -> list[int]:
-        """Unfenced brokers that have not sent a heartbeat to this controller since a (monotonic) time."""
+        """Return the unfenced brokers from which this controller has had no heartbeat since the monotonic time `since_ms`."""
         unfenced = (broker.broker_id for broker in self._image.brokers.values() if not broker.fenced)
         return sorted(one for one in unfenced if not self._sessions.heard_since(one, since_ms))
 
-    # Leaders.
+    # Periodic elections.
 
     def _schedule_elections(self) -> None:
-        """Elect preferred leaders, and unclean ones where that is allowed."""
+        """Start the timers of the preferred-leader elections and the unclean elections."""
         config = self._config
         if config.value("auto.leader.rebalance.enable"):
             self._every("balance", config.value("leader.imbalance.check.interval.seconds") * 1000, leaders.balance)
@@ -337,10 +342,10 @@ class ControllerManager:
 
         self._timers[name] = self._clock.call_at(self._clock.monotonic_ms() + interval_ms, run)
 
-    # Nothing.
+    # No-op records.
 
     def _schedule_no_op(self) -> None:
-        """A record now and then although nothing happens, so that the quorum shows that it can commit (KIP-835)."""
+        """Append a no-op record whenever the log has been idle, to show that the quorum can still commit (KIP-835)."""
         interval_ms = self._config.value("metadata.max.idle.interval.ms")
         end_offset = self._driver.log.log_end_offset
 

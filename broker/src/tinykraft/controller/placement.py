@@ -1,7 +1,7 @@
-"""Assigns the replicas of new partitions: in stripes over the brokers from a random start, unfenced ones first.
+"""Assigns the replicas of new partitions to brokers, round-robin from a random start, with unfenced brokers first.
 
-Each partition's stripe begins one broker further than the one before; when all have had their turn the order is shuffled, so
-that the same brokers do not always follow each other. Source: ``StripedReplicaPlacer``. Not done: racks.
+Each partition starts one broker further than the previous one. After a full round the order is shuffled, so that the same brokers
+do not always share partitions. This corresponds to Kafka's ``StripedReplicaPlacer``, without rack awareness.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -16,7 +16,7 @@ from tinykraft.metadata.records import DIRECTORY_RECORDS_SINCE
 
 
 def place(context: DecisionContext, partitions: int, replication_factor: int) -> list[list[int]]:
-    """The replicas of each new partition. KafkaError(INVALID_REPLICATION_FACTOR) when there are too few brokers."""
+    """Return the replicas of each new partition. Raises KafkaError if there are too few brokers, or all are fenced."""
     usable = context.usable_brokers
     unfenced = [broker_id for broker_id in usable if not context.image.brokers[broker_id].fenced]
     fenced = [broker_id for broker_id in usable if context.image.brokers[broker_id].fenced]
@@ -52,7 +52,7 @@ def _shuffle(brokers: list[int], random: Randomness) -> None:
 
 
 def check_assignment(context: DecisionContext, replicas: list[int]) -> None:
-    """KafkaError when a manual assignment names a broker twice, or one that is not registered."""
+    """Raise KafkaError if a manual assignment is empty, names a broker twice, or names one that is not registered."""
     if not replicas:
         raise KafkaError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, "The manual partition assignment includes an empty replica list.")
     if len(set(replicas)) != len(replicas):
@@ -73,7 +73,7 @@ def _twice(replicas: list[int]) -> int:
 
 
 def new_partition(context: DecisionContext, topic_id: UUID, index: int, replicas: list[int]) -> PartitionRecord:
-    """A partition whose first active replica leads, with all active replicas in its ISR."""
+    """Build a new partition's record: the active replicas are its ISR, and the first leads. Raises KafkaError if none is."""
     isr = [broker_id for broker_id in replicas if is_active(context, broker_id)]
     if not isr:
         raise KafkaError(

@@ -1,6 +1,7 @@
-"""Decisions about client quotas: set and remove the limits of entities. Source: ``ClientQuotaControlManager``.
+"""Decides AlterClientQuotas requests, which set and remove quotas, as Kafka's ``ClientQuotaControlManager`` does.
 
-Kafka's limits that this broker does not enforce are stored all the same, for Apache Kafka. An address is not looked up by name.
+Quotas that this broker does not enforce are stored anyway, for Apache Kafka brokers. An IP entity must be an address: host names
+are not resolved.
 """
 
 import math
@@ -24,7 +25,7 @@ from tinykraft.core import Result
 from tinykraft.metadata.quotas import CLIENT_ID, CONSUMER_BYTE_RATE, IP, PRODUCER_BYTE_RATE, USER, Entity, entity_of
 from tinykraft.principal import address_of
 
-# The highest value of each limit. Where that is a whole number, every value is one.
+# The highest allowed value of each quota. If it is an int, the quota must be a whole number.
 CLIENT_LIMITS: dict[str, float] = {
     PRODUCER_BYTE_RATE: 2**63,
     CONSUMER_BYTE_RATE: 2**63,
@@ -37,7 +38,7 @@ SHOWN_CHARACTERS = 100
 
 
 def alter_quotas(request: AlterClientQuotasRequest, context: DecisionContext) -> Result[Record, AlterClientQuotasResponse]:
-    """All changes of one entity are taken, or none."""
+    """Apply the requested quota changes. Those of one entity are applied all or not at all."""
     times = Counter(entity_of(entry.entity) for entry in request.entries)
     results, records = [], []
     for entry in request.entries:
@@ -71,7 +72,7 @@ def _changes(entry: EntryData, context: DecisionContext) -> list[Record]:
 
 
 def _limits_of(entity: Entity) -> Mapping[str, float]:
-    """The limits that an entity can have. KafkaError when it is none."""
+    """Return the quotas that an entity can have, with their highest values. Raises KafkaError if the entity is invalid."""
     names = dict(entity)
     if not entity:
         raise _invalid("Invalid empty client quota entity")

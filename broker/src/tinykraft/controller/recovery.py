@@ -1,8 +1,9 @@
-"""Whom an unclean election chooses: the replica with the most complete log (docs/adr/0041).
+"""Chooses the replica with the most complete log in an unclean election, to lose as few records as possible (docs/adr/0041).
 
-The log of a partition without a leader does not change, and brokers report its end in their heartbeats. Reports and waits are
-soft state: a new controller gets the reports with the next heartbeats, and waits anew. Leaves out: whether an unclean election
-is allowed at all (`elections`). Source: the unclean recovery of KIP-966, which Apache Kafka 4.3 does not have.
+The log of a partition without a leader does not change, and brokers report its end in their heartbeats. The election waits for
+these reports, up to `unclean.recovery.timeout.ms`. Reports and pending elections exist only in memory: a new controller gets the
+reports with the next heartbeats, and waits again. `elections` decides whether an unclean election is allowed at all. This is the
+unclean recovery of KIP-966, which Apache Kafka 4.3 does not implement.
 """
 
 from collections.abc import Callable, Mapping
@@ -16,30 +17,30 @@ NO_EPOCH = -1
 
 
 def reports(context: DecisionContext, topic: TopicImage, index: int) -> dict[int, LogEnd]:
-    """By replica: where its log ends, if it has said so since the partition lost its leader."""
+    """Return the log end of each replica that has reported one since the partition lost its leader."""
     partition = topic.partitions[index]
     found = {one: context.sessions.log_end(one, topic.topic_id, index, partition.leader_epoch) for one in partition.replicas}
     return {replica: end for replica, end in found.items() if end is not None}
 
 
 def best_at_hand(context: DecisionContext, topic: TopicImage, index: int, acceptable: Callable[[int], bool], usual: int) -> int:
-    """The most complete of those that may lead now. `usual`, Kafka's choice, wins a tie, and when it cannot be compared."""
+    """Return the most complete replica that may lead now. `usual`, Kafka's choice, wins a tie or if it has not reported."""
     ends = {replica: end for replica, end in reports(context, topic, index).items() if acceptable(replica)}
     return _most_complete(ends, usual) if usual in ends else usual
 
 
 def _most_complete(ends: Mapping[int, LogEnd], usual: int) -> int:
-    """The latest epoch, then the longest: a longer log of an earlier epoch ends with records that were never committed."""
+    """Rank by last epoch, then by length: a longer log of an earlier epoch ends with records that were never committed."""
     best = max(ends, key=lambda replica: (ends[replica], replica == usual))
-    # An empty log has no epoch. It begins where everything before was committed, and deleted.
+    # An empty log has no epoch, but all before its offset was committed and then deleted. It wins if that offset is higher.
     emptied = [replica for replica, end in ends.items() if end.epoch == NO_EPOCH and end.offset > ends[best].offset]
     return max(emptied, key=ends.__getitem__, default=best)
 
 
 def begin_wait(context: DecisionContext, topic: TopicImage, index: int, usual: int, *, for_absent: bool) -> Wait:
-    """Note that a partition waits for reports, or goes on waiting."""
+    """Register a pending unclean election and return it. One that is pending in the same leader epoch keeps its start time."""
     partition = topic.partitions[index]
-    # It may be losing its leader by this very decision.
+    # If the partition still has a leader, the current decision removes it, which raises the leader epoch.
     epoch = partition.leader_epoch + (partition.leader != NO_LEADER)
     known = context.waits.get((topic.topic_id, index))
     since_ms = known.since_ms if known is not None and known.leader_epoch == epoch else context.now_ms
@@ -48,7 +49,11 @@ def begin_wait(context: DecisionContext, topic: TopicImage, index: int, usual: i
 
 
 def choose(context: DecisionContext, topic: TopicImage, index: int, acceptable: Callable[[int], bool], wait: Wait) -> int:
-    """The leader; NO_LEADER while a report is missing or the best replica cannot lead yet, until the time-out."""
+    """Return the leader for a pending unclean election, or NO_LEADER to keep waiting.
+
+    After the timeout, or if there is nothing to compare, the best replica that may lead now wins. Until then the election waits
+    for the reports of all awaited replicas, and then for the best of them to become able to lead.
+    """
     awaited = [one for one in topic.partitions[index].replicas if _is_awaited(context, one, acceptable, wait)]
     is_over = context.now_ms - wait.since_ms >= context.config.value(TIMEOUT)
     if is_over or wait.usual not in awaited or len(awaited) == 1:
@@ -61,6 +66,7 @@ def choose(context: DecisionContext, topic: TopicImage, index: int, acceptable: 
 
 
 def _is_awaited(context: DecisionContext, replica: int, acceptable: Callable[[int], bool], wait: Wait) -> bool:
+    """Return whether to wait for a replica: it can report, and is alive or starting, or `wait` includes absent brokers."""
     known = context.image.brokers.get(replica)
     if known is None or not context.sessions.may_report(replica):
         return False
@@ -69,7 +75,7 @@ def _is_awaited(context: DecisionContext, replica: int, acceptable: Callable[[in
 
 
 def describe(context: DecisionContext, topic: TopicImage, index: int) -> str:
-    """What is known of each replica, for the log."""
+    """Describe each replica's reported log end, for a log message."""
     ends = reports(context, topic, index)
     return ", ".join(
         f"broker {one} ends at offset {ends[one].offset} in epoch {ends[one].epoch}"

@@ -1,6 +1,6 @@
-"""Decisions about the passwords of SCRAM users (KIP-554). Source: ``ScramControlManager``.
+"""Decides changes to SCRAM credentials (KIP-554), as Kafka's ``ScramControlManager`` does.
 
-The request has a salted password, with which one could log in. The record has only keys that are derived from it.
+The request carries a salted password, which is enough to log in. The metadata record holds only keys derived from it.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -21,7 +21,7 @@ from tinykraft.metadata.image import MetadataImage
 
 # The metadata version 3.5-IV2.
 SCRAM_SINCE = 11
-# As many as Kafka's controller writes for one request.
+# The limit that Kafka's controller has on the records of one request.
 CHANGES_MAX = 10_000
 SALT_BYTES_MAX = 1024
 Change = ScramCredentialDeletion | ScramCredentialUpsertion
@@ -30,7 +30,7 @@ Change = ScramCredentialDeletion | ScramCredentialUpsertion
 def alter_credentials(
     request: AlterUserScramCredentialsRequest, context: DecisionContext
 ) -> Result[Record, AlterUserScramCredentialsResponse]:
-    """Each user's change succeeds or fails by itself."""
+    """Decide AlterUserScramCredentials. Each user's change succeeds or fails on its own."""
     changes: list[Change] = [*request.deletions, *request.upsertions]
     if len(changes) > CHANGES_MAX:
         error = KafkaError(ErrorCode.POLICY_VIOLATION, f"A request may alter at most {CHANGES_MAX} credentials")
@@ -53,7 +53,7 @@ def refuse_alter(request: AlterUserScramCredentialsRequest, error: KafkaError) -
 
 
 def record_of(change: Change) -> Record:
-    """KafkaError for a change that no cluster accepts."""
+    """Return the metadata record for one change. Raises KafkaError if its name, mechanism or credential is invalid."""
     from tinykraft_wire.client.scram import ITERATIONS_MAX, ITERATIONS_MIN, SCRAMS_BY_CODE  # noqa: PLC0415 - it loads hashes
 
     if not change.name:

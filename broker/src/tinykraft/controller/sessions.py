@@ -1,8 +1,8 @@
-"""Which brokers are alive, as the active controller has heard from them: soft state, never written.
+"""Tracks which brokers are alive, from their heartbeats to the active controller. This state exists only in memory.
 
-A new controller has received no heartbeats, and gives every registered broker a whole session. A broker sends the next request
-after the response, so its session cannot expire while that waits for this controller's disk. Times are monotonic milliseconds.
-Source: ``BrokerHeartbeatManager``, ``BrokerHeartbeatTracker``.
+A new controller has received no heartbeats yet, so it gives every registered broker a full session timeout. A broker sends its
+next request only after the last response, so its session does not expire while that response waits for the controller's disk.
+Times are monotonic milliseconds. This corresponds to Kafka's ``BrokerHeartbeatManager`` and ``BrokerHeartbeatTracker``.
 """
 
 from collections.abc import Iterable
@@ -18,7 +18,7 @@ UNKNOWN_OFFSET = -1
 
 
 class LogEnd(NamedTuple):
-    """The leader epoch of a log's last record, and the offset behind it."""
+    """The leader epoch of a log's last record, and the log end offset."""
 
     epoch: int
     offset: int
@@ -26,22 +26,23 @@ class LogEnd(NamedTuple):
 
 @dataclass(slots=True)
 class BrokerSession:
-    """One life of a broker."""
+    """The session of one incarnation of a broker. `epoch` is its broker epoch, and the timeout runs from `heard_ms`."""
 
     epoch: int
     heard_ms: int
-    # Whether this controller has heard from it at all, or only gives it time to show itself.
+    # False until the first heartbeat to this controller, and again from the loss of a connection until the next one.
     heard: bool = True
-    # How many answers to it wait for a commit.
+    # How many responses to this broker are waiting for a commit.
     unanswered: int = 0
     metadata_offset: int = UNKNOWN_OFFSET
-    # Where the records that moved its leaders away end, once it has asked to shut down.
+    # In controlled shutdown, the offset of the last record that moved leadership away from this broker.
     shutdown_offset: int = UNKNOWN_OFFSET
-    # Of partitions without a leader, by topic id, index and leader epoch; None when its heartbeats are Apache Kafka's.
+    # The log ends of its partitions without a leader, by topic id, index and leader epoch. None for an Apache Kafka broker, which
+    # reports none.
     log_ends: dict[tuple[UUID, int, int], LogEnd] | None = field(default_factory=dict)
 
     def report(self, ends: Iterable[ReplicaLogEnd] | None) -> None:
-        """Each heartbeat has all of them."""
+        """Replace the reported log ends; every heartbeat carries all of them."""
         self.log_ends = None
         if ends is not None:
             self.log_ends = {
@@ -51,23 +52,23 @@ class BrokerSession:
 
 
 class BrokerSessions:
-    """See the module."""
+    """The sessions of all brokers, by broker id. A session expires after `timeout_ms` without a heartbeat."""
 
     def __init__(self, timeout_ms: int) -> None:
         self._timeout_ms = timeout_ms
         self._sessions: dict[int, BrokerSession] = {}
 
     def begin(self, brokers: Iterable[BrokerImage], now_ms: int) -> None:
-        """This controller is active from now on."""
+        """Give every registered broker a new, unconfirmed session, because this controller has just become active."""
         self._sessions = {broker.broker_id: BrokerSession(broker.epoch, now_ms, heard=False) for broker in brokers}
 
     def open(self, broker_id: int, epoch: int, now_ms: int) -> BrokerSession:
-        """A broker has registered."""
+        """Start the session of a broker that has registered."""
         session = self._sessions[broker_id] = BrokerSession(epoch, now_ms)
         return session
 
     def touch(self, broker_id: int, epoch: int, metadata_offset: int, now_ms: int) -> BrokerSession:
-        """A heartbeat came."""
+        """Renew a broker's session for a heartbeat, or open one if there is none for this broker epoch."""
         session = self._sessions.get(broker_id)
         if session is None or session.epoch != epoch:
             session = self.open(broker_id, epoch, now_ms)
@@ -75,24 +76,24 @@ class BrokerSessions:
         return session
 
     def doubt(self, broker_id: int) -> None:
-        """A connection of a broker has ended: it has to be heard again before another life of it is kept away."""
+        """Mark a session as unconfirmed after a lost connection, so that it no longer blocks a new incarnation's registration."""
         session = self._sessions.get(broker_id)
         if session is not None:
             session.heard = False
 
     def close(self, broker_id: int) -> None:
-        """A broker was fenced or forgotten: what it says from now on is news."""
+        """Forget the session of a broker that was fenced, unregistered or shut down. Its next heartbeat opens a new one."""
         self._sessions.pop(broker_id, None)
 
     def hold(self, broker_id: int) -> BrokerSession | None:
-        """Its answer waits for a commit, until `answered`."""
+        """Suspend a session's timeout while a response to the broker waits for a commit. The caller must end the hold."""
         session = self._sessions.get(broker_id)
         if session is not None:
             session.unanswered += 1
         return session
 
     def response_sent(self, session: BrokerSession, now_ms: int) -> None:
-        """It may speak again, and has a whole session to do so."""
+        """End a `hold` because the response was sent, and restart the session's timeout."""
         session.unanswered -= 1
         session.heard_ms = now_ms
 
@@ -100,42 +101,42 @@ class BrokerSessions:
         return not session.unanswered and now_ms - session.heard_ms >= self._timeout_ms
 
     def is_valid(self, broker_id: int, epoch: int, now_ms: int) -> bool:
-        """Whether the broker with this epoch is alive: its session has not expired."""
+        """Return whether the broker with this epoch is known to be alive: its session is confirmed and has not expired."""
         session = self._sessions.get(broker_id)
         if session is None or session.epoch != epoch or not session.heard:
             return False
         return not self._is_silent(session, now_ms)
 
     def heard_since(self, broker_id: int, since_ms: int) -> bool:
-        """Whether a broker was heard at or after a time."""
+        """Return whether a broker's session is confirmed and was renewed at or after `since_ms`."""
         session = self._sessions.get(broker_id)
         return session is not None and session.heard and session.heard_ms >= since_ms
 
     def awaits_any(self, image: MetadataImage, but: int, since_ms: int) -> bool:
-        """Whether an unfenced broker other than `but` is not heard, and was given time to show itself only after `since_ms`."""
+        """Return whether an unfenced broker other than `but` has an unconfirmed session that dates from after `since_ms`."""
         others = (self._sessions.get(one.broker_id) for one in image.brokers.values() if not one.fenced and one.broker_id != but)
         return any(session is not None and not session.heard and session.heard_ms > since_ms for session in others)
 
     def may_report(self, broker_id: int) -> bool:
-        """Whether a broker reports the ends of its logs, for all that is known."""
+        """Return False if the broker's heartbeats have shown that it does not report log ends."""
         session = self._sessions.get(broker_id)
         return session is None or session.log_ends is not None
 
     def log_end(self, broker_id: int, topic_id: UUID, index: int, leader_epoch: int) -> LogEnd | None:
-        """What the present life of a broker has reported of a partition in this leader epoch."""
+        """Return the log end that the broker's current incarnation has reported for a partition in this leader epoch, or None."""
         session = self._sessions.get(broker_id)
         return session.log_ends.get((topic_id, index, leader_epoch)) if session is not None and session.log_ends else None
 
     def expired(self, now_ms: int) -> list[int]:
-        """Brokers that were silent for a whole session, by id."""
+        """Return the ids of the brokers whose session has timed out."""
         return sorted(one for one, session in self._sessions.items() if self._is_silent(session, now_ms))
 
     def next_deadline(self) -> int | None:
-        """When `expired` may say something."""
+        """Return the earliest time at which a session can expire, or None if no timeout is running."""
         waited_for = (session for session in self._sessions.values() if not session.unanswered)
         return min((session.heard_ms + self._timeout_ms for session in waited_for), default=None)
 
     def lowest_active_offset(self, image: MetadataImage) -> int:
-        """What every broker that serves has replayed."""
+        """Return the metadata offset that all brokers have replayed, except those that are fenced or shutting down."""
         active = (b.broker_id for b in image.brokers.values() if not b.fenced and not b.in_controlled_shutdown)
         return min((self._sessions[one].metadata_offset for one in active if one in self._sessions), default=2**63 - 1)

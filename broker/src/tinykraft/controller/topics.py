@@ -1,4 +1,7 @@
-"""Decisions about topics: create, delete, add partitions. Source: ``ReplicationControlManager``."""
+"""Decides CreateTopics, DeleteTopics and CreatePartitions requests, as Kafka's ``ReplicationControlManager`` does.
+
+Each topic of a request succeeds or fails on its own. A `refuse_*` function builds the response that fails all of them.
+"""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -51,7 +54,7 @@ TOO_MANY_PARTITIONS = KafkaError(ErrorCode.POLICY_VIOLATION, "Excessively large 
 
 
 def create_topics(request: CreateTopicsRequest, context: DecisionContext) -> Result[Record, CreateTopicsResponse]:
-    """New topics with their partitions and settings; each topic is decided on its own, one that is named twice is refused."""
+    """Create topics with their partitions and settings. A topic that the request names twice is refused."""
     if sum(_wanted_partitions(topic, context) for topic in request.topics) > PARTITIONS_PER_REQUEST_MAX:
         return Result(refuse_create(request, TOO_MANY_PARTITIONS))
     times = Counter(topic.name for topic in request.topics)
@@ -91,7 +94,7 @@ def refuse_create(request: CreateTopicsRequest, error: KafkaError) -> CreateTopi
 def _create(
     topic: CreatableTopic, context: DecisionContext, flat: Mapping[str, str]
 ) -> tuple[CreatableTopicResult, list[Record]]:
-    """`flat`: the existing topics by their names as `_flat` returns them."""
+    """Return one new topic's result and records, or raise KafkaError. `flat` maps `_flat(name)` to each existing name."""
     _check_name(topic.name, context, flat)
     overrides = _check_configs(topic, context)
     assignments = _assignments(topic, context)
@@ -118,7 +121,7 @@ def _create(
 
 
 def _flat(name: str) -> str:
-    """In the names of metrics a period becomes an underscore: two topics may not differ in that alone."""
+    """Return the name as metrics spell it, with underscores for periods. Two topics may not differ only in that."""
     return name.replace(".", "_")
 
 
@@ -151,7 +154,7 @@ def _check_configs(topic: CreatableTopic, context: DecisionContext) -> dict[str,
 
 
 def _assignments(topic: CreatableTopic, context: DecisionContext) -> list[list[int]]:
-    """The replicas of every partition, as asked for or as placed."""
+    """Return the replicas of each partition: the request's manual assignment, or else an automatic placement."""
     if topic.assignments:
         return _manual_assignments(topic, context)
     if topic.replication_factor == 0 or topic.replication_factor < -1:
@@ -191,7 +194,7 @@ def _manual_assignments(topic: CreatableTopic, context: DecisionContext) -> list
 
 
 def delete_topics(request: DeleteTopicsRequest, context: DecisionContext) -> Result[Record, DeleteTopicsResponse]:
-    """Remove topics by name or by id; one that is named twice is refused. Source: ``ControllerApis.deleteTopics``."""
+    """Delete topics by name or id, as Kafka's ``ControllerApis.deleteTopics`` does. One that is named twice is refused."""
     topics: dict[UUID, None] = {}
     results: list[DeletableTopicResult] = []
     for state, times in Counter(_wanted(request)).items():
@@ -214,7 +217,7 @@ def delete_topics(request: DeleteTopicsRequest, context: DecisionContext) -> Res
 
 
 class _Wanted(NamedTuple):
-    """A topic that is to be deleted: by its name, or by its id."""
+    """A topic to delete, identified by its name or its id."""
 
     name: str | None
     topic_id: UUID = ZERO_UUID
@@ -233,7 +236,7 @@ def refuse_delete(request: DeleteTopicsRequest, error: KafkaError) -> DeleteTopi
 
 
 def _may_see(name: str, context: DecisionContext, *, quiet: bool = False) -> bool:
-    """Whether one who wants to delete a topic may know that it exists."""
+    """Return whether the caller, who wants to delete the topic, may learn that it exists."""
     return context.allows(DELETE_IN_CLUSTER, quiet=True) or context.allows(DESCRIBE_TOPIC, name, quiet=quiet)
 
 

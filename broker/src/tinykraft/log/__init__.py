@@ -1,1 +1,5 @@
-"""Bytes on disk: a partition's log in Kafka's file format, its indexes, producer state, recovery and retention."""
+"""A partition's log on disk, in Kafka's file format: segments, indexes, producer state, recovery, retention and compaction.
+
+Start reading at `partition_log`. Long work is written as generators that yield after each short *step*; `clock.slices` runs them
+in time slices, so that they do not block the event loop.
+"""

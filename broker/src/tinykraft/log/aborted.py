@@ -1,9 +1,9 @@
-"""`<offset>.txnindex`: the transactions that the markers of one segment abort, in Kafka's format.
+"""Reads and writes `<offset>.txnindex`, the index of the transactions that one segment's markers abort, in Kafka's format.
 
-Consumers with read_committed are sent the entries for the records that they fetch, and drop those records themselves.
-Entries are in the order of their markers. They stay on disk; only the newest, not yet written ones are in memory. A segment
-without an aborted transaction has no such file. Leaves out: whether the file is right (`aborted_checkpoint`), building it anew
-(`producer_recovery`). Source: ``TransactionIndex``, ``AbortedTxn``.
+A read_committed consumer is sent the entries for the records that it fetches, and drops the aborted records itself. Entries are
+in the order of their markers. They stay on disk; only the newest, unwritten ones are in memory. A segment without an abort has no
+such file. `aborted_checkpoint` detects a damaged index, and `producer_recovery` rebuilds it. This corresponds to Kafka's
+``TransactionIndex`` and ``AbortedTxn``.
 """
 
 import contextlib
@@ -25,16 +25,16 @@ WINDOW_ENTRIES = 512
 
 
 class AbortedIndex:
-    """See the module. Every method but `append` may raise OSError."""
+    """The transaction index of one segment. Every method but `append` may raise OSError."""
 
     __slots__ = ("_checksum", "_pending", "changes", "durable_changes", "file")
 
     def __init__(self, files: OpenFiles, path: str, *, exists: bool) -> None:
         self.file = LogFile(files, path, exists=exists)
         self._pending = bytearray()
-        # None until it is asked for.
+        # The CRC of all entries; None until it is first needed.
         self._checksum: int | None = None if exists else 0
-        # How often it has changed since it was opened, and how many of these changes whoever fsyncs it has made durable.
+        # The number of changes since the index was opened, and how many of them are fsynced. The caller of fsync sets the latter.
         self.changes = self.durable_changes = 0
 
     @property
@@ -46,7 +46,7 @@ class AbortedIndex:
         return self.durable_changes == self.changes
 
     def append(self, aborted: AbortedTransaction) -> None:
-        """Its marker is in the log already, so a full disk must not lose the entry: it waits for the next flush."""
+        """Add an entry. Its marker is already in the log, so on a full disk it stays buffered until the next flush."""
         entry = ENTRY.pack(VERSION, *aborted)
         self._pending += entry
         self.changes += 1
@@ -57,13 +57,13 @@ class AbortedIndex:
                 self.flush()
 
     def flush(self) -> None:
-        """Write what is pending."""
+        """Write the buffered entries to the file, without an fsync."""
         if self._pending:
             self.file.append([self._pending])
             self._pending.clear()
 
     def collect(self, start_offset: int, end_offset: int, found: list[AbortedTransaction]) -> bool:
-        """Add the transactions that reach into these offsets to `found`; whether no later index can have another."""
+        """Add the transactions that overlap the offset range to `found`. Return True if no later index can have another."""
         for window in self._windows(self._count_before(start_offset)):
             for _, producer_id, first_offset, last_offset, last_stable_offset in ENTRY.iter_unpack(window):
                 if first_offset < end_offset:
@@ -73,7 +73,7 @@ class AbortedIndex:
         return False
 
     def checksum(self) -> int:
-        """Of all its bytes."""
+        """Return the CRC-32C of all entries, written or buffered."""
         if self._checksum is None:
             checksum = 0
             for window in self._windows(0):
@@ -82,12 +82,12 @@ class AbortedIndex:
         return self._checksum
 
     def truncate(self, offset: int) -> None:
-        """Forget the entries whose markers are at `offset` or after it."""
+        """Remove the entries whose markers are at or after `offset`."""
         if (count := self._count_before(offset)) < self.count:
             self._keep(count * ENTRY.size)
 
     def reset(self) -> None:
-        """Forget everything, also what is no whole entry."""
+        """Remove all entries, including an incomplete one at the end of the file."""
         self._keep(0)
 
     def _keep(self, size: int) -> None:
@@ -98,7 +98,7 @@ class AbortedIndex:
         self.changes += 1
 
     def _count_before(self, offset: int) -> int:
-        """How many markers lie before `offset`. A consumer at the end of the log needs one look."""
+        """Return how many markers lie before `offset`. The last entry is tried first, for consumers at the log's end."""
         count = self.count
         if not count or self._marker_offset(count - 1) < offset:
             return count
@@ -113,7 +113,7 @@ class AbortedIndex:
         return int(entry[3])
 
     def _windows(self, number: int) -> Iterator[bytes]:
-        """The bytes from this entry on, some at a time."""
+        """Yield the bytes of the entries from `number` on, in chunks."""
         start, size, step = number * ENTRY.size, self.file.size, WINDOW_ENTRIES * ENTRY.size
         for position in range(start, size, step):
             yield self.file.pread(min(step, size - position), position)

@@ -1,8 +1,9 @@
-"""`txnindex-checkpoint`: by which a start can tell that an index of aborted transactions is missing, torn or damaged.
+"""Maintains `txnindex-checkpoint`, by which recovery detects that a transaction index is missing, torn or damaged.
 
-Kafka's index has no checksum, and a lost one looks like a segment without aborts: consumers would be given aborted records.
-So a log that has had a transaction notes, for each segment, its size and the checksum of its index. A segment that differs from
-the note is indexed anew, whoever has changed it. A lost note costs time, never data. Kafka ignores this file (docs/adr/0055).
+Kafka's index has no checksum, and a lost one looks like a segment without aborts, so consumers would be given aborted records. A
+log that has had a transaction therefore records each segment's size and the checksum of its index. A segment that differs from
+its entry is indexed again, whoever changed it. A lost checkpoint costs time, never data. Apache Kafka ignores this file
+(docs/adr/0055).
 """
 
 from collections.abc import Iterable, Sequence
@@ -14,7 +15,7 @@ from tinykraft.storage.port import ReadError, Storage
 
 
 class AbortedCheckpoint:
-    """See the module. `segments` is the list that the log keeps current. `is_kept`: whether the log has had a transaction."""
+    """The checkpoint of the log with these `segments`. It is written only if the log has had a transaction (`is_kept`)."""
 
     __slots__ = ("_directory", "_segments", "_storage", "is_kept")
 
@@ -29,13 +30,13 @@ class AbortedCheckpoint:
         return f"{self._directory}/{ABORTED_CHECKPOINT}"
 
     def save(self, *, durable: bool = False) -> None:
-        """Note the segments as they are. OSError."""
+        """Write the current size and index checksum of each segment. Raises OSError if the write fails."""
         if self.is_kept:
             lines = [_line(segment) for segment in self._segments if segment.size]
             self._storage.write_atomically(self.path, encode_lines(lines), durable=durable)
 
     def differing(self, segments: Iterable[Segment]) -> list[Segment]:
-        """Those of them that are not as the file says; without a file, all that have records or an index."""
+        """Return the segments that do not match the file; if there is no file, all that have records or an index."""
         noted = set(read_lines(self._storage, self.path) or ())
         return [segment for segment in segments if not _is_as_noted(segment, noted)]
 

@@ -1,7 +1,8 @@
-"""Reads of logs that never wait for the disk on the node's thread.
+"""Runs log reads so that they never block the event loop on the disk.
 
-What is not in memory a worker reads, and whoever needed it begins again. So a client that reads from the start of a large log
-delays nobody else. Leaves out: the records of an answer, which are not read here at all (`file_slice`).
+A read first tries the page cache alone. On a miss, a worker thread reads the missing bytes into the page cache, and the read
+starts again. So a client that reads from the start of a large log delays nobody else. This covers indexes and batch headers; the
+records of a response are read only while they are sent (`file_slice`).
 """
 
 from collections.abc import Callable
@@ -10,13 +11,13 @@ from typing import TypeVar
 from tinykraft.log.open_files import OpenFiles
 from tinykraft.storage.port import File
 
-# A worker reads at least this much around what is missing: a search in an index needs what is near.
+# The worker reads at least this much around a miss, because a search in an index needs the neighbouring entries.
 AROUND_BYTES = 1 << 18
 T = TypeVar("T")
 
 
 class NotCached(Exception):
-    """These bytes of a file are not in memory."""
+    """The requested bytes of a file are not in the page cache."""
 
     def __init__(self, file: File, length: int, position: int) -> None:
         super().__init__(file.path)
@@ -24,13 +25,13 @@ class NotCached(Exception):
 
 
 class CachedReads:
-    """The reads of one request."""
+    """Runs the log reads of one request, and restarts them after each miss of the page cache."""
 
     __slots__ = ("_files", "_read")
 
     def __init__(self, files: OpenFiles) -> None:
         self._files = files
-        # What a worker has read since `run` was called, by path, length and position; with the error when the disk failed.
+        # What the worker has read since `run` was called, by path, length and position, with the error if the read failed.
         self._read: dict[tuple[str, int, int], OSError | None] = {}
 
     @property
@@ -39,9 +40,9 @@ class CachedReads:
         return bool(self._read)
 
     def run(self, look: Callable[[], T], found: Callable[[T], None]) -> None:
-        """Hand what `look` returns to `found`: at once, or when everything that it reads is in memory.
+        """Call the first callback and pass its result to `found`: at once, or when all that it reads is in the page cache.
 
-        `look` may be called many times, so it must change nothing.
+        The first callback may be run many times, so it must have no side effects.
         """
         self._read.clear()
         self._try(look, found)
@@ -69,18 +70,18 @@ class CachedReads:
         try:
             self._files.storage.read_soon(missing.file, length, start, done)
         except OSError:
-            # There is no descriptor for the worker: then it is read here.
+            # There is no file descriptor for the worker, so the next attempt reads on this thread.
             done(None)
 
     def pread(self, file: File, length: int, position: int) -> bytes:
-        """What is in memory. NotCached when a byte is missing, ReadError when the disk has failed to read it."""
+        """Read from the page cache. Raises NotCached on a miss, and ReadError if the worker failed to read these bytes."""
         if self._read:
             key = (file.path, length, position)
             failure = self._read.get(key)
             if failure is not None:
                 raise failure
             if key in self._read:
-                # It was read a moment ago. Some file systems keep nothing in the page cache.
+                # The worker has just read this. Some file systems do not use the page cache, so do not rely on it again.
                 return file.pread(length, position)
         data = file.pread_cached(length, position)
         if len(data) < length and len(data) < file.size - position:

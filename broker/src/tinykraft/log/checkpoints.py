@@ -1,7 +1,8 @@
-"""Kafka's small text files: version, count, lines. Replaced as one step; a broken one counts as absent.
+"""Reads and writes Kafka's checkpoint files: text with a version, a count, and one line for each entry.
 
-What a lost checkpoint costs is work, never data: without a recovery point everything is checked, without a high watermark
-it is found anew, without leader epochs all batch headers are read. Source: ``CheckpointFile``, ``OffsetCheckpointFile``.
+A file is replaced atomically, and a damaged one counts as absent. That costs work but never data: without a recovery point the
+whole log is checked, without a high watermark it is learned again, and without leader epochs all batch headers are read. This
+corresponds to Kafka's ``CheckpointFile`` and ``OffsetCheckpointFile``.
 """
 
 from collections.abc import Callable
@@ -19,12 +20,12 @@ def encode_lines(lines: list[str]) -> bytes:
 
 
 def encode_offsets(offsets: Offsets) -> bytes:
-    """`topic partition offset` lines."""
+    """Encode a checkpoint with one `topic partition offset` line for each partition."""
     return encode_lines([f"{topic} {partition} {offset}" for (topic, partition), offset in sorted(offsets.items())])
 
 
 def read_lines(storage: Storage, path: str) -> list[str] | None:
-    """The lines after version and count; None when the file is absent or not what it says. The last one ends, too."""
+    """Return a checkpoint's entry lines, or None if the file is absent, unreadable or malformed (or lacks its last newline)."""
     try:
         version, count, *lines, rest = storage.read(path).decode().split("\n")
         return lines if version == VERSION and int(count) == len(lines) and not rest else None
@@ -33,7 +34,7 @@ def read_lines(storage: Storage, path: str) -> list[str] | None:
 
 
 def read_offsets(storage: Storage, path: str) -> Offsets:
-    """Empty when the file is absent or any line of it is broken."""
+    """Return the offsets by partition. The result is empty if the file is absent or any line is malformed."""
     offsets: Offsets = {}
     for line in read_lines(storage, path) or []:
         try:
@@ -45,28 +46,28 @@ def read_offsets(storage: Storage, path: str) -> Offsets:
 
 
 class CheckpointWriter:
-    """Replaces checkpoint files off the hot path: the worker fsyncs the new file, then it is renamed.
+    """Replaces checkpoint files in the background: a worker thread fsyncs the new file, which is then renamed.
 
-    One write to a path is under way at a time, and the next has what was wanted last: a slow disk gets no queue of checkpoints.
-    While the disk is full the file stays as it was; the next write tries again.
+    One write per path is in flight, and only the latest content waits behind it, so a slow disk builds up no queue. If the disk
+    is full, the file stays as it was until the next write.
     """
 
     def __init__(self, storage: Storage, on_failure: Callable[[str, OSError], None]) -> None:
         self._storage = storage
         self._on_failure = on_failure
-        # By path: whether what is under way is still wanted, and what comes next.
+        # By path: whether the write in flight is still wanted, and the content to write next.
         self._wanted: dict[str, bool] = {}
         self._next: dict[str, bytes] = {}
 
     def write_now(self, path: str, data: bytes) -> None:
-        """Durable when it returns."""
+        """Replace the file durably before returning, and supersede any background write of it."""
         self._next.pop(path, None)
         if path in self._wanted:
             self._wanted[path] = False
         self._storage.write_atomically(path, data)
 
     def write_soon(self, path: str, data: bytes) -> None:
-        """Durable some time later."""
+        """Replace the file in the background."""
         self._next[path] = data
         if path not in self._wanted:
             self._begin(path)

@@ -1,7 +1,7 @@
-"""Log compaction in the background: one log at a time, the dirtiest first.
+"""Schedules log compaction in the background: one log at a time, the dirtiest first.
 
-Each replica cleans its own copy. Leaves out: what a round does (`cleaning`). The logs of coordinators have a cleaner of
-their own (docs/adr/0052), and snapshots keep the metadata log short. Source: ``LogCleaner``, ``LogCleanerManager``.
+Each replica compacts its own copy. `cleaning` performs a round. The coordinators' logs have their own cleaner (docs/adr/0052),
+and the metadata log is kept short by snapshots. This corresponds to Kafka's ``LogCleaner`` and ``LogCleanerManager``.
 """
 
 import logging
@@ -17,15 +17,15 @@ from tinykraft.log.log_manager import Key, LogManager
 from tinykraft.log.partition_log import PartitionLog
 
 log = logging.getLogger("tinykraft.log")
-# How long a log rests after a round that has failed.
+# The backoff of a log after a failed round.
 RETRY_MS = 600_000
 
 
 class LogCleaner:
-    """See the module. `left_out`: topics that others keep short. Under-replicated partitions keep tombstones and markers.
+    """Compacts the logs of all topics, or of those in `only`, except those in `left_out`.
 
-    `only`: the topics to clean, if not all. `marker_retention_ms`: how long markers stay, if not for delete.retention.ms. A log
-    that is mostly such markers is then cleaned again when their time is over, however little of it is dirty.
+    An under-replicated partition keeps its tombstones and transaction markers. `marker_retention_ms` replaces delete.retention.ms
+    for markers; a log that consists mostly of markers is then compacted again after that time, however little of it is dirty.
     """
 
     def __init__(
@@ -46,7 +46,7 @@ class LogCleaner:
         self._is_under_replicated = is_under_replicated
         self._is_cleaning = False
         self._rests_until_ms: WeakKeyDictionary[PartitionLog, int] = WeakKeyDictionary()
-        # When that is, by the wall clock. Until its first round it is not known what a log has.
+        # The wall time at which each log's markers expire. A log without an entry has had no round yet, and is due at once.
         self._markers_due_ms: WeakKeyDictionary[PartitionLog, int | None] = WeakKeyDictionary()
 
     def clean(self, high_watermark_of: Callable[[Key], int]) -> None:
@@ -75,7 +75,7 @@ class LogCleaner:
         self._slices.add(self._proceed(cleaning, ended))
 
     def _dirtiest(self, high_watermark_of: Callable[[Key], int]) -> tuple[Key, DirtyPart] | None:
-        """The log with the largest dirty part in proportion, of those that have to be cleaned."""
+        """Return the log with the highest dirty ratio among those that are due for compaction, and its dirty part."""
         clock = self._slices.clock
         found = []
         for key, one in self._logs.logs.items():
@@ -95,7 +95,7 @@ class LogCleaner:
         return max(found, key=lambda one: one[1].ratio, default=None)
 
     def _proceed(self, cleaning: Cleaning, ended: Callable[[], None]) -> Iterator[None]:
-        """Step by step, until the disk has to be waited for."""
+        """Run the round's steps until one waits for the disk; its callback schedules the rest. A changed log ends the round."""
         while cleaning.is_as_expected:
             try:
                 wait = next(cleaning.steps)

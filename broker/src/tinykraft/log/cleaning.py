@@ -1,12 +1,14 @@
-"""One round of compaction over one log: it reads the dirty part for the newest offset of each key, then rewrites all segments
-up to there, some at a time.
+"""Performs one round of compaction on one log, in steps that never block on the disk.
 
-Owns: which part is dirty, which segments become one, reading and writing them in steps that never wait for the disk.
-Invariants: the active segment, and what is not durable or not below the last stable offset, is never touched; the last batch of
-a segment stays, if need be without records, so that a segment says how far it reaches; an aborted transaction stays in the index
-as long as one of its batches does. A round ends without harm wherever it is interrupted.
-Leaves out: what stays of a batch (`compaction`), when and which log (`cleaner`), the exchange (`local_log`).
-Source: ``LogCleanerManager.cleanableOffsets``, ``Cleaner.cleanSegments``.
+The first pass reads the dirty part of the log to find the newest offset of each key. The second rewrites all segments up to
+there, merging several into one, and swaps each result in. A round can be interrupted anywhere without harm.
+
+The active segment is never touched, nor is anything that is not fsynced or not below the last stable offset. The last batch of a
+rewritten segment stays, if necessary without records, so that the segment shows how far it reaches. An aborted transaction stays
+in the index as long as one of its batches remains.
+
+`compaction` decides what remains of a batch, `cleaner` picks the log, and `local_log` swaps the segments. This corresponds to
+Kafka's ``LogCleanerManager.cleanableOffsets`` and ``Cleaner.cleanSegments``.
 """
 
 from collections import deque
@@ -28,19 +30,19 @@ from tinykraft.log.producer_state import NO_OFFSET, PRODUCERS_PER_STEP
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import File, FsyncError, OnDone
 
-# What is read of a segment at a time, unless a batch is larger.
+# How much of a segment is read at a time, unless a batch is larger.
 WINDOW_BYTES = 1 << 20
-# They are exchanged for one in a single turn of the event loop.
+# The most segments that are merged into one, since they are all swapped in a single turn of the event loop.
 SEGMENTS_AT_ONCE = 20
-# What a batch costs beside its records, counted in records; and how many batches are written with one system call.
+# The fixed cost of a batch, counted in records; and how many batches are written with one system call.
 RECORDS_PER_BATCH, BATCHES_PER_WRITE = 3, 256
-# Begins what the disk does, and is told whom to call when it is done.
+# A step yields this to wait for the disk: a function that starts the I/O and takes the callback that resumes the round.
 Wait = Callable[[Callable[[], None]], None]
 DiskSteps = Generator[Wait | None, None, None]
 
 
 class DirtyPart(NamedTuple):
-    """What a round would clean: the offsets whose keys are new, and the bytes before and in it."""
+    """The offsets that a round would compact for the first time, with the bytes before them (clean) and in them (dirty)."""
 
     start_offset: int
     end_offset: int
@@ -54,9 +56,10 @@ class DirtyPart(NamedTuple):
 
 
 def dirty_part(log: PartitionLog, high_watermark: int, now_ms: int, *, due_ms: int | None = None) -> DirtyPart | None:
-    """The part of a log that is to be cleaned; None when there is too little. `now_ms` is wall time.
+    """Return the part of a log to compact, or None if too little is dirty. Times are wall times.
 
-    However little is enough when it has a record that was written at `due_ms` or later.
+    The part ends before the first segment that is active, not fsynced, not stable or younger than min.compaction.lag.ms. It must
+    exceed min.cleanable.dirty.ratio, unless it is older than max.compaction.lag.ms or has a record from `due_ms` or later.
     """
     start = max(log.first_dirty_offset, log.log_start_offset)
     bound = min(log.last_stable_offset(high_watermark), log.persisted_end_offset)
@@ -81,7 +84,7 @@ def dirty_part(log: PartitionLog, high_watermark: int, now_ms: int, *, due_ms: i
 
 
 class Cleaning:
-    """See the module. Do the `steps` one by one, as long as the log `is_as_expected`; they raise OSError and KafkaError."""
+    """One round of compaction. Run `steps` one by one while `is_as_expected` holds; they may raise OSError and KafkaError."""
 
     def __init__(
         self,
@@ -94,7 +97,7 @@ class Cleaning:
         marker_retention_ms: int | None = None,
     ) -> None:
         self.log = log
-        # When the steps are done: see `Compaction`.
+        # Set when the round ends: the size of the remaining markers whose transactions have no batch left.
         self.spare_marker_bytes = 0
         self._keeps_tombstones = keeps_tombstones
         self._marker_retention_ms = marker_retention_ms
@@ -102,7 +105,7 @@ class Cleaning:
         self._files = files
         self._part = part
         self._now_ms = now_ms
-        # The segments of the log when nobody else has changed it, and how often it was cut.
+        # The segments that the log should begin with, and its count of truncations, to detect changes by others.
         self._segments = [segment for segment in log.segments[:-1] if segment.base_offset < part.end_offset]
         self._cuts = log.durability.cuts
         # The segment that is being written.
@@ -111,13 +114,13 @@ class Cleaning:
 
     @property
     def is_as_expected(self) -> bool:
-        """Whether the log is open and still compacted, and nobody has cut it or removed segments meanwhile."""
+        """Whether the round may go on: the log is open and still compacted, and was not truncated and lost no segment."""
         log = self.log
         is_cut = log.durability.closed or log.durability.cuts != self._cuts
         return compacts(log.config) and not is_cut and log.segments[: len(self._segments)] == self._segments
 
     def discard(self) -> None:
-        """Remove what was not finished. A log that is closed may belong to another one: the next start removes it there."""
+        """Delete the unfinished segment. A closed log's directory may be another log's by now, so then the next start does it."""
         if self._cleaned is not None and not self.log.durability.closed:
             self._cleaned.remove()
         elif self._cleaned is not None:
@@ -135,6 +138,7 @@ class Cleaning:
             if len(epochs) % PRODUCERS_PER_STEP == 0:
                 yield None
         ends = [*(segment.base_offset for segment in self._segments[1:]), self._part.end_offset]
+        # First pass: map each key to its newest offset, as far as the map has room.
         for segment, end in zip(tuple(self._segments), ends, strict=True):
             if end > self._part.start_offset and not newest.is_full:
                 yield from self._read(segment, partial(self._take_keys, newest))
@@ -149,6 +153,7 @@ class Cleaning:
             epochs=epochs,
             marker_retention_ms=self._marker_retention_ms,
         )
+        # Second pass: rewrite every segment that begins before the end of the map.
         due = deque(segment for segment in self._segments if segment.base_offset < newest.end_offset)
         while due:
             yield from self._rewrite(due, compaction)
@@ -159,7 +164,7 @@ class Cleaning:
         return newest.add(header, batch, is_aborted=self._aborted.find(header) is not None)
 
     def _read(self, segment: Segment, take: Callable[[BatchHeader, Buffer], Iterator[None]]) -> DiskSteps:
-        """Hand all batches of a segment to `take`."""
+        """Pass every batch of a segment to `take`. Raises CorruptBatch if one is damaged."""
         position, length, cost = 0, WINDOW_BYTES, 0
         while position < segment.size:
             yield from _waited(partial(self._files.storage.read_soon, segment.log.get(), length, position))
@@ -169,7 +174,7 @@ class Cleaning:
                 check_crc(batch, header)
                 yield from take(header, batch)
                 position += header.size
-                # Nobody knows beforehand how much a compressed batch holds.
+                # The decompressed size is not known in advance, so a compressed batch counts as a whole step.
                 cost += RECORDS_PER_STEP if header.codec else RECORDS_PER_BATCH + header.records_count
                 if cost >= RECORDS_PER_STEP:
                     cost = 0
@@ -181,7 +186,7 @@ class Cleaning:
                     raise CorruptBatch(f"{segment.log.path} has no whole batch at {position}")
 
     def _rewrite(self, due: deque[Segment], compaction: Compaction) -> DiskSteps:
-        """Write what remains of the next segments into a new one, as many as it can hold, and let it take their place."""
+        """Merge what remains of the next segments in `due` into one new segment, fsync it, and swap it in."""
         config, directory, base_offset = self.log.config, self.log.directory, due[0].base_offset
         cleaned = self._cleaned = Segment(
             self._files,
@@ -208,7 +213,7 @@ class Cleaning:
         cleaned.indexes_durable = True
         if cleaned.aborted is not None:
             cleaned.aborted.durable_changes = cleaned.aborted.changes
-        # From now on these files may be the only copy.
+        # From here on these files may be the only copy, so `discard` must not delete them.
         self._cleaned = None
         self.log.replace(group, cleaned)
         first = self._segments.index(group[0])
@@ -216,7 +221,7 @@ class Cleaning:
         yield from _waited(lambda done: self._files.storage.fsync_soon((), done, [directory]))
 
     def _has_room(self, cleaned: Segment, segment: Segment) -> bool:
-        """Whether another segment fits in, even if all of it remains."""
+        """Return whether `segment` fits into the new one even if compaction removes nothing from it."""
         config, segments = self.log.config, self.log.segments
         end_offset = segments[segments.index(segment) + 1].base_offset
         return (
@@ -227,7 +232,7 @@ class Cleaning:
         )
 
     def _write(self, output: "_Output", compaction: Compaction, header: BatchHeader, batch: Buffer) -> Iterator[None]:
-        """Write what remains of a batch."""
+        """Write what remains of a batch, and keep an abort in the index while its transaction has batches left."""
         aborted = self._aborted.find(header)
         if aborted is not None and header.is_control and compaction.has_remains(header.producer_id):
             output.segment.add_aborted(aborted)
@@ -237,7 +242,7 @@ class Cleaning:
             output.add(remains)
 
     def _fsync(self, files: Iterable[File], done: OnDone) -> None:
-        """Of new files: when that fails for lack of room, nothing else is lost."""
+        """Fsync the new files. Nothing else depends on them, so a lack of space here does not fail the log directory."""
 
         def synced(error: OSError | None) -> None:
             done(OSError(error.errno, error.strerror, error.filename) if isinstance(error, FsyncError) else error)
@@ -246,7 +251,7 @@ class Cleaning:
 
 
 class _Output:
-    """The batches for a cleaned segment; small ones are written together. `gone`: the last one, when nothing remains of it."""
+    """Buffers the batches of a new segment for larger writes. `gone` is the header of the last batch if it was dropped whole."""
 
     def __init__(self, segment: Segment) -> None:
         self.segment = segment
@@ -255,7 +260,7 @@ class _Output:
         self._size = 0
 
     def add(self, batch: Buffer) -> None:
-        # A view would keep its whole window in memory.
+        # Copy it: a view would keep its whole read window in memory.
         self._batches.append(bytes(batch))
         self._size += len(batch)
         if len(self._batches) >= BATCHES_PER_WRITE or self._size >= WINDOW_BYTES:
@@ -268,7 +273,7 @@ class _Output:
 
 
 def _waited(begin: Callable[[OnDone], None]) -> DiskSteps:
-    """Wait for the disk. OSError when it has failed."""
+    """Start an I/O operation, and yield until it has finished. Raises OSError if it failed."""
     failures: list[OSError] = []
 
     def wait(resume: Callable[[], None]) -> None:

@@ -1,11 +1,13 @@
-"""What compaction keeps of a log: the newest record of each key, and a tombstone for `delete.retention.ms` after that.
+"""Decides what compaction keeps: the newest record of each key, and a tombstone for `delete.retention.ms` more.
 
-`NewestOffsets` learns from the dirty part of a log where the newest record of each key is, `Compaction` says what remains of each
-batch. Both work in steps (`clock.slices`). Offsets never change. Records without a key do not stay, as in Kafka.
-Records of aborted transactions go, and replace nothing. A marker is like a tombstone once no batch of its transaction is left.
-All batches are below the last stable offset, so a transaction that is not aborted is committed.
-Leaves out: which part is dirty, reading and writing files (`cleaning`).
-Source: ``Cleaner``, ``CleanedTransactionMetadata``, ``MemoryRecords.filterTo``.
+`NewestOffsets` maps each key of the log's dirty part to its newest offset, and `Compaction` filters each batch with that map.
+Both work in steps (`clock.slices`). Offsets never change, and records without a key are dropped, as in Kafka.
+
+Records of aborted transactions are dropped and replace nothing. All batches here are below the last stable offset, so every other
+transaction is committed. A marker is treated like a tombstone once no batch of its transaction is left.
+
+`cleaning` chooses the dirty part and does the I/O. This corresponds to Kafka's
+``Cleaner``, ``CleanedTransactionMetadata`` and ``MemoryRecords.filterTo``.
 """
 
 from bisect import bisect_left
@@ -21,18 +23,18 @@ from tinykraft.log.decoding import decoded, paced
 from tinykraft.log.producer_state import NO_OFFSET
 from tinykraft.log.transactions import AbortedTransaction
 
-# The keys that one round can take in, about 150 bytes each. What is behind them waits for the next round.
+# The most keys that one round maps, at about 150 bytes each. The records after them wait for the next round.
 KEYS_MAX = 250_000
 # Longer keys are represented by a hash of this size.
 HASH_BYTES = 16
-# The latest time that a batch can name.
+# The largest timestamp that a batch header can hold.
 LATEST_MS = 2**63 - 1
-# For how many offsets the aborted transactions are in memory at a time.
+# Aborted transactions are loaded for this many offsets at a time.
 ABORTED_OFFSETS = 2_000
 
 
 class AbortedLookup:
-    """Which aborted transaction a batch belongs to. `among`: see `PartitionLog.aborted_among`."""
+    """Finds the aborted transaction that a batch belongs to. `among` returns those that overlap a range of offsets."""
 
     def __init__(self, among: Callable[[range], list[AbortedTransaction]]) -> None:
         self._among = among
@@ -40,7 +42,7 @@ class AbortedLookup:
         self._by_producer: dict[int, list[AbortedTransaction]] = {}
 
     def find(self, header: BatchHeader) -> AbortedTransaction | None:
-        """Of records, or of a marker."""
+        """Return the aborted transaction of a data batch or a marker, or None if it is not part of one."""
         if not header.is_transactional:
             return None
         offset = header.last_offset
@@ -54,7 +56,7 @@ class AbortedLookup:
 
 
 class NewestOffsets:
-    """The newest offset of each key among the records from `start_offset` to `end_offset`, which grows with every batch."""
+    """The offset map: the newest offset of each key from `start_offset` to `end_offset`, which advances with every batch."""
 
     def __init__(self, start_offset: int, keys_max: int = KEYS_MAX) -> None:
         self.start_offset = self.end_offset = start_offset
@@ -63,7 +65,7 @@ class NewestOffsets:
         self._newest: dict[bytes, int] = {}
 
     def add(self, header: BatchHeader, batch: Buffer, *, is_aborted: bool = False) -> Iterator[None]:
-        """Take in the next batch, or the beginning of it when there is no room for more keys."""
+        """Map the keys of the next batch. If the map fills up, `end_offset` may stop in the middle of the batch."""
         if self.is_full:
             return
         if header.last_offset >= self.end_offset and not (is_aborted or header.is_control):
@@ -79,22 +81,21 @@ class NewestOffsets:
         self._fill()
 
     def _fill(self) -> bool:
-        """Take in nothing more when there is no room for further keys: whether it is so."""
+        """Set `is_full` if the map has reached its limit, and return it."""
         self.is_full = len(self._newest) >= self._keys_max
         return self.is_full
 
     def has_newer(self, key: bytes, offset: int) -> bool:
-        """Whether the record of this key at `offset` is replaced by a newer one."""
+        """Return whether a newer record replaces the record of this key at `offset`."""
         return self._newest.get(_digest(key), NO_OFFSET) > offset
 
 
 class Compaction:
-    """What remains of the batches of a log, asked in their order.
+    """Filters the batches of a log, which must be passed to `compact` in offset order.
 
-    `last_offsets`: the last batch of each producer that is active, by id; `NO_OFFSET` when only its marker is known.
-    `epochs`: their epochs. `marker_retention_ms`: how long markers stay, if not as long as tombstones.
-    `keeps_tombstones`: and markers. A replica may not have fetched them yet, and would keep the deleted values, or an open
-    transaction, for ever.
+    `last_offsets` has the last offset of each active producer, or `NO_OFFSET` if only its marker is known, and `epochs` their
+    epochs. `marker_retention_ms` replaces `delete_retention_ms` for markers. `keeps_tombstones` keeps expired tombstones and
+    markers: a replica that has not fetched them yet would otherwise keep a deleted value, or an open transaction, for ever.
     """
 
     def __init__(
@@ -116,14 +117,18 @@ class Compaction:
         self._new_horizon_ms = min(now_ms + delete_retention_ms, LATEST_MS)
         self._marker_horizon_ms = self._new_horizon_ms if marker_retention_ms is None else now_ms + marker_retention_ms
         self._hastens_markers = marker_retention_ms is not None
-        # Of the markers that remain though no batch of their transactions does.
+        # The size of the markers that remain although no batch of their transaction does.
         self.spare_marker_bytes = 0
-        # Producers of which a batch remains since their last marker, even an empty one: a start reads it as an open transaction.
+        # Producers with a remaining batch since their last marker. Even an empty one opens a transaction during recovery.
         self._in_transaction: set[int] = set()
 
     def compact(self, header: BatchHeader, batch: Buffer, *, is_aborted: bool = False) -> Steps[Buffer | None]:
-        """What remains of a batch; None when nothing does."""
-        # A horizon in the dirty part was copied from another replica. Here, readers can see the deleted values until this round.
+        """Return what remains of a batch, or None if nothing does.
+
+        Tombstones go in two rounds (KIP-534): the first stamps their batch with a delete horizon, and one after that time drops
+        them. A batch that loses all records stays as an empty one if it is its producer's last.
+        """
+        # Ignore a horizon in the dirty part: it was copied from another replica, and here the deleted values still exist.
         horizon_ms = header.delete_horizon_ms if header.next_offset <= self._newest.start_offset else None
         expired = horizon_ms is not None and horizon_ms <= self._now_ms and not self._keeps_tombstones
         if header.is_control:
@@ -148,6 +153,7 @@ class Compaction:
     def _compact_marker(
         self, header: BatchHeader, batch: Buffer, horizon_ms: int | None, *, expired: bool
     ) -> Steps[Buffer | None]:
+        """Return what remains of a marker. It gets a delete horizon once its transaction has no batch left, and then expires."""
         is_needed = self.has_remains(header.producer_id)
         self._in_transaction.discard(header.producer_id)
         if not header.records_count or (expired and not is_needed):
@@ -157,7 +163,7 @@ class Compaction:
         elif horizon_ms is None and header.next_offset <= self._newest.end_offset:
             horizon_ms = self._marker_horizon_ms
         elif horizon_ms is not None and self._hastens_markers:
-            # Apache Kafka may have given it a day.
+            # Apache Kafka may have set a later horizon, of one day by default.
             horizon_ms = min(horizon_ms, self._marker_horizon_ms)
         self.spare_marker_bytes += 0 if is_needed else header.size
         if horizon_ms == header.delete_horizon_ms:
@@ -165,7 +171,7 @@ class Compaction:
         return (yield from _rebuilt(header, list(iter_records(batch, header)), horizon_ms))
 
     def emptied(self, header: BatchHeader) -> bytes:
-        """The batch stays without its records."""
+        """Return the batch without its records, and note that it remains in the log."""
         self._note_remaining(header)
         return empty_batch(header)
 
@@ -174,7 +180,7 @@ class Compaction:
             self._in_transaction.add(header.producer_id)
 
     def has_remains(self, producer_id: int) -> bool:
-        """Whether a batch remains of the transaction that the producer's next marker ends."""
+        """Return whether a batch remains of the transaction that this producer's next marker ends."""
         return producer_id in self._in_transaction
 
     def _stays(self, record: Record, *, expired: bool) -> bool:
@@ -185,7 +191,7 @@ class Compaction:
         return record.value is not None or not expired
 
     def _is_last_of_producer(self, header: BatchHeader) -> bool:
-        """Whether a restarted broker needs this batch to know the producer's epoch, and which sequence number comes next."""
+        """Return whether recovery needs this batch to learn the producer's epoch and next sequence number."""
         last = self._last_offsets.get(header.producer_id)
         if last == NO_OFFSET and header.is_control:
             return self._epochs.get(header.producer_id, header.producer_epoch) == header.producer_epoch
@@ -202,5 +208,5 @@ def _rebuilt(header: BatchHeader, records: list[Record], delete_horizon_ms: int 
 
 
 def _digest(key: bytes) -> bytes:
-    """The key, or a hash that no key has which is kept as it is."""
+    """Return a short key itself, and a hash of a long one. The lengths differ, so a hash never equals a short key."""
     return key if len(key) < HASH_BYTES else blake2b(key, digest_size=HASH_BYTES).digest()

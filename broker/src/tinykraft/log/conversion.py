@@ -1,7 +1,7 @@
-"""Gives a client's batch the codec that `compression.type` of its topic asks for. Source: ``LogValidator``.
+"""Recompresses a client's batch with the codec that its topic's `compression.type` requires, as Kafka's ``LogValidator`` does.
 
 Only the codec, the length and the checksum change. The records are not decoded (docs/adr/0001), so producer id, sequence numbers,
-timestamps and headers stay as they are. Leaves out: batches of followers and of compaction, which keep their codec.
+timestamps and headers stay as they are. Batches from replication and compaction keep their codec.
 """
 
 from typing import NamedTuple
@@ -14,7 +14,7 @@ from tinykraft.clock.slices import Steps
 from tinykraft.log.decoding import decompressed
 from tinykraft.log.log_config import LogConfig
 
-# Higher levels need up to 700 MB for one batch, and clearing them would hold the loop for a second.
+# Higher levels need up to 700 MB for one batch, and clearing that memory would block the event loop for a second.
 ZSTD_LEVEL_MAX = 19
 
 
@@ -26,7 +26,7 @@ class Compression(NamedTuple):
 
 
 def compression_of(config: LogConfig) -> Compression | None:
-    """None when batches are stored as their producers sent them."""
+    """Return the topic's codec and level, or None if batches are stored as their producers sent them."""
     return {
         "producer": None,
         "uncompressed": Compression(NONE),
@@ -38,7 +38,7 @@ def compression_of(config: LogConfig) -> Compression | None:
 
 
 def convert(batch: Buffer, header: BatchHeader, target: Compression, max_message_bytes: int) -> Steps[tuple[BatchHeader, Buffer]]:
-    """The batch with another codec. KafkaError when it cannot be decompressed, or has become too large."""
+    """Return the header and batch with the `target` codec. Raises KafkaError if it cannot be decompressed or gets too large."""
     records = yield from decompressed(batch, header)
     converted = bytearray(HEADER_SIZE)
     for number, part in enumerate(compress_in_parts(target.codec, records, target.level)):

@@ -1,6 +1,6 @@
-"""The bounds of decoding clients' records: how many in one step (`clock.slices`), and for how many requests at a time.
+"""Decompresses and decodes clients' records in short steps (`clock.slices`), and sets the limits for that work.
 
-A batch of one megabyte has ten thousand records, and a compressed one may have millions.
+A batch of one megabyte can have ten thousand records, and a compressed one millions: too many for one turn of the event loop.
 """
 
 from collections.abc import Iterable, Iterator
@@ -11,17 +11,17 @@ from tinykraft_wire.record.records import Record, read_records
 
 from tinykraft.clock.slices import Steps
 
-# Records that take less than a millisecond. A record header costs about as much as a record, and so do `BYTES_PER_RECORD`.
+# A step of this many records takes less than a millisecond. A record header counts as a record, and so do `BYTES_PER_RECORD`.
 RECORDS_PER_STEP = 100
 BYTES_PER_RECORD = 8192
-# What is decompressed in one step; more takes a thread.
+# The most that is decompressed in one step. A larger batch goes to the thread of `decompressor`.
 DECOMPRESSED_PER_STEP_BYTES = 2 << 20
-# Requests that decode records at the same time. Each holds one decompressed batch in memory.
+# The most requests that decode records at the same time. Each holds one decompressed batch in memory.
 DECODING_REQUESTS_MAX = 4
 
 
 def decompressed(batch: Buffer, header: BatchHeader) -> Steps[bytes | memoryview]:
-    """The records of a batch, still encoded. CompressionError."""
+    """Return a batch's records, decompressed but still encoded. Raises CompressionError if they cannot be decompressed."""
     payload = memoryview(batch)[HEADER_SIZE : header.size]
     if header.codec == NONE:
         return bytes(payload) if len(payload) <= DECOMPRESSED_PER_STEP_BYTES else payload
@@ -33,12 +33,12 @@ def decompressed(batch: Buffer, header: BatchHeader) -> Steps[bytes | memoryview
 
 
 def decoded(batch: Buffer, header: BatchHeader) -> Steps[Iterator[tuple[Record, bool]]]:
-    """The records of a batch, `paced`. In a large batch their values are views, not copies."""
+    """Return an iterator of a batch's records, as `paced` yields them. In a large batch the values are views, not copies."""
     return paced(read_records((yield from decompressed(batch, header)), header))
 
 
 def paced(records: Iterable[Record]) -> Iterator[tuple[Record, bool]]:
-    """Each record, and whether it ends a step."""
+    """Yield (record, ends_step), where `ends_step` tells the caller to yield to the event loop."""
     cost = 0
     for record in records:
         cost += 1 + len(record.headers) + (len(record.key or b"") + len(record.value or b"")) // BYTES_PER_RECORD

@@ -1,7 +1,7 @@
-"""Decompresses a large batch on a thread, because the codecs cannot pause. They release the interpreter lock meanwhile.
+"""Decompresses large batches on a thread, because a codec cannot pause. The codecs release the GIL while they work.
 
-Whoever needs the records waits in steps (`clock.slices`). Only the number of these steps depends on the thread, not their result.
-Bound: one thread for the process; the callers bound how many batches wait for it (`decoding`).
+The caller waits in steps (`clock.slices`), so the thread's speed affects only the number of steps, not the result. The process
+has one such thread, and `decoding` limits how many batches wait for it.
 """
 
 import mmap
@@ -16,7 +16,7 @@ _thread = ThreadPoolExecutor(1, "decompress")
 
 
 def decompress_aside(codec: int, data: Buffer) -> Steps[memoryview]:
-    """As `decompress`."""
+    """Decompress `data` on the thread, yielding until it is done. Errors of the codec are raised here."""
     job = _thread.submit(_decompress, codec, data)
     try:
         yield
@@ -30,6 +30,6 @@ def decompress_aside(codec: int, data: Buffer) -> Steps[memoryview]:
 
 
 def _decompress(codec: int, data: Buffer) -> memoryview:
-    # Unlike a bytearray, a map need not be cleared, which would hold the lock, and takes memory only where it is written to.
+    # Unlike a bytearray, an anonymous map is not cleared under the GIL, and takes memory only where it is written.
     out = memoryview(mmap.mmap(-1, DECOMPRESSED_BYTES_MAX, flags=mmap.MAP_PRIVATE))
     return out[: decompress_into(codec, data, out)]

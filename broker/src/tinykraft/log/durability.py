@@ -1,9 +1,11 @@
-"""What of one log is durable, and making more of it so: fsyncs off the loop, the recovery point, the checkpoint of the epochs.
+"""Tracks how much of one log is durable, and runs its fsyncs on a worker thread.
 
-Invariants: one fsync is in flight, the next covers all who came meanwhile; the recovery point is passed only by what is durable
-with its indexes and epochs, so a start after a crash trusts what lies below it unseen; a truncation takes back what it cuts off.
-Logs take turns (`open_files`), so that a thousand that have grown need neither a thousand descriptors nor one long job.
-Source: ``UnifiedLog.flush``, ``LogManager``.
+One fsync is in flight, and the next covers all callers that came meanwhile (group commit). `persisted_end_offset` says how far
+the records are fsynced. The recovery point advances only when their indexes and leader epochs are fsynced too, because recovery
+after a crash does not check what lies below it. A truncation lowers both.
+
+Only a few logs fsync at a time (`open_files`), so a thousand logs that have grown need neither a thousand file descriptors nor
+one long job. This corresponds to Kafka's ``UnifiedLog.flush`` and the flushing in ``LogManager``.
 """
 
 import posixpath
@@ -19,17 +21,18 @@ from tinykraft.log.open_files import LogFile, OpenFiles
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import File
 
-# How many segments one round of fsyncs covers: each needs up to four descriptors until it is done.
+# The most segments in one round of fsyncs. Each needs up to four file descriptors until the round is done.
 SEGMENTS_PER_FLUSH = 8
 OnDurable = Callable[[OSError | None], None]
-# Indexes of aborted transactions, each with the number of its changes that are written.
+# Transaction indexes, each with the number of its changes that were written before the fsync.
 WrittenAborted = dict[AbortedIndex, int]
 
 
 class Durability:
-    """See the module. `segments`, `epochs` and `end_offset()` are the log's, which keeps them current.
+    """The durability state of one log. `segments`, `epochs` and `end_offset()` are live views of that log.
 
-    `on_error` hears of a write or an fsync that failed, `on_cut` of a recovery point that went back.
+    `clean` means that it was closed cleanly, so all of it is durable. `on_error` is called when a write or an fsync fails, and
+    `on_cut` when a truncation lowers the recovery point.
     """
 
     def __init__(
@@ -53,52 +56,52 @@ class Durability:
         self._end_offset = end_offset
         self._on_error = on_error
         self._on_cut = on_cut
-        # What of the log survives the death of the machine.
+        # The offset up to which the records survive a power cut.
         self.persisted_end_offset = self._end_offset() if clean else min(recovery_point, self._end_offset())
-        # Kept in recovery-point-offset-checkpoint.
+        # `LogManager` stores this in recovery-point-offset-checkpoint.
         self.recovery_point = self.persisted_end_offset
         self._flushing = False
-        # What the fsync in flight will have made durable; a truncation meanwhile lowers it.
+        # The offset that the fsync in flight will have made durable. A truncation meanwhile lowers it.
         self._flush_target = 0
-        # Who waits for the fsync after the one in flight; the callers have one call under way each.
+        # The callbacks that wait for the next fsync. Each caller has one call pending at most, which bounds the list.
         self._waiting: list[OnDurable] = []
-        # Those of them that are urgent.
+        # The waiting callbacks that are urgent.
         self._urgent: set[OnDurable] = set()
-        # How often files that a start needs were made, replaced or removed, and how many of these changes are durable.
+        # How often files that recovery needs were created, replaced or removed, and how many of these changes are durable.
         self._name_changes, self._durable_name_changes = 1, 0
         # Sealed segments whose index files were not fsynced yet, oldest first.
         self._loose_indexes = [segment for segment in self._segments[:-1] if not segment.indexes_durable]
-        # Whether the checkpoint of the epochs on disk says the same as `epochs`, and how often it was written.
+        # Whether the leader epoch checkpoint is durable and equal to `epochs`, and how often it was written.
         self._epochs_durable = clean and not self._epochs.dirty
         self._epochs_written = 0
-        # Whether the names of the directory and its small files are durable. A clean stop leaves out a log that is empty.
+        # Whether the directory entry and the topic id are durable. A clean shutdown does not fsync an empty log.
         self._names_durable = clean and self._end_offset() > 0
-        # The oldest segment, by its base offset, that may be longer on a disk that loses its power: cut, and not fsynced since.
+        # The base offset of the oldest segment that was truncated and not fsynced since. A power cut may restore its tail.
         self._shortened = None if clean else self._cut_in_an_earlier_incarnation()
-        # How often something was cut off since the start, and how many of these cuts are durable.
+        # The number of truncations since the log was opened, and how many of them are durable.
         self.cuts = self._durable_cuts = 0
         self.closed = False
 
     def _cut_in_an_earlier_incarnation(self) -> int | None:
-        """A segment that ends at the recovery point may have been cut there, and nobody knows of an fsync."""
+        """Return the base offset of a segment that ends at the recovery point: it may have been truncated without an fsync."""
         ends = [*(segment.base_offset for segment in self._segments), self._end_offset()]
         return next((base for base, end in pairwise(ends) if end == self.recovery_point), None)
 
-    # What the log does.
+    # Notifications from the log.
 
     def sealed(self, segment: Segment) -> None:
-        """A segment is closed; its indexes are complete."""
+        """Note that a segment was rolled, so its complete indexes must be fsynced."""
         self._name_changes += 1
         self._loose_indexes.append(segment)
 
     def dropped(self, segment: Segment) -> None:
-        """A segment is gone, or is the active one again."""
+        """Note that a segment was removed, or became the active one again."""
         self._name_changes += 1
         if segment in self._loose_indexes:
             self._loose_indexes.remove(segment)
 
     def cut_back(self, end_offset: int) -> None:
-        """The log ends earlier now. What a start would trust must be taken back before anything else stands there."""
+        """Note a truncation. The recovery point must go back before other records are written at those offsets."""
         self.cuts += 1
         base = self._segments[-1].base_offset
         self._shortened = base if self._shortened is None else min(base, self._shortened)
@@ -109,11 +112,11 @@ class Durability:
             self._on_cut()
 
     def epochs_changed(self) -> None:
-        """The checkpoint lacks an epoch; its first records, or the next flush, write it."""
+        """Note a new leader epoch. Its first records, or the next flush, write it to the checkpoint."""
         self._epochs_durable = False
 
     def save_epochs(self) -> bool:
-        """Replace the checkpoint, to be fsynced by the next flush; False when that must try again."""
+        """Write the leader epoch checkpoint, which the next flush fsyncs. Return False if that failed; the flush retries."""
         self._epochs_durable = False
         self._epochs_written += 1
         self._name_changes += 1
@@ -130,13 +133,13 @@ class Durability:
 
     @property
     def needs_flush(self) -> bool:
-        """Whether something of the log would not survive the death of the machine, or is not noted as such."""
+        """Whether the log has records past its recovery point, or a truncation that is not durable."""
         return self.recovery_point < self._end_offset() or self._durable_cuts < self.cuts
 
     def flush_soon(self, done: OnDurable, *, urgent: bool = False) -> None:
-        """fsync on the worker what was appended before this call.
+        """Fsync everything appended so far on the worker thread, then call `done` with None or the error.
 
-        An `urgent` one goes ahead of other logs, and leaves the directory out while the log's own files keep their names.
+        An `urgent` flush gets priority over other logs, and skips the directory's fsync if none of the log's files was renamed.
         """
         self._waiting.append(done)
         if urgent:
@@ -151,15 +154,18 @@ class Durability:
         self._files.flush_queue.ask(self._flush, urgent=bool(self._urgent))
 
     def _flush(self) -> None:
+        """Run one round of fsyncs: at most `SEGMENTS_PER_FLUSH` segments, with the indexes and checkpoints that are due."""
         waiting, self._waiting = self._waiting, []
         segments = self._unflushed()
         rest = segments[SEGMENTS_PER_FLUSH:]
         self._flush_target = rest[0].base_offset if rest else self._end_offset()
+        # Remember the counters: changes made while the fsync runs must not be marked as durable.
         epochs_written, name_changes, cuts = self._epochs_written, self._name_changes, self.cuts
         indexed: list[Segment] = []
         aborted: WrittenAborted | None = None
 
         def finished(error: OSError | None) -> None:
+            # A transient error, such as no free descriptor: try again after another log's fsync has ended.
             if error is not None and not is_of_directory(error) and self._files.flush_queue.wait_for_others(self._flush):
                 self._waiting = [*waiting, *self._waiting]
                 return
@@ -174,6 +180,7 @@ class Durability:
                     self._shortened = None
                 self._note_durable(indexed, epochs_written, aborted)
                 if rest:
+                    # More segments are due, so the callers wait for another round.
                     self._waiting = [*waiting, *self._waiting]
                     self._enqueue_flush()
                     return
@@ -205,7 +212,7 @@ class Durability:
         return [] if records_only and self._durable_name_changes == self._name_changes else [self._directory]
 
     def _opened(self, files: Sequence[LogFile], small: Sequence[str]) -> Iterator[File]:
-        """One file after the other, each open until the next is asked for."""
+        """Yield the files to fsync. Each is kept open only until the next one is requested."""
         yield from self._files.one_by_one(files)
         for path in small:
             file = self._storage.open(path)
@@ -215,14 +222,14 @@ class Durability:
                 file.close()
 
     def _unflushed(self) -> Sequence[Segment]:
-        """Segments with bytes that were not fsynced, or that are longer on the disk than here."""
+        """Return the segments that have bytes which were not fsynced, or a truncation which was not."""
         segments = self._segments
         start = self.persisted_end_offset if self._shortened is None else min(self.persisted_end_offset, self._shortened)
         first = max(bisect_right(segments, start, key=lambda segment: segment.base_offset) - 1, 0)
         return segments[first:]
 
     def _small_files(self) -> list[str]:
-        """The checkpoints and the topic id, as far as they have to be fsynced."""
+        """Return the paths of the checkpoints and the topic id file that need an fsync. Stale epochs are written first."""
         names = []
         if not self._epochs_durable and (not self._epochs.dirty or self.save_epochs()):
             names.append(LEADER_EPOCHS)
@@ -234,7 +241,7 @@ class Durability:
         return [path for path in paths if self._storage.exists(path)]
 
     def _written_indexes(self) -> list[Segment]:
-        """Sealed segments whose indexes were not fsynced and are written completely: all, unless the disk is full."""
+        """Write out the indexes of the next sealed segments that need an fsync, and return the segments for which that worked."""
         found = []
         for segment in self._loose_indexes[:SEGMENTS_PER_FLUSH]:
             try:
@@ -246,9 +253,9 @@ class Durability:
         return found
 
     def _written_aborted(self, segments: Sequence[Segment]) -> WrittenAborted | None:
-        """Write their indexes of aborted transactions that were not fsynced; None when the disk is full.
+        """Write out the segments' transaction indexes that need an fsync, and return them; None if a write fails.
 
-        Also that of the active segment: when it is sealed at the recovery point, no start checks it.
+        The active segment's is included: if that segment is later sealed at the recovery point, recovery does not check it.
         """
         indexes = [segment.aborted for segment in segments if segment.aborted is not None and not segment.aborted.is_durable]
         try:
@@ -260,7 +267,7 @@ class Durability:
         return {index: index.changes for index in indexes}
 
     def _note_durable(self, indexed: list[Segment], epochs_written: int, aborted: WrittenAborted | None) -> None:
-        """Everything up to the target, some indexes and a version of the epochs are durable."""
+        """Record a finished round: advance the persisted offset, and the recovery point as far as indexes and epochs allow."""
         for index, changes in (aborted or {}).items():
             index.durable_changes = changes
         for segment in indexed if aborted is not None else ():
@@ -277,13 +284,14 @@ class Durability:
     # Closing.
 
     def close(self) -> None:
-        """Whoever waits for an fsync is answered by the one in flight; nothing is noted any more."""
+        """Stop recording progress. Callers that still wait are called back when the fsync in flight ends."""
         self.closed = True
 
     def write_out(self, write_snapshot: Callable[[], None], *, has_producers: bool) -> list[str]:
-        """Write everything for a clean stop; the files and directories that must be fsynced before it is one. OSError.
+        """Write all buffered state for a clean shutdown, and return the paths that the caller must fsync. Raises OSError on
+        failure.
 
-        `write_snapshot` is called when the snapshot of the producers is missing or may be outdated.
+        `write_snapshot` is called if the producer snapshot is missing or may be outdated.
         """
         paths = self._written_out(write_snapshot, has_producers=has_producers)
         self.persisted_end_offset = self.recovery_point = self._end_offset()
@@ -291,10 +299,10 @@ class Durability:
 
     def _written_out(self, write_snapshot: Callable[[], None], *, has_producers: bool) -> list[str]:
         if not self._end_offset() and not self.cuts:
-            return []  # An empty log is made again.
+            return []  # An empty log is simply created again.
         self._segments[-1].seal()
         paths = []
-        # A log that got nothing since it was durable has its snapshot, and no records in an epoch that the file lacks.
+        # A log that has not changed since it was durable has its snapshot, and no records in an epoch that the file lacks.
         changed = self.cuts > 0 or self.needs_flush
         snapshot = segment_path(self._directory, self._end_offset(), SNAPSHOT)
         if changed or not self._storage.exists(snapshot):
@@ -307,7 +315,7 @@ class Durability:
         for segment in [*self._loose_indexes, self._segments[-1]]:
             if not segment.indexes_durable:
                 segment.flush_indexes()
-                # Opening makes the file of an index that has no entry yet.
+                # Opening creates the file of an index that has no entry yet.
                 paths += [index.file.get().path for index in (segment.offset_index, segment.time_index)]
         for segment in self._segments:
             if segment.aborted is not None and not segment.aborted.is_durable:
@@ -321,5 +329,5 @@ class Durability:
             self._storage.write_atomically(epochs, self._epochs.render(), durable=False)
             paths.append(epochs)
         elif self._epochs.dirty:
-            self.save_epochs()  # Of epochs without records: whether they survive does not matter.
+            self.save_epochs()  # These epochs have no records, so they need not be durable.
         return paths

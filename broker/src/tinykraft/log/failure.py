@@ -1,26 +1,28 @@
-"""What an error of the disk means: for one write, for one partition, or for the whole log directory.
+"""Classifies disk errors: do they concern one operation, or has the whole log directory failed?
 
-After a failed fsync the kernel may have dropped the pages, so nothing can be promised about the directory: it is never retried,
-the node is told once, and every log in it refuses appends with KAFKA_STORAGE_ERROR. The same holds for a write that fails. Two
-kinds of errors leave everything as it was and concern the one who asked: for lack of something (room, a descriptor), which later
-operations may find again, and bytes that cannot be read (docs/adr/0017). An fsync that fails for lack of room is no such error.
+After a failed fsync the kernel may have dropped the dirty pages, so nothing can be promised about the directory. The fsync is
+never retried, the node is told once, and every log in the directory refuses appends with KAFKA_STORAGE_ERROR. A failed write is
+treated the same way.
+
+Two kinds of errors change nothing and concern only the caller: a lack of space or of file descriptors, which may pass, and bytes
+that cannot be read (docs/adr/0017). An fsync that fails for lack of space still fails the directory.
 """
 
 import errno
 
 from tinykraft.storage.port import FsyncError, ReadError
 
-# The disk, a quota or a file is full; the process, or the machine, has as many files open as it may.
+# The disk, a quota or a file is full, or the process or the machine has run out of file descriptors.
 LACKING = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EMFILE, errno.ENFILE})
 
 
 def is_of_directory(error: OSError) -> bool:
-    """Whether the directory has failed: the error is not of one operation alone."""
+    """Return whether the error means that the whole log directory has failed, rather than one operation."""
     return isinstance(error, FsyncError) or (error.errno not in LACKING and not isinstance(error, ReadError))
 
 
 class LogDirFailure(OSError):
-    """What failed, and on which file: the one the error names, `path` (the log) when it names none."""
+    """A log directory has failed. The attribute `path` is the file that `cause` names, or else the `path` that was given."""
 
     def __init__(self, path: str, cause: OSError) -> None:
         self.path = str(cause.filename or path)

@@ -1,4 +1,4 @@
-"""The names of a partition's files. Source: ``LogFileUtils``."""
+"""Builds and parses the names of a partition's files and directories, as Kafka's ``LogFileUtils`` does."""
 
 LOG = ".log"
 OFFSET_INDEX = ".index"
@@ -6,16 +6,16 @@ TIME_INDEX = ".timeindex"
 TXN_INDEX = ".txnindex"
 SNAPSHOT = ".snapshot"
 DELETED = ".deleted"
-# Segments that compaction writes, and such that are complete and take the place of others.
+# A segment that compaction is still writing, and a complete one that is replacing the old segments.
 CLEANED, SWAP = ".cleaned", ".swap"
 SEGMENT_SUFFIXES = (LOG, OFFSET_INDEX, TIME_INDEX)
 INDEX_SUFFIXES = (OFFSET_INDEX, TIME_INDEX, TXN_INDEX)
-# Left by a crash in the middle of something, and worth nothing.
+# Files that a crash has left behind, which recovery deletes.
 LEFTOVER_SUFFIXES = (DELETED, ".tmp", CLEANED)
 LEADER_EPOCHS = "leader-epoch-checkpoint"
 ABORTED_CHECKPOINT = "txnindex-checkpoint"
 PARTITION_METADATA = "partition.metadata"
-# Directories of partitions that are no longer part of the log: deleted by the cluster, and unknown to it.
+# The suffixes of partition directories that the cluster has deleted, and of those that it does not know.
 DELETE_DIRECTORY, STRAY_DIRECTORY = "-delete", "-stray"
 NAME_BYTES_MAX = 255
 OFFSET_DIGITS = 20
@@ -26,24 +26,24 @@ def segment_path(directory: str, base_offset: int, suffix: str) -> str:
 
 
 def offset_in_name(name: str, suffix: str) -> int | None:
-    """The offset in the name of such a file; None when it is another file."""
+    """Return the offset in a file name with this suffix, or None for any other name."""
     stem = name.removesuffix(suffix)
     return int(stem) if name.endswith(suffix) and len(stem) == OFFSET_DIGITS and stem.isdigit() else None
 
 
 def offset_of(name: str, suffix: str) -> int:
-    """The offset in the name of any file of a segment, with a suffix that takes it out of the log; -1 when there is none."""
+    """Return the base offset in the name of a segment's file that has an extra suffix such as `.swap`, or -1."""
     stem = name.removesuffix(suffix).partition(".")[0]
     return int(stem) if len(stem) == OFFSET_DIGITS and stem.isdigit() else -1
 
 
 def partition_in_name(name: str) -> tuple[str, int] | None:
-    """Topic and partition of a partition's directory; None when it is another one."""
+    """Return (topic, partition) from the name of a partition's directory, or None for any other name."""
     topic, separator, number = name.rpartition("-")
     return (topic, int(number)) if separator and topic and number.isdigit() else None
 
 
 def set_aside_name(topic: str, partition: int, unique: str, suffix: str) -> str:
-    """Where a partition's directory goes: `topic-0.<unique>-delete`, its topic cut to what a file system takes."""
+    """Return the name for a deleted or stray directory, `topic-0.<unique>-delete`, with the topic shortened to fit."""
     rest = f"-{partition}.{unique}{suffix}"
     return topic[: NAME_BYTES_MAX - len(rest)] + rest

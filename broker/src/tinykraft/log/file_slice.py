@@ -1,6 +1,6 @@
-"""Part of a segment that a response will have: it is read when it is sent, and not before.
+"""Represents a byte range of a segment file that goes into a response, and is read only while the response is sent.
 
-Invariant: nothing is sent from a file that was cut or removed since the slice was made. Leaves out: how they are sent (`server`).
+Nothing is sent from a file that was truncated or deleted after the slice was made. The package `server` does the sending.
 """
 
 from collections.abc import Callable
@@ -10,11 +10,11 @@ from tinykraft.storage.port import File, OnDone
 
 
 class StaleSlice(Exception):
-    """The file was cut or removed since."""
+    """The slice's file was truncated or deleted after the slice was made."""
 
 
 class FileSlice:
-    """See the module. It becomes shorter as it is sent. `on_unreadable(position, error)`: the disk fails to read from there."""
+    """A byte range of a file that shrinks as it is sent. `on_unreadable(position, error)` is called after a read error."""
 
     __slots__ = ("_file", "_length", "_on_unreadable", "_version", "position")
 
@@ -29,32 +29,32 @@ class FileSlice:
         return self._length
 
     def file(self) -> File:
-        """The open file. StaleSlice when it no longer has these bytes."""
+        """Return the open file. Raises StaleSlice if it was truncated or deleted meanwhile."""
         if self._file.version != self._version:
             raise StaleSlice(f"{self._file.path} was truncated or deleted while it was being sent")
         return self._file.get()
 
     def part(self, begin: int, end: int) -> "FileSlice":
-        """Some of its bytes; for the turn of the loop in which it was made."""
+        """Return a sub-range. Call this only in the turn of the event loop that made the slice: staleness is not inherited."""
         return FileSlice(self._file, self.position + begin, end - begin, self._on_unreadable)
 
     def sent(self, count: int) -> None:
-        """The first bytes are on their way."""
+        """Drop the first `count` bytes, which have been sent."""
         self.position += count
         self._length -= count
 
     def read(self) -> bytes:
-        """All of it, waiting for the disk; for callers within this node. ReadError."""
+        """Read the whole slice, blocking on the disk, for callers inside the broker. Raises ReadError if that fails."""
         return self.file().pread(self._length, self.position)
 
     def read_soon(self, count: int, done: OnDone) -> None:
-        """Bring the first bytes into memory, off the node's thread. StaleSlice."""
+        """Load the first `count` bytes into the page cache on a worker thread. Raises StaleSlice if the file has changed."""
         self._file.storage.read_soon(self.file(), count, self.position, done)
 
     def failed(self, error: OSError) -> None:
-        """The disk failed to read the next bytes."""
+        """Report that the disk failed to read the next bytes."""
         self._on_unreadable(self.position, error)
 
 
-# Whole batches for a response: as a rule they are still in their file.
+# Whole batches for a response. Usually they are a range of their file that has not been read yet.
 Batches = FileSlice | bytes

@@ -1,9 +1,9 @@
-"""The two sparse indexes beside a segment, in Kafka's format, grown by append and never pre-allocated.
+"""Implements a segment's two sparse indexes, in the format of Kafka's ``OffsetIndex`` and ``TimeIndex``.
 
-`OffsetIndex`: the last offset of a batch -> its position. `TimeIndex`: the largest timestamp so far -> the last offset of the
-batch that brought it, strictly increasing. Entries stay on disk; only the newest, not yet written ones are in memory, so a
-thousand partitions cost nothing. The files lag behind the log (never ahead of it) and are rebuilt from it when in doubt.
-Source: ``OffsetIndex``, ``TimeIndex``.
+`OffsetIndex` maps the last offset of a batch to its position in the file. `TimeIndex` maps the largest timestamp so far, which
+strictly increases, to the last offset of the batch that had it. The files grow by appends and are never preallocated. Entries
+stay on disk, and only the newest, unwritten ones are in memory, so a thousand partitions cost almost nothing. An index may lag
+behind its log but is never ahead of it, and is rebuilt from the log when in doubt.
 """
 
 import struct
@@ -13,12 +13,12 @@ from tinykraft.log.open_files import LogFile, OpenFiles
 OFFSET_ENTRY = struct.Struct(">ii")
 TIME_ENTRY = struct.Struct(">qi")
 RELATIVE_OFFSET_MAX = 2**31 - 1
-# Entries that wait in memory before they are written together.
+# This many entries are buffered in memory and then written together.
 PENDING_ENTRIES_MAX = 64
 
 
 class _Index:
-    """Entries of two growing numbers, the oldest on disk, the newest pending."""
+    """A file of fixed-size entries, each with two increasing numbers. The newest entries are buffered in memory."""
 
     __slots__ = ("_entry", "_pending", "base_offset", "count", "file")
 
@@ -34,7 +34,7 @@ class _Index:
         return self.count * self._entry.size
 
     def entry(self, number: int) -> tuple[int, int]:
-        """The raw numbers of an entry."""
+        """Return the two numbers of an entry as they are stored, with a relative offset."""
         offset = number * self._entry.size - self.file.size
         if offset >= 0:
             first, second = self._entry.unpack_from(self._pending, offset)
@@ -49,17 +49,17 @@ class _Index:
             try:
                 self.flush()
             except OSError:
-                # The entries wait for the next flush; roll, checkpoint and close say it aloud when it fails again.
+                # The entries stay buffered. A roll, a flush or the close reports the error if it happens again.
                 return
 
     def flush(self) -> None:
-        """Write what is pending."""
+        """Write the buffered entries to the file, without an fsync."""
         if self._pending:
             self.file.append([self._pending])
             self._pending.clear()
 
     def _lower_bound(self, column: int, target: int) -> int:
-        """The number of entries whose `column` is at most `target`."""
+        """Return the number of entries whose `column` is at most `target`, by binary search."""
         low, high = 0, self.count
         if high and self.entry(high - 1)[column] <= target:
             return high
@@ -72,7 +72,7 @@ class _Index:
         return low
 
     def _keep(self, count: int) -> None:
-        """Forget all entries but the first `count`."""
+        """Remove all entries but the first `count`."""
         if count >= self.count:
             return
         size = count * self._entry.size
@@ -83,7 +83,7 @@ class _Index:
         self.count = count
 
     def reset(self) -> None:
-        """Forget everything, also what is no whole entry."""
+        """Remove all entries, including an incomplete one at the end of the file."""
         self._pending.clear()
         if self.file.size:
             self.file.truncate(0)
@@ -94,7 +94,7 @@ class _Index:
 
 
 class OffsetIndex(_Index):
-    """Positions by offset, relative to the segment's base offset."""
+    """Maps offsets to file positions. Offsets are stored relative to the segment's base offset."""
 
     __slots__ = ()
 
@@ -102,7 +102,7 @@ class OffsetIndex(_Index):
         super().__init__(OFFSET_ENTRY, files, path, base_offset, exists=exists)
 
     def is_sound(self, log_size: int) -> bool:
-        """Whether the file can belong to a log of that size: a cheap look at its ends."""
+        """Return whether the index is plausible for a log of that size, judging only by its length and last entry."""
         if not self._is_whole() or not self.count:
             return self._is_whole()
         relative, position = self.entry(self.count - 1)
@@ -112,18 +112,18 @@ class OffsetIndex(_Index):
         self._add(last_offset - self.base_offset, position)
 
     def entry_before(self, offset: int) -> tuple[int, int]:
-        """(last offset, position) of the last indexed batch that ends at `offset` or before it; (-1, 0) when there is none."""
+        """Return (last offset, position) of the last indexed batch that ends at or before `offset`, or (-1, 0)."""
         found = self._lower_bound(0, offset - self.base_offset)
         return self._absolute(found - 1) if found else (-1, 0)
 
     def position_before(self, position: int) -> int:
-        """Where the last indexed batch begins that begins at `position` or before it; 0 when there is none."""
+        """Return the position of the last indexed batch that begins at or before `position`, or 0."""
         found = self._lower_bound(1, position)
         return self.entry(found - 1)[1] if found else 0
 
     @property
     def last_entry(self) -> tuple[int, int]:
-        """(last offset, position) of the newest indexed batch; (-1, 0) when there is none."""
+        """The (last offset, position) of the newest indexed batch, or (-1, 0) if there is none."""
         return self._absolute(self.count - 1) if self.count else (-1, 0)
 
     def _absolute(self, number: int) -> tuple[int, int]:
@@ -131,12 +131,12 @@ class OffsetIndex(_Index):
         return self.base_offset + relative, position
 
     def truncate(self, offset: int) -> None:
-        """Forget entries of batches that end at or after `offset`."""
+        """Remove the entries of batches that end at or after `offset`."""
         self._keep(self._lower_bound(0, offset - self.base_offset - 1))
 
 
 class TimeIndex(_Index):
-    """Offsets by timestamp, relative to the segment's base offset."""
+    """Maps timestamps to offsets. Offsets are stored relative to the segment's base offset."""
 
     __slots__ = ("_last",)
 
@@ -145,7 +145,7 @@ class TimeIndex(_Index):
         self._last: tuple[int, int] | None = None
 
     def is_sound(self) -> bool:
-        """Whether the file can be one: a cheap look at its ends."""
+        """Return whether the index is plausible, judging only by its length and its first and last entries."""
         if not self._is_whole() or not self.count:
             return self._is_whole()
         timestamp, relative = self.entry(self.count - 1)
@@ -153,14 +153,14 @@ class TimeIndex(_Index):
 
     @property
     def last_entry(self) -> tuple[int, int]:
-        """(timestamp, offset) of the newest entry; (-1, base offset) when there is none."""
+        """The (timestamp, offset) of the newest entry, or (-1, base offset) if there is none."""
         if self._last is None:
             timestamp, relative = self.entry(self.count - 1) if self.count else (-1, 0)
             self._last = timestamp, self.base_offset + relative
         return self._last
 
     def maybe_append(self, timestamp: int, last_offset: int) -> bool:
-        """Add an entry unless an earlier one has this timestamp or a later one; whether it did."""
+        """Add an entry if its timestamp is larger than the last one's. Return whether it was added."""
         if timestamp <= self.last_entry[0]:
             return False
         self._add(timestamp, last_offset - self.base_offset)
@@ -168,12 +168,12 @@ class TimeIndex(_Index):
         return True
 
     def lookup(self, timestamp: int) -> int:
-        """An offset such that every batch that ends before it is older than `timestamp`."""
+        """Return the offset at which to start a search: every batch that ends before it is older than `timestamp`."""
         found = self._lower_bound(0, timestamp)
         return self.base_offset + self.entry(found - 1)[1] if found else self.base_offset
 
     def truncate(self, offset: int) -> None:
-        """Forget entries of batches that end at or after `offset`."""
+        """Remove the entries of batches that end at or after `offset`."""
         self._keep(self._lower_bound(1, offset - self.base_offset - 1))
         self._last = None
 

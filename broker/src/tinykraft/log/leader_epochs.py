@@ -1,7 +1,8 @@
-"""Where each leader epoch begins in a log: the cache, and the content of its `leader-epoch-checkpoint` file.
+"""Caches the first offset of each leader epoch of a log, and encodes that as the file `leader-epoch-checkpoint`.
 
-Followers find out by it where their log diverges, clients whether theirs was truncated (KIP-101, KIP-320). The file is
-written before the recovery point passes what it says; behind that, the batch headers say it. Source: ``LeaderEpochFileCache``.
+Followers use it to find where their log diverges (KIP-101), and clients to detect a truncation (KIP-320). The file is made
+durable before the recovery point passes an epoch's start; later epochs are recovered from the batch headers. This corresponds to
+Kafka's ``LeaderEpochFileCache``.
 """
 
 from itertools import pairwise
@@ -13,7 +14,7 @@ UNDEFINED_OFFSET = -1
 
 
 class LeaderEpochs:
-    """(epoch, start offset) entries, both strictly growing. `dirty`: the file does not say the same."""
+    """A list of (epoch, start offset), both strictly increasing. `dirty` means that the file differs from it."""
 
     __slots__ = ("dirty", "entries")
 
@@ -23,7 +24,7 @@ class LeaderEpochs:
 
     @classmethod
     def parse(cls, lines: list[str]) -> "LeaderEpochs | None":
-        """From the lines of the checkpoint; None when they are broken."""
+        """Build the cache from the lines of the checkpoint. Return None if they are malformed or out of order."""
         try:
             entries = [(int(epoch), int(start)) for epoch, start in (line.split() for line in lines)]
         except ValueError:
@@ -39,7 +40,7 @@ class LeaderEpochs:
         return self.entries[-1][0] if self.entries else UNDEFINED_EPOCH
 
     def assign(self, epoch: int, start_offset: int) -> bool:
-        """Note that `epoch` begins at `start_offset`; True when that was news. Entries it contradicts are dropped."""
+        """Note that `epoch` begins at `start_offset`, dropping entries that contradict this. Return whether it was new."""
         if epoch < 0 or (self.entries and self.entries[-1][0] == epoch and self.entries[-1][1] <= start_offset):
             return False
         kept = [entry for entry in self.entries if entry[0] < epoch and entry[1] < start_offset]
@@ -47,7 +48,7 @@ class LeaderEpochs:
         return True
 
     def epoch_at(self, offset: int) -> int:
-        """The epoch of the record at `offset`; -1 when it is not known."""
+        """Return the epoch of the record at `offset`, or -1 if it is not known."""
         found = UNDEFINED_EPOCH
         for epoch, start in self.entries:
             if start > offset:
@@ -56,23 +57,23 @@ class LeaderEpochs:
         return found
 
     def end_offset(self, epoch: int, log_end_offset: int) -> tuple[int, int]:
-        """The largest known epoch not above `epoch`, and where it ends; (-1, -1) when none is known."""
+        """Return the largest known epoch not above `epoch` and its end offset; (-1, -1) if `epoch` is -1 or above them all."""
         if epoch == UNDEFINED_EPOCH or not self.entries or epoch > self.latest:
             return UNDEFINED_EPOCH, UNDEFINED_OFFSET
         if epoch == self.latest:
             return epoch, log_end_offset
         below = [number for number, (known, _) in enumerate(self.entries) if known <= epoch]
         if not below:
-            # Everything known is newer: the epoch asked for ended where the first known one begins.
+            # All known epochs are newer, so the requested one ended where the first of them begins.
             return epoch, self.entries[0][1]
         return self.entries[below[-1]][0], self.entries[below[-1] + 1][1]
 
     def truncate_from_end(self, end_offset: int) -> None:
-        """The log now ends at `end_offset`."""
+        """Remove the epochs that begin at or after `end_offset`, the log's new end."""
         self._replace([entry for entry in self.entries if entry[1] < end_offset])
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """The log now begins at `start_offset`; the epoch that covers it begins there."""
+        """Remove the epochs that end before `start_offset`, the log's new start. The epoch that covers it now begins there."""
         covering = [entry for entry in self.entries if entry[1] <= start_offset]
         later = [entry for entry in self.entries if entry[1] > start_offset]
         self._replace(([(covering[-1][0], start_offset)] if covering else []) + later)

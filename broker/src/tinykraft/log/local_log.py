@@ -1,11 +1,12 @@
-"""The segments of one partition's log: opens, rolls, truncates and removes them, and reads.
+"""Manages the segments of one partition's log: opening, rolling, truncating, deleting and reading (Kafka's ``LocalLog``).
 
-Invariants: segments are consecutive, the last one is active; `log_start_offset <= log_end_offset`; producers and leader epochs
-are those of the log as it stands. Only `flush_soon` and a clean close make it durable. Below the recovery point the log, its
-indexes and its leader epochs are durable, and a start after a crash trusts them unseen.
-Only this class adds and removes segments. Its parts see the list of segments, not the log: `reader` finds batches, `retention`
-says which segments are due, `durability` fsyncs them, `log_producers` keeps their producers.
-Leaves out: appending (`partition_log`), what is visible (`replication`), which logs exist (`log_manager`). Source: ``LocalLog``.
+Invariants: the segments are consecutive and the last one is active; `log_start_offset <= log_end_offset`; the producer state and
+the leader epochs match the log as it stands. Only a flush or a clean close makes the log durable. Below the recovery point the
+records, indexes and leader epochs are durable, and recovery after a crash does not check them.
+
+Only this class adds and removes segments. Its helpers see the list of segments, not the log: `reader` finds batches, `retention`
+says which segments have expired, `durability` fsyncs them, and `log_producers` holds the producer state. The subclass in
+`partition_log` appends, `replication` decides what is visible, and `log_manager` which logs exist.
 """
 
 import contextlib
@@ -34,28 +35,32 @@ from tinykraft.log.transactions import AbortedTransaction
 from tinykraft.storage.port import ReadError
 
 log = logging.getLogger("tinykraft.log")
-# How much of a segment is read batch by batch after the disk has failed to read some of it.
+# After a read error, this much of the segment is read one batch at a time, so that only the damaged batches fail.
 SUSPECT_BYTES = 1 << 20
-# A roll writes the snapshot of more producers than this in slices.
+# With more producers than this, a roll writes their snapshot in time slices.
 SNAPSHOT_AT_ONCE_MAX = 1000
-# How many old segments one step takes out of the log.
+# How many old segments one step removes.
 SEGMENTS_PER_STEP = 10
-# Calls back after so many milliseconds.
+# Calls a function after a number of milliseconds.
 CallLater = Callable[[int, Callable[[], None]], object]
 
 
 class LocalLog:
-    """See the module. `on_failure` hears of a directory that cannot be trusted, `on_refusal` of an error that concerns one
-    operation, `on_cut` of less being durable, `on_torn` of a cut that was left half done: the log has to be opened again.
-    `high_watermark`, `may_be_unindexed`: see `LogLoader`. `in_slices` runs long work.
-    `loaded`: what a `LogLoader` with the same arguments has found already.
+    """The segments of one partition. The constructor opens the directory, and recovers it if necessary.
+
+    `recovery_point`, `clean`, `high_watermark` and `may_be_unindexed` go to a `LogLoader`, unless `loaded` already has the result
+    of one with the same arguments. `in_slices` schedules long work. The callbacks report:
+    - `on_failure`: the log directory has failed;
+    - `on_refusal`: one operation has failed, as on a full disk;
+    - `on_cut`: a truncation has lowered the recovery point;
+    - `on_torn`: a truncation or a segment swap was left half done, so the log must be reopened.
     """
 
-    # Corrects the checkpoints on disk when they say more than is true of this log. OSError refuses the append.
+    # If set, runs before the next append to correct checkpoints that overstate this log. An OSError from it refuses the append.
     before_append: Callable[[], None] | None = None
-    # Segments are closed at this size if it is below segment.bytes.
+    # If set and below segment.bytes, segments are rolled at this size.
     roll_bytes: int | None = None
-    # Whether the start of a compacted log waits for an fsync.
+    # Whether a new start offset of a compacted log is waiting for an fsync.
     _superseding = False
 
     def __init__(
@@ -94,7 +99,7 @@ class LocalLog:
             may_be_unindexed=may_be_unindexed,
         )
         loaded = loaded or loader.load()
-        # The parts hold `segments` and `epochs` too, so both are changed in place and never replaced.
+        # The helpers hold `segments` and `epochs` too, so both are changed in place and never replaced.
         self.segments, self.epochs = loaded.segments, loaded.epochs
         self._producers = LogProducers(
             self._storage, directory, self.segments, loaded.producers, in_slices=in_slices, on_error=self.fail, on_torn=self._torn
@@ -102,7 +107,7 @@ class LocalLog:
         self.cut_bytes, self._aborted_checkpoint = loaded.cut_bytes, loaded.aborted_checkpoint
         self.log_end_offset = max(loaded.end_offset, self.segments[-1].base_offset)
         self.log_start_offset = min(max(start_offset, self.segments[0].base_offset), self.log_end_offset)
-        self.first_dirty_offset = self.log_start_offset  # Compaction has seen all keys before it (`cleaning`).
+        self.first_dirty_offset = self.log_start_offset  # Everything before it has been compacted (`cleaning`).
         self.durability = Durability(
             files,
             directory,
@@ -114,13 +119,13 @@ class LocalLog:
             on_error=self.fail,
             on_cut=on_cut,
         )
-        # Hears when a closed segment is durable.
+        # Called when a rolled segment has become durable.
         self.on_rolled: Callable[[], None] = lambda: None
         self._segments_removed = 0
         self._reader, self._retention = LogReader(self.segments, self.slice_failed), Retention(self.segments)
 
     def configure(self, config: LogConfig) -> None:
-        """Obey other settings from now on."""
+        """Apply new settings from now on."""
         self.config = config
 
     @property
@@ -129,7 +134,7 @@ class LocalLog:
 
     @property
     def producers(self) -> ProducerState:
-        """Their state at the log end offset. While `is_rebuilding_producers`, this blocks until the rebuild is complete."""
+        """The producer state at the log end offset. During a rebuild, reading this blocks until the rebuild is complete."""
         return self._producers.current() if self._producers.is_rebuilding else self._producers.state
 
     @producers.setter
@@ -138,7 +143,7 @@ class LocalLog:
 
     @property
     def is_rebuilding_producers(self) -> bool:
-        """Whether the state of the producers is being rebuilt after a truncation. Appends and maintenance should wait."""
+        """Whether the producer state is being rebuilt after a truncation. Appends and maintenance should wait for that."""
         return self._producers.is_rebuilding
 
     @property
@@ -152,34 +157,34 @@ class LocalLog:
 
     @property
     def has_transactions(self) -> bool:
-        """Whether it has ever had one."""
+        """Whether this log has ever had a transaction."""
         return self._aborted_checkpoint.is_kept
 
-    # Errors of the disk.
+    # Disk errors.
 
     def refusal(self, error: OSError) -> KafkaError:
-        """What the writer is answered. Most errors are the end of the directory."""
+        """Report a write error, and return the KAFKA_STORAGE_ERROR to raise to the writer."""
         self.fail(error)
         return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.directory}: {error.strerror or error}")
 
     def _torn(self, error: OSError) -> KafkaError:
-        """As `refusal`, for a truncation that is left half done."""
+        """Report that a truncation was left half done, and return the error to raise to the caller."""
         self._on_torn(error)
         return self.refusal(error)
 
     def fail(self, error: OSError) -> None:
-        """Tell the node that the directory has failed, or that one operation has."""
+        """Report a disk error, as a failure of the directory or of one operation (see `failure`)."""
         if is_of_directory(error):
             self._on_failure(LogDirFailure(self.directory, error))
         else:
             self._on_refusal(error)
 
-    # The end.
+    # The end of the log.
 
     def roll(self, now_ms: int) -> None:
-        """Close the active segment and begin the next at the log end offset, with a snapshot of the producers.
+        """Seal the active segment, snapshot the producer state, and start a new segment at the log end offset.
 
-        OSError leaves everything as it was.
+        Raises OSError if the disk refuses, which leaves the log as it was.
         """
         has_many_producers = len(self.producers) > SNAPSHOT_AT_ONCE_MAX
         if has_many_producers:
@@ -206,7 +211,7 @@ class LocalLog:
         self.flush_soon(lambda error: self.on_rolled() if error is None and not self.durability.closed else None)
 
     def write_snapshot(self, *, durable: bool = False) -> None:
-        """Keep what is known of the producers at the log end offset. OSError."""
+        """Write a snapshot of the producer state at the log end offset. Raises OSError if the write fails."""
         write_snapshot(self._storage, self.directory, self.log_end_offset, self.producers, durable=durable)
         self._aborted_checkpoint.save()
 
@@ -215,7 +220,7 @@ class LocalLog:
             self._aborted_checkpoint.save()
 
     def assign_epoch(self, epoch: int, start_offset: int) -> None:
-        """Note that a leader epoch begins here, if that is news. Its first records write it down; a leader change does not."""
+        """Note that a leader epoch begins at `start_offset`. The checkpoint is written only once the epoch has records."""
         if self.epochs.assign(epoch, start_offset):
             self.durability.epochs_changed()
         if self.epochs.dirty and start_offset < self.log_end_offset:
@@ -224,14 +229,14 @@ class LocalLog:
     # Truncating.
 
     def truncate_to(self, offset: int) -> bool:
-        """Cut off the batch that holds `offset` and everything after it; False when the log ends there or before.
+        """Remove the batch that holds `offset` and everything after it. Return False if the log has no such records.
 
-        Indexes and epochs are then those of the shorter log; the producers may take longer (`is_rebuilding_producers`).
-        OSError of the disk is the end of the directory.
+        Indexes and epochs are truncated at once; the producer state may take longer (`is_rebuilding_producers`). Raises
+        KafkaError after a disk error, and the log must then be reopened.
         """
         if offset >= self.log_end_offset:
-            # Epochs without a record of their own go all the same: this node led, and another one was chosen before anything
-            # was written. Asked about by them, the leader would answer the same for ever (``UnifiedLog.truncateTo``).
+            # Still drop epochs without records, in which this node led but wrote nothing. Otherwise it would keep fetching with
+            # such an epoch, and the leader would report a divergence for ever (``UnifiedLog.truncateTo``).
             self.epochs.truncate_from_end(self.log_end_offset)
             if self.epochs.dirty:
                 self.durability.save_epochs()
@@ -244,7 +249,7 @@ class LocalLog:
             while self.active.base_offset > offset:
                 self.remove(self.segments.pop())
             end_offset = self.active.truncate_to(offset, self.active.created_ms)
-            # Compaction leaves holes before both.
+            # Compaction leaves gaps, so the last remaining batch may end before the segment's base or the log's start.
             end_offset = max(end_offset, self.active.base_offset, self.log_start_offset)
             self.epochs.truncate_from_end(end_offset)
             self._cut_back_to(end_offset)
@@ -254,7 +259,7 @@ class LocalLog:
         return True
 
     def truncate_fully(self, offset: int, epoch: int = UNDEFINED_EPOCH) -> None:
-        """Drop everything and begin anew at `offset`, behind records of `epoch` that are not here (a snapshot has them)."""
+        """Delete all records and restart the log at `offset`. `epoch` is that of the records before it, which a snapshot has."""
         try:
             for segment in reversed(self.segments):
                 self.remove(segment)
@@ -286,13 +291,13 @@ class LocalLog:
         self.durability.save_epochs()
 
     def remove(self, segment: Segment) -> None:
-        """Take the files out of the log at once, and free their space off the loop."""
+        """Rename a segment's files out of the log now, and delete them on a worker thread."""
         self.durability.dropped(segment)
         segment.close()
         self._storage.remove_soon(self._taken_out(segment), self.removed)
 
     def remove_later(self, segment: Segment) -> None:
-        """Take the files out of the log at once, and remove them after file.delete.delay.ms: slices are being sent from them."""
+        """Rename a segment's files now, but delete them after file.delete.delay.ms, since responses may still read them."""
         self.durability.dropped(segment)
         paths = self._taken_out(segment)
 
@@ -303,23 +308,23 @@ class LocalLog:
         self.call_later(self.config.file_delete_delay_ms, remove)
 
     def _taken_out(self, segment: Segment) -> list[str]:
-        """The new paths of its files. Compaction gives several segments the same base offset, so their names have a number."""
+        """Rename the files to `.deleted` and return the paths. A number keeps them unique, as compaction reuses base offsets."""
         self._segments_removed += 1
         return segment.rename(f".{self._segments_removed}{DELETED}")
 
     def removed(self, error: OSError | None) -> None:
-        """What is left is removed by the next start (``LEFTOVER_SUFFIXES``)."""
+        """Log a failed deletion of segment files. The next start deletes what is left (`LEFTOVER_SUFFIXES`)."""
         if error is not None:
             log.warning("%s: failed to delete the files of old segments, will retry at the next start: %s", self.directory, error)
 
     def replace(self, old: Sequence[Segment], new: Segment) -> None:
-        """Let a segment take the place of those that it was made from. It is durable under names that end with `CLEANED`.
+        """Swap a compacted segment in for the `old` ones. It must already be durable, under names that end with `.cleaned`.
 
-        Whenever a crash comes, the next start finds all that is old or all that is new (`recovery.finish_exchange`).
+        After a crash at any point, recovery finds either all the old segments or the new one (`recovery.finish_exchange`).
         """
         first = self.segments.index(old[0])
         try:
-            # Also that of the first segment, or of a clean stop: it may know an open transaction whose marker compaction removes.
+            # Drop every earlier producer snapshot: it may list an open transaction whose marker compaction has removed.
             drop_snapshots_before(self._storage, self.directory, self.segments[first + len(old)].base_offset)
             new.rename(SWAP)
             for segment in old:
@@ -332,13 +337,13 @@ class LocalLog:
         self._save_aborted_checkpoint()
         self._reader.forget()
 
-    # The start.
+    # The start of the log.
 
     def advance_start(self, offset: int) -> bool:
-        """The log begins at `offset` from now on; segments that end before it are removed. False when it did already.
+        """Raise the log start offset, at most to the log's end, and delete the segments before it. Return whether it moved.
 
-        What lies beyond the end of the log is as far as it goes. A compacted log begins there some time later, and answers False.
-        KafkaError when the disk refuses it.
+        A log that is only compacted moves its start later, after an fsync, and returns False. Raises KafkaError after a disk
+        error.
         """
         if min(offset, self.log_end_offset) <= self.log_start_offset:
             return False
@@ -352,8 +357,8 @@ class LocalLog:
         return True
 
     def _drop_before(self, offset: int) -> None:
-        """OSError."""
-        # A rebuild reads the segments that are about to go.
+        """Set the log start offset and delete the segments before it, many in time slices. Raises OSError on a disk error."""
+        # Finish any rebuild of the producer state first, because it reads the segments that are about to be deleted.
         self._producers.current()
         self.log_start_offset = offset = min(offset, self.log_end_offset)
         has_more = self._drop_first_segments()
@@ -362,7 +367,7 @@ class LocalLog:
             self._in_slices(self._drop_remaining_segments())
 
     def _drop_first_segments(self) -> bool:
-        """Remove some of the segments that end before the start of the log; whether there are more. OSError."""
+        """Delete one step's worth of the segments before the log start offset. Return whether more remain."""
         due = self._retention.count_before(self.log_start_offset)
         for segment in self.segments[: min(due, SEGMENTS_PER_STEP)]:
             self.remove_later(segment)
@@ -374,7 +379,7 @@ class LocalLog:
         return due > SEGMENTS_PER_STEP
 
     def _drop_remaining_segments(self) -> Iterator[None]:
-        """If this is interrupted, retention removes the rest."""
+        """Delete the remaining segments in steps. If this is interrupted, retention deletes the rest."""
         yield
         try:
             while not (self.durability.closed or self.is_rebuilding_producers) and self._drop_first_segments():
@@ -383,9 +388,9 @@ class LocalLog:
             self.fail(error)
 
     def _supersede(self, offset: int) -> None:
-        """Move the start of a compacted log. What lay before it was written again behind it: that must be durable first.
+        """Move a compacted log's start after an fsync: the records before it were rewritten later, and those must be durable.
 
-        The next segment begins at the same time, so that the rest of this one goes when the start is moved again.
+        It also rolls the segment, so that the rest of this one can be deleted when the start moves again.
         """
 
         def durable(error: OSError | None) -> None:
@@ -404,9 +409,9 @@ class LocalLog:
             self.flush_soon(durable)
 
     def apply_retention(self, now_ms: int, high_watermark: int, *, most: int = sys.maxsize) -> int:
-        """Drop whole old segments by time and size, only below the high watermark; how many went. `now_ms` is wall time.
+        """Delete up to `most` old segments by time and size, only below the high watermark, and return how many.
 
-        A topic that is only compacted loses nothing. `most`: how many segments this call may drop.
+        A topic that is only compacted loses nothing. `now_ms` is wall time.
         """
         if not deletes(self.config) or self.is_rebuilding_producers:
             return 0
@@ -429,7 +434,7 @@ class LocalLog:
         return dropped
 
     def begin_at(self, offset: int) -> None:
-        """The log has no record before `offset` any more, and no segment without one behind it."""
+        """Set the log start offset and trim the leader epochs to it. The caller deletes the segments."""
         self.log_start_offset = offset
         self.epochs.truncate_from_start(offset)
         self.durability.save_epochs()
@@ -440,10 +445,11 @@ class LocalLog:
     def slice(
         self, offset: int, max_bytes: int, upper_offset: int, *, at_least_one: bool = True, skip_empty: bool = False
     ) -> Batches | None:
-        """Whole batches from the one that holds `offset`, below `upper_offset`: at most `max_bytes`, but `at_least_one`.
+        """Return whole batches from the one that holds `offset`, below `upper_offset`, or None if there are none.
 
-        None when there are none. KafkaError(KAFKA_STORAGE_ERROR) when the disk fails to read: this read alone is concerned, as
-        with the next three. `skip_empty` is for consumers; followers need empty batches for their producer state.
+        They fit into `max_bytes`, except that `at_least_one` allows one larger batch. `skip_empty` is for consumers; followers
+        need empty batches for their producer state. Like all reads here, it raises KafkaError (KAFKA_STORAGE_ERROR) after a read
+        error, which fails only this read.
         """
         try:
             # Only compaction empties batches, and never those of the active segment.
@@ -454,86 +460,86 @@ class LocalLog:
             raise self._unreadable(error) from error
 
     def headers_in_slice(self, batches: Batches, end_offset: int, max_bytes: int, max_count: int) -> list[BatchHeader]:
-        """The first headers of what `slice` has just returned, until they reach `end_offset` or a bound; at least one."""
+        """Return the first headers of the last `slice`, until they reach `end_offset` or a limit; at least one."""
         try:
             return self._reader.headers_in_slice(batches, end_offset, max_bytes, max_count)
         except OSError as error:
             raise self._unreadable(error) from error
 
     def aborted_in_slice(self) -> list[AbortedTransaction]:
-        """The aborted transactions that reach into the batches which `slice` has just returned."""
+        """Return the aborted transactions that overlap the batches of the last `slice`."""
         return self.aborted_among(self._reader.sliced)
 
     def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
-        """The aborted transactions that reach into `offsets`, in the order of their markers."""
+        """Return the aborted transactions that overlap `offsets`, in the order of their markers."""
         try:
             return self._reader.aborted_among(offsets) if self.has_transactions else []
         except OSError as error:
             raise self._unreadable(error) from error
 
     def slice_failed(self, segment: Segment, position: int, error: OSError) -> None:
-        """The disk failed to read what a slice promised: from now on the batches there are read one by one."""
+        """Note that a slice could not be read at `position`. From now on the batches there are read one by one."""
         segment.suspect = range(position, position + SUSPECT_BYTES)
         self._on_refusal(error)
 
     def read(self, offset: int, max_bytes: int, upper_offset: int) -> list[Buffer]:
-        """As `slice`, but read at once; for callers within this node."""
+        """Like `slice`, but read the batches now, blocking on the disk. This is for callers inside the broker."""
         found = self.slice(offset, max_bytes, upper_offset)
         if isinstance(found, FileSlice):
             try:
                 return [found.read()]
             except ReadError as error:
                 found.failed(error)
-            # The first batch alone, or the reason why not even that.
+            # Try again: this reads the first batch alone, or raises the error if even that fails.
             found = self.slice(offset, max_bytes, upper_offset)
         return [found] if isinstance(found, bytes) else []
 
     def offset_for_timestamp(self, timestamp: int, upper_offset: int) -> Search:
-        """The first record that is not older than `timestamp`; None when there is none below `upper_offset`."""
+        """Start a search for the first record at or after `timestamp`. Its result is None if none is below `upper_offset`."""
         try:
             return self._reader.offset_for_timestamp(timestamp, range(self.log_start_offset, upper_offset))
         except OSError as error:
             raise self._unreadable(error) from error
 
     def max_timestamp_offset(self, upper_offset: int) -> Search:
-        """The first record with the largest timestamp; None when it is not below `upper_offset`."""
+        """Start a search for the first record with the largest timestamp. It finds None unless that is below `upper_offset`."""
         try:
             return self._reader.max_timestamp_offset(range(self.log_start_offset, upper_offset))
         except OSError as error:
             raise self._unreadable(error) from error
 
     def _unreadable(self, error: OSError) -> KafkaError:
-        """What the reader is answered. Whatever the reason, what was written before is as sound as it was."""
+        """Report a read error and return the error for the reader. It never fails the directory, since nothing was changed."""
         self._on_refusal(error)
         return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.directory}: {error.strerror or error}")
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
-        """The largest known epoch not above `epoch`, and where it ends."""
+        """Return the largest known epoch not above `epoch`, and its end offset; (-1, -1) if there is none."""
         return self.epochs.end_offset(epoch, self.log_end_offset)
 
     # Durability.
 
     @property
     def persisted_end_offset(self) -> int:
-        """What of the log survives the death of the machine."""
+        """The offset up to which the records are fsynced, and so survive a power cut."""
         return self.durability.persisted_end_offset
 
     @property
     def recovery_point(self) -> int:
-        """Below it a start after a crash trusts the log unseen."""
+        """The offset below which recovery after a crash trusts the log without checking it."""
         return self.durability.recovery_point
 
     @property
     def needs_flush(self) -> bool:
-        """Whether something of the log would not survive the death of the machine, or is not noted as such."""
+        """Whether the log has records past its recovery point, or a truncation that is not durable."""
         return self.durability.needs_flush
 
     def flush_soon(self, done: Callable[[OSError | None], None]) -> None:
-        """fsync on the worker what was appended before this call; `done` is told when that is done, or the error."""
+        """Fsync everything appended so far on the worker thread, then call `done` with None or the error."""
         self.durability.flush_soon(done)
 
     def write_out(self) -> list[str]:
-        """Write everything for a clean stop, the producers in a snapshot; what must be fsynced before it is one. OSError."""
+        """Write all state for a clean shutdown, and return the paths that the caller must fsync. Raises OSError on failure."""
         self.durability.close()
         if self.is_rebuilding_producers:
             # The stop does not wait for the rebuild: the next start replays the same batches.
@@ -541,7 +547,7 @@ class LocalLog:
         return self.durability.write_out(self.write_snapshot, has_producers=len(self.producers) > 0)
 
     def close(self, *, clean: bool) -> None:
-        """On a clean stop everything is durable. OSError says what could not be."""
+        """Close the log. With `clean`, first make everything durable, and raise OSError if that fails."""
         self.durability.close()
         try:
             if clean:

@@ -1,10 +1,10 @@
-"""The settings a log obeys: those of a topic (`config.TopicConfig`), or those of the metadata log."""
+"""Defines the settings that a log needs. A topic's (`config.TopicConfig`) and the metadata log's both provide them."""
 
 from typing import Protocol
 
 
 class LogConfig(Protocol):
-    """Times in milliseconds, sizes in bytes; -1 is no bound of retention."""
+    """The settings of one log, named as Kafka's topic configs, in milliseconds and bytes. A retention of -1 is unlimited."""
 
     segment_bytes: int
     segment_ms: int
@@ -30,10 +30,10 @@ class LogConfig(Protocol):
 
 
 def compacts(config: LogConfig) -> bool:
-    """Whether only the newest record of each key has to stay."""
+    """Return whether the cleanup policy includes compaction, which keeps only the newest record of each key."""
     return "compact" in config.cleanup_policy.split(",")
 
 
 def deletes(config: LogConfig) -> bool:
-    """Whether old segments go by time and size."""
+    """Return whether the cleanup policy includes deleting old segments by time and size."""
     return "delete" in config.cleanup_policy.split(",")

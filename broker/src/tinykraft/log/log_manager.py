@@ -1,10 +1,11 @@
-"""The log directory of a node: its identity, its partitions, its checkpoints, its clean-shutdown marker.
+"""Manages a node's log directory: its identity and lock, its partitions' logs, its checkpoints and its clean-shutdown marker.
 
-Invariant: a recovery point is written only after what lies below it was fsynced. A failed fsync is never retried: the
-directory has failed and the node is told (`on_failure`). A file that cannot be read concerns its partition alone
-(`on_unreadable`, `on_torn`). The metadata log has files and fsyncs of its own, so that the quorum never waits for partitions.
-Source: ``LogManager``.
-Leaves out: compaction (`cleaner`), but for its checkpoint. Not done: more than one directory.
+A recovery point is written only after everything below it was fsynced. A failed fsync is never retried: the directory has failed,
+and the node is told (`on_failure`). A file that cannot be read concerns only its partition (`on_unreadable`, `on_torn`). The
+metadata log has its own open files and fsync queue, so that the quorum never waits for partitions.
+
+This corresponds to Kafka's ``LogManager``, but supports only one directory. Compaction is in `cleaner`; only its checkpoint is
+written here.
 """
 
 import contextlib
@@ -43,22 +44,22 @@ RECOVERY_POINTS = "recovery-point-offset-checkpoint"
 LOG_STARTS = "log-start-offset-checkpoint"
 HIGH_WATERMARKS = "replication-offset-checkpoint"
 FIRST_DIRTY = "cleaner-offset-checkpoint"
-# Says that no log here has aborted transactions which a release without their index has replicated.
+# This file says that all logs here have transaction indexes, even for aborts that an older release replicated without one.
 TRANSACTIONS_INDEXED = ".transactions_indexed"
 METADATA_TOPIC = "__cluster_metadata"
 NO_BROKER_EPOCH = -1
 Key = tuple[str, int]
 REFUSAL_SAID_EVERY_MS = 10_000
-# The files of the metadata log that are open at a time: its newest segment, and what a lagging follower reads.
+# The limit on open files of the metadata log: enough for its newest segment, and for what a lagging follower reads.
 METADATA_FILES_MAX = 12
-# How many logs one step of background work looks at, and how many it reads at the start.
+# How many logs one step of background work visits, and how many one step loads at startup.
 LOGS_PER_STEP, PRELOADED_PER_STEP = 100, 5
 
 log = logging.getLogger("tinykraft.log")
 
 
 class LogManager:
-    """All partitions on one directory. `on_failure` hears of the first failure only. `slices` are those of the node."""
+    """All logs in one directory. `on_failure` is called for the first failure only. `slices` is the node's scheduler of steps."""
 
     def __init__(
         self,
@@ -87,33 +88,33 @@ class LogManager:
         self._log_starts: Offsets = {}
         self._first_dirty: Offsets = {}
         self._has_compacted = False
-        # What the checkpoint of the starts says, or will say.
+        # The content of the log start offset checkpoint, as written or being written.
         self._noted_starts: Offsets = {}
         # Whether the checkpoints on disk still have a partition that was deleted.
         self._checkpoints_are_old = False
-        # When an error of one operation is logged again, by its number.
+        # By errno, the time after which an error of one operation is logged again.
         self._refusals_said_again_ms: dict[int | None, int] = {}
-        # Hear of a partition that the disk fails to read, and of one whose log must be closed and opened again.
+        # Callbacks for a partition that the disk fails to read, one that was opened, and one that must be closed and reopened.
         self.on_unreadable: Callable[[Key], None] = lambda key: None
         self.on_opened: Callable[[Key, PartitionLog], None] = lambda key, opened: None
         self.on_torn: Callable[[Key], None] = lambda key: None
-        # Partitions that were opened again in this life: a clean stop before it says nothing about them.
+        # Partitions that were reopened since the start. The previous clean shutdown no longer vouches for them.
         self._reopened: set[Key] = set()
-        # Those that could not be opened: there is no clean stop without them.
+        # Partitions that failed to open or are not fully open yet. While there are any, no shutdown counts as clean.
         self._unopened: set[Key] = set()
         self._may_be_unindexed = False
-        # What `preload` has found, or the error that it has met, until the partition is opened; and the id of its topic.
+        # The topic id and the result or error of `preload` for each partition, until it is opened.
         self._preloaded: dict[Key, tuple[uuid.UUID, Loaded | OSError]] = {}
         self._lock: Lock | None = None
         self.clean = False
-        # The epoch of the life that ended with a clean stop; the controller lets such a broker stay in its ISRs (KIP-966).
+        # The broker epoch at the last clean shutdown. With it, the controller knows that this broker lost no records (KIP-966).
         self.previous_broker_epoch = NO_BROKER_EPOCH
         self.meta: MetaProperties | None = None
 
     # The directory.
 
     def claim(self) -> None:
-        """Take the directory, making it when it is absent, and read whose it is. DirectoryError when another node has it."""
+        """Create the directory if needed, lock it, and read meta.properties. Raises DirectoryError if another process has it."""
         if not self._storage.exists(self.directory):
             self._storage.make_directory(self.directory)
             self._storage.fsync_directory(posixpath.dirname(self.directory.rstrip("/")) or ".")
@@ -127,18 +128,18 @@ class LogManager:
             self.meta = MetaProperties.parse(self._storage.read(self._path(MetaProperties.FILE)), self.directory)
 
     def release(self) -> None:
-        """Give the directory back."""
+        """Release the directory's lock."""
         if self._lock is not None:
             self._lock.release()
             self._lock = None
 
     def open(self) -> None:
-        """Take over the claimed directory: its checkpoints, and whether it was closed cleanly."""
+        """Read the claimed directory's checkpoints, consume its clean-shutdown marker, and finish interrupted deletions."""
         self.clean = self._storage.exists(self._path(CLEAN_SHUTDOWN))
         if self.clean:
             self.previous_broker_epoch = self._epoch_in_marker()
             self._storage.remove(self._path(CLEAN_SHUTDOWN))
-            # Before anything is written: a power cut that brought the marker back would make the next start trust it.
+            # Do this before any write: if a power cut brought the marker back, the next start would skip recovery.
             self._storage.fsync_directory(self.directory)
         self._recovery_points = read_offsets(self._storage, self._path(RECOVERY_POINTS))
         self._log_starts = read_offsets(self._storage, self._path(LOG_STARTS))
@@ -157,18 +158,18 @@ class LogManager:
             return NO_BROKER_EPOCH
 
     def format(self, meta: MetaProperties) -> None:
-        """Write the directory's identity."""
+        """Write meta.properties, the directory's identity."""
         self._storage.write_atomically(self._path(MetaProperties.FILE), meta.render())
         self.meta = meta
 
     def fail(self, failure: LogDirFailure) -> None:
-        """The directory can no longer be trusted."""
+        """Report that the directory has failed. Only the first failure is passed on."""
         if self._on_failure is not None:
             tell, self._on_failure = self._on_failure, None
             tell(failure)
 
     def _refused(self, key: Key, error: OSError) -> None:
-        """Log an error that concerns one operation; not for each write of each partition."""
+        """Log an error of one operation, at a limited rate, and report the partition if it could not be read."""
         now = self._clock.monotonic_ms()
         if now >= self._refusals_said_again_ms.get(error.errno, 0):
             self._refusals_said_again_ms[error.errno] = now + REFUSAL_SAID_EVERY_MS
@@ -181,7 +182,7 @@ class LogManager:
             self.on_unreadable(key)
 
     def _torn(self, key: Key, error: OSError) -> None:
-        """What is known of a log does not fit with its files. Without the metadata this node can do nothing."""
+        """Have a log reopened whose state no longer matches its files. For the metadata log, fail the directory instead."""
         if is_of_directory(error) or key[0] == METADATA_TOPIC:
             self.fail(LogDirFailure("-".join(map(str, key)), error))
         else:
@@ -193,7 +194,10 @@ class LogManager:
     # Partitions.
 
     def get_or_create(self, topic: str, partition: int, topic_id: uuid.UUID, config: LogConfig) -> PartitionLog:
-        """Open the partition, making its directory when it is new. A directory of another topic id is set aside first."""
+        """Return a partition's log, opening or creating it if needed. Raises OSError if the disk refuses.
+
+        An existing directory with another topic id is first set aside as a stray.
+        """
         key = (topic, partition)
         if key in self.logs:
             return self.logs[key]
@@ -209,7 +213,7 @@ class LogManager:
             config,
             recovery_point=self._recovery_points.get(key, 0),
             start_offset=self._log_starts.get(key, 0),
-            # Nothing of what is made now is durable, however this node was stopped before.
+            # A log that is created now is not durable, however the node was stopped before.
             clean=self.clean and was_there and key not in self._reopened,
             now_ms=self._clock.wall_ms(),
             call_later=self._call_later,
@@ -239,7 +243,7 @@ class LogManager:
         return opened
 
     def preload(self, wanted: Iterable[tuple[Key, uuid.UUID, LogConfig]], *, cluster_has_transactions: bool) -> Iterator[None]:
-        """Read and recover the logs of these partitions in steps, so that `first_opening` is short. It reports their errors."""
+        """Load and recover these partitions' logs in steps, so that opening them is quick. `get_or_create` raises any error."""
         may_be_unindexed = cluster_has_transactions and not self._storage.exists(self._path(TRANSACTIONS_INDEXED))
         for number, (key, topic_id, config) in enumerate(wanted, start=1):
             directory = self._path(f"{key[0]}-{key[1]}")
@@ -256,7 +260,7 @@ class LogManager:
             )
             try:
                 if self._topic_id(directory) == topic_id:
-                    # A stop from now on may leave its repair half done, so it is no clean one.
+                    # From now on a shutdown may interrupt its recovery, and must not count as clean.
                     self._unopened.add(key)
                     self._preloaded[key] = topic_id, (yield from loader.load_in_steps())
             except OSError as error:
@@ -267,7 +271,7 @@ class LogManager:
                 yield
 
     def _take_preloaded(self, key: Key, topic_id: uuid.UUID | None) -> Loaded | None:
-        """None when there is nothing, or its topic was deleted since. Raises the OSError that `preload` has met."""
+        """Return the preloaded log, or None if there is none for this topic id. Raises the OSError that `preload` met."""
         found_id, found = self._preloaded.pop(key, (None, None))
         if isinstance(found, OSError):
             if found_id == topic_id:
@@ -281,7 +285,7 @@ class LogManager:
 
     @contextlib.contextmanager
     def first_opening(self, *, cluster_has_transactions: bool) -> Iterator[None]:
-        """Around the opening of all partitions at the start. Once in a directory's life, their transactions are indexed."""
+        """Wrap the opening of all partitions at startup. The first time for a directory, this builds transaction indexes."""
         path = self._path(TRANSACTIONS_INDEXED)
         is_indexed = self._storage.exists(path)
         self._may_be_unindexed = cluster_has_transactions and not is_indexed
@@ -295,13 +299,12 @@ class LogManager:
                 self._storage.write_atomically(path, b"", durable=False)
 
     def _claim(self, directory: str, key: Key, topic_id: uuid.UUID) -> bool:
-        """Make the directory of a partition, unless it is there: whether it was.
+        """Make sure that a partition's directory exists and belongs to `topic_id`. Return True if it already did.
 
-        A topic made again under its old name must not find the old one's records.
-
-        An id that a power cut has torn says nothing, so the records may be those of a topic of this name that is gone. They are
-        set aside: the id is made durable by the first fsync of its log, so nothing was promised of them (`log.durability`).
-        There is one metadata log, and beside it lie the votes: it stays where it is.
+        A topic that is created again under its old name must not see the old records, so they are set aside. So are records whose
+        topic id was torn by a power cut, since they may be a deleted topic's. Nothing was promised about them, because a log's
+        first fsync makes its id durable (`log.durability`). The metadata log stays in that case: there is only one, and the
+        voter's election state is in its directory.
         """
         path = posixpath.join(directory, PARTITION_METADATA)
         found = self._topic_id(directory)
@@ -318,14 +321,14 @@ class LogManager:
         return False
 
     def _has_records(self, directory: str) -> bool:
-        """Whether a directory is there, with a segment that is not empty."""
+        """Return whether the directory exists and has a segment that is not empty."""
         if not self._storage.exists(directory):
             return False
         names = [name for name in self._storage.list_directory(directory) if name.endswith(LOG)]
         return any(self._storage.size(posixpath.join(directory, name)) for name in names)
 
     def _topic_id(self, directory: str) -> uuid.UUID | None:
-        """Whose directory it is; None when it does not say so."""
+        """Return the topic id in a directory's partition.metadata, or None if that is missing or damaged."""
         path = posixpath.join(directory, PARTITION_METADATA)
         if not self._storage.exists(path):
             return None
@@ -336,9 +339,9 @@ class LogManager:
             return None
 
     def set_strays_aside(self, known: Collection[Key] = ()) -> None:
-        """Rename partitions that the cluster does not know (any more). Called when it was tried to open all that it knows.
+        """Rename the directories of partitions that the cluster does not assign to this node. Call this after opening the rest.
 
-        `known`: those that it knows; some of them may not be open, because the disk is full.
+        `known` lists the assigned partitions, some of which may not be open because the disk is full.
         """
         for name in self._storage.list_directory(self.directory):
             key = partition_in_name(name)
@@ -351,7 +354,7 @@ class LogManager:
                 self._forget_offsets(key)
 
     def _set_aside(self, key: Key) -> None:
-        """Kafka's way with records that belong to nobody: they are kept, under another name."""
+        """Rename a partition's directory to `…-stray`. As in Kafka, records that belong to no topic are kept."""
         topic, partition = key
         found = None
         with contextlib.suppress(ReadError):
@@ -365,7 +368,7 @@ class LogManager:
         self._storage.rename(self._path(f"{topic}-{partition}"), target)
 
     def close_torn(self, key: Key, high_watermark: int) -> None:
-        """Close a log that was left half cut. Opened again, all of it is checked."""
+        """Close a log whose truncation was left half done. When it is reopened, all of it is checked."""
         closed = self.logs.pop(key)
         closed.close(clean=False)
         self._reopened.add(key)
@@ -376,9 +379,9 @@ class LogManager:
         self.high_watermarks[key] = high_watermark
 
     def delete(self, topic: str, partition: int, delay_ms: int) -> None:
-        """Rename the directory at once, so that a start finds it deleted; remove it later, off the loop.
+        """Rename a partition's directory to `…-delete` now, so that a restart sees it as deleted, and remove it after `delay_ms`.
 
-        Also that of a partition that could not be opened, as far as there is one.
+        This also works for a partition that failed to open.
         """
         key = (topic, partition)
         directory = self._path(f"{topic}-{partition}")
@@ -387,7 +390,7 @@ class LogManager:
         closed = self.logs.pop(key, None)
         if closed is not None:
             closed.close(clean=False)
-            # This frees the old state in slices.
+            # The setter frees the old state in time slices.
             closed.producers = ProducerState()
         elif not self._storage.exists(directory):
             return
@@ -406,25 +409,25 @@ class LogManager:
         self._call_later(delay_ms, lambda: self._storage.remove_soon([target], removed))
 
     def _forget_offsets(self, key: Key) -> None:
-        """A topic made again under its old name must not find the old one's checkpoints either, now or after the next start."""
+        """Drop a partition's checkpoint entries, so that a new topic with the same name cannot inherit them."""
         for offsets in (self._recovery_points, self._log_starts, self._first_dirty, self.high_watermarks):
             offsets.pop(key, None)
         self._checkpoints_are_old = True
 
     def cached_reads(self) -> CachedReads:
-        """For one request that reads partitions."""
+        """Return a runner of non-blocking log reads for one request."""
         return CachedReads(self.files)
 
     def space(self) -> tuple[int, int]:
-        """Bytes of the volume: all, and those that can still be used."""
+        """Return the total and the usable bytes of the volume."""
         return self._storage.space(self.directory)
 
-    # Upkeep.
+    # Periodic maintenance.
 
     def apply_retention(
         self, high_watermark_of: Callable[[Key], int], on_dropped: Callable[[Key], None] = lambda key: None
     ) -> None:
-        """Delete old segments, in slices. Called every log.retention.check.interval.ms. `on_dropped`: a log begins later now."""
+        """Delete expired segments, in time slices. `on_dropped` is called with each partition whose log start has moved."""
 
         def apply(key: Key, one: PartitionLog) -> Iterator[None]:
             while key[0] != METADATA_TOPIC and self.logs.get(key) is one:
@@ -436,7 +439,7 @@ class LogManager:
         self._in_each_log("retention", apply)
 
     def expire_producers(self, expiration_ms: int) -> None:
-        """Forget producers that were silent for so long, in slices."""
+        """Forget the producers that have not written for `expiration_ms`, in time slices."""
 
         def expire(key: Key, one: PartitionLog) -> Iterator[None]:
             if not one.is_rebuilding_producers:
@@ -448,7 +451,7 @@ class LogManager:
         self._in_each_log("producer expiry", expire)
 
     def _in_each_log(self, task: str, work: Callable[[Key, PartitionLog], Iterator[None]]) -> None:
-        """Run a periodic task on each log that is still open when its turn comes, unless the last run has not ended."""
+        """Run a periodic task on each open log, in time slices. Do nothing if the task's previous run has not ended."""
 
         def run() -> Iterator[None]:
             for number, (key, one) in enumerate(list(self.logs.items()), start=1):
@@ -466,7 +469,7 @@ class LogManager:
         self._clock.call_at(self._clock.monotonic_ms() + delay_ms, callback)
 
     def flush_soon(self) -> None:
-        """fsync every log that has grown, then note the recovery points. Called every flush interval."""
+        """Fsync every log that has changed, then write the recovery points. This is called every flush interval."""
         waiting = [partition for partition in self.logs.values() if partition.needs_flush]
         if not waiting and self._checkpointed()[LOG_STARTS] != self._noted_starts:
             self.write_recovery_points()
@@ -482,14 +485,14 @@ class LogManager:
             partition.flush_soon(finished)
 
     def write_recovery_points(self) -> None:
-        """Note how much of each log is durable and compacted, and where the ones that begin inside a segment begin."""
+        """Write the checkpoints of recovery points, log start offsets and compaction progress, in the background."""
         checkpointed = self._checkpointed()
         self._noted_starts = checkpointed[LOG_STARTS]
         for name, offsets in checkpointed.items():
             self._checkpoints.write_soon(self._path(name), encode_offsets(offsets))
 
     def _checkpointed(self) -> dict[str, Offsets]:
-        """The checkpoints that this class keeps, by file. Of a partition that is not open they say what they said before."""
+        """Return the content of those checkpoints by file name. A partition that is not open keeps its previous entries."""
         points = {key: offset for key, offset in self._recovery_points.items() if key not in self.logs}
         starts = {key: offset for key, offset in self._log_starts.items() if key not in self.logs}
         dirty = {key: offset for key, offset in self._first_dirty.items() if key not in self.logs}
@@ -505,15 +508,15 @@ class LogManager:
         return found | {FIRST_DIRTY: dirty} if self._has_compacted else found
 
     def _distrust_checkpoints(self, partition: PartitionLog) -> None:
-        """The checkpoints on disk say more of a partition than is true: it was cut, or has the name of one that was deleted.
+        """Have the checkpoints corrected before the partition's next append, because they overstate it.
 
-        They are corrected before anything else is written there, which a start after a power cut would trust unseen.
+        It was truncated, or has the name of a deleted partition. Recovery after a power cut would trust new records unchecked.
         """
         partition.before_append = self._correct_checkpoints
 
     def _correct_checkpoints(self) -> None:
-        """Once for all partitions that were cut, deleted or made again meanwhile. OSError."""
-        # After a power cut a tail that was cut off may be back: no more is known to be committed than is durable.
+        """Rewrite the checkpoints durably, once for all partitions that need it. Raises OSError if that fails."""
+        # A power cut may restore a truncated tail, so a high watermark must not exceed what is durable.
         durable = {key: one.durability.persisted_end_offset for key, one in self.logs.items()}
         self._write_checkpoints({key: min(offset, durable.get(key, offset)) for key, offset in self.high_watermarks.items()})
         self._checkpoints_are_old = False
@@ -525,14 +528,15 @@ class LogManager:
             self._checkpoints.write_now(self._path(name), encode_offsets(offsets))
 
     def write_high_watermarks(self, offsets: Offsets) -> None:
-        """Remember up to where consumers could read."""
+        """Write the high watermark checkpoint in the background."""
         self.high_watermarks = offsets
         self._checkpoints.write_soon(self._path(HIGH_WATERMARKS), encode_offsets(offsets))
 
     def close(self, *, clean: bool, broker_epoch: int = -1) -> None:
-        """Close all logs; on a clean stop write checkpoints and, last, the marker that spares the next start its checks.
+        """Close all logs. With `clean`, fsync them and write the checkpoints, then the marker that lets the next start skip
+        recovery.
 
-        What cannot be written (a full disk) is said, and there is no marker: the next start checks the logs.
+        If a write fails, as on a full disk, the error is logged and there is no marker.
         """
         unsynced: dict[str, None] = {}
         for key, one in self.logs.items():

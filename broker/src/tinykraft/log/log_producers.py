@@ -1,8 +1,8 @@
-"""The producer state of one open log, and the work on it that is too long for one turn of the event loop: rebuilding it after a
-truncation, writing a large snapshot, and freeing its memory.
+"""Holds the producer state of one open log, and runs the work on it that is too long for one turn of the event loop.
 
-Invariant: nobody sees a state that is half rebuilt. Callers that can wait check `is_rebuilding`; for any other, `current`
-completes the rebuild at once. Leaves out: what the state means (`producer_state`), reading it from files (`producer_recovery`).
+That work is rebuilding the state after a truncation, writing a large snapshot, and freeing memory. No caller ever sees a
+half-rebuilt state: those that can wait check `is_rebuilding`, and for the others `current` completes the rebuild at once.
+`producer_state` defines the state, and `producer_recovery` reads it from the files.
 """
 
 from collections.abc import Callable, Iterator
@@ -17,21 +17,21 @@ from tinykraft.log.producer_state import ProducerEntry, ProducerState
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import Storage
 
-# Takes work that is done step by step, as `Slices.add` does.
+# Schedules a generator to be run step by step, as `Slices.add` does.
 RunInSlices = Callable[[Iterator[None]], None]
 
 
 def run_at_once(work: Iterator[None]) -> None:
-    """A `RunInSlices` for a log that is used without an event loop."""
+    """Run all steps now. This is the `RunInSlices` of a log that is used without an event loop."""
     for _ in work:
         pass
 
 
 class LogProducers:
-    """See the module. `segments` is the list that the log keeps current.
+    """The producer state of the log whose live list of segments is `segments`.
 
-    `on_error` hears of a snapshot that could not be written. `on_torn` hears of a rebuild that has failed, after which the log
-    must be opened again, and returns the error for the caller.
+    `on_error` is called if a snapshot cannot be written. `on_torn` is called if a rebuild fails, after which the log must be
+    reopened, and returns the error to raise to the caller.
     """
 
     def __init__(
@@ -51,7 +51,7 @@ class LogProducers:
         self._in_slices = in_slices
         self._on_error = on_error
         self._on_torn = on_torn
-        # To read only. During a rebuild, `state` is the one from before the truncation.
+        # Read-only for callers. During a rebuild, `state` is still the one from before the truncation.
         self.state = state
         self.is_rebuilding = False
         self._rebuild: Steps[None] | None = None
@@ -60,7 +60,7 @@ class LogProducers:
         self._is_closed = False
 
     def current(self) -> ProducerState:
-        """The state at the end of the log. KafkaError when a rebuild has to be completed first, and the disk fails."""
+        """Return the state at the log's end, finishing any rebuild first. Raises KafkaError if the disk fails during that."""
         if self._rebuild is not None:
             try:
                 finish(self._rebuild)
@@ -69,22 +69,22 @@ class LogProducers:
         return self.state
 
     def replace(self, state: ProducerState) -> None:
-        """Continue with this state; a rebuild that is under way is abandoned."""
+        """Use this state from now on, abandon any rebuild, and free the old state in time slices."""
         before, self.state = self.state, state
         self._rebuild, self.is_rebuilding = None, False
         if len(before):
             self._in_slices(before.release())
 
     def close(self) -> None:
-        """Abandon all work. The next opening of the log replays what a missing snapshot would have had."""
+        """Abandon all work. If a snapshot is then missing, the next opening replays the batches instead."""
         self._is_closed, self._rebuild = True, None
 
     # After a truncation.
 
     def truncated(self, end_offset: int, *, unchanged_from: int, has_transactions: bool) -> None:
-        """The log ends at `end_offset` now: begin to rebuild the state, unless the batches that were cut had no part in it.
+        """Start to rebuild the state after a truncation at `end_offset`, unless the removed batches did not affect it.
 
-        `unchanged_from`: compaction has not touched the batches from this offset on. OSError.
+        Compaction has not touched the batches from `unchanged_from` on. Raises OSError if the disk fails.
         """
         drop_snapshots_after(self._storage, self._directory, end_offset)
         before = self.state
@@ -114,7 +114,7 @@ class LogProducers:
     def write_snapshot_in_slices(self, segment: Segment) -> None:
         """Write the current state as the snapshot at the start of this new segment."""
         state = self.current()
-        # It serves a truncation that comes before the file is written.
+        # The in-memory checkpoint serves a truncation that comes before the file is written.
         state.take_checkpoint(segment.base_offset)
         is_writing = bool(self._snapshots)
         self._snapshots[1:] = [(segment, state.frozen())]

@@ -1,9 +1,9 @@
-"""How many files of logs are open at a time: each is opened when it is used and closed again when too many are.
+"""Caches the open files of logs within a limit, and limits how many logs fsync at the same time.
 
-A thousand partitions have three files each, and most of them sleep. The order of closing is first in, first out, with a
-second chance for what was used meanwhile, so that the hot path pays one assignment. An fsync needs duplicates of its
-descriptors until it is done, so only some logs have theirs done at a time (`FlushQueue`). Both bounds hold together: what a
-process may open is shared with its connections (`Storage.open_files_max`).
+A thousand partitions have at least three files each, and most are idle. A file is opened when it is used, and evicted by the
+second-chance (clock) algorithm, which costs the hot path one assignment. An fsync holds duplicates of its file descriptors until
+it is done, so only a few logs run one at a time. Both limits exist because logs and connections share the process's file
+descriptors (`Storage.open_files_max`).
 """
 
 from collections import deque
@@ -13,14 +13,14 @@ from typing import Protocol
 
 from tinykraft.storage.port import Buffer, File, Lane, Storage
 
-# How many logs of a lane have an fsync under way. More would not make the disk faster.
+# How many logs of one lane (a queue of disk work) may fsync at the same time. More would not make the disk faster.
 FLUSHES_AT_ONCE = 4
 
 
 class FlushQueue:
-    """Who may fsync: some at a time, the others in the order in which they asked.
+    """A semaphore for the fsyncs of logs, which grants its slots in the order of the requests.
 
-    Urgent ones, for which requests wait, have their own queue and every other turn: neither kind can starve the other.
+    Urgent fsyncs, for which clients wait, have their own queue. The queues alternate, so neither can starve the other.
     """
 
     def __init__(self) -> None:
@@ -31,12 +31,12 @@ class FlushQueue:
         self._giving = False
 
     def ask(self, begin: Callable[[], None], *, urgent: bool = False) -> None:
-        """Call `begin` when it is this one's turn, which lasts until `end`."""
+        """Call `begin` when a slot is free. The slot is held until `end`."""
         (self._urgent if urgent else self._waiting).append(begin)
         self._give()
 
     def hurry(self, begin: Callable[[], None]) -> None:
-        """One that has asked is urgent now."""
+        """Move a waiting request to the urgent queue."""
         if begin in self._waiting:
             self._waiting.remove(begin)
             self._urgent.append(begin)
@@ -46,7 +46,7 @@ class FlushQueue:
         self._give()
 
     def wait_for_others(self, begin: Callable[[], None]) -> bool:
-        """End a turn that found no descriptor, and take it again when another one has ended; False when this is the only one."""
+        """Give up a slot for lack of file descriptors, and retry `begin` when another ends. Return False if no other is held."""
         if self._under_way == 1:
             return False
         self._under_way -= 1
@@ -54,7 +54,7 @@ class FlushQueue:
         return True
 
     def _give(self) -> None:
-        # A turn may end before `begin` returns: no recursion, however many wait.
+        # `begin` may call `end` before it returns. The flag prevents recursion, however many are waiting.
         if self._giving:
             return
         self._giving = True
@@ -69,13 +69,13 @@ class FlushQueue:
 
 
 class Reads(Protocol):
-    """Another way to read open files than to wait for the disk (`cached_reads`)."""
+    """A replacement for blocking reads of open files, which `cached_reads.CachedReads` implements."""
 
     def pread(self, file: File, length: int, position: int) -> bytes: ...
 
 
 class OpenFiles:
-    """The files that are open now, at most `limit`, and the fsyncs of their logs, all in one lane."""
+    """A cache of at most `limit` open files, and the fsync slots of their logs. All of their disk work uses one `lane`."""
 
     def __init__(self, storage: Storage, limit: int | None = None, lane: Lane = Lane.PARTITIONS) -> None:
         self.storage = storage
@@ -83,22 +83,22 @@ class OpenFiles:
         self.flush_queue = FlushQueue()
         self._limit = storage.open_files_max if limit is None else limit
         self._open: dict[LogFile, None] = {}
-        # Stays open for now: its descriptor is being duplicated.
+        # A file that must not be evicted now, because its descriptor is being duplicated.
         self.kept: LogFile | None = None
-        # Set while nothing may wait for the disk.
+        # While this is set, reads go through it and must not block on the disk.
         self.cached_reads: Reads | None = None
 
     def __len__(self) -> int:
         return len(self._open)
 
     def add(self, file: "LogFile") -> None:
-        """Called by a file that has just been opened."""
+        """Register a file that has just been opened, evicting others if the cache is full."""
         while len(self._open) >= self._limit and self.close_one():
             pass
         self._open[file] = None
 
     def close_one(self) -> bool:
-        """Close the file that was not used for longest; False when there is none to close."""
+        """Evict the oldest file that was not used since its last chance. Return False if none can be closed."""
         for _ in range(2 * len(self._open)):
             oldest = next(iter(self._open))
             if not oldest.used and oldest is not self.kept:
@@ -113,7 +113,7 @@ class OpenFiles:
         self._open.pop(file, None)
 
     def one_by_one(self, files: Iterable["LogFile"]) -> Iterator[File]:
-        """Open files, each until the next is asked for, so that many need one descriptor."""
+        """Yield the files open, each protected from eviction only until the next, so that many need one descriptor."""
         try:
             for one in files:
                 self.kept = one
@@ -123,7 +123,7 @@ class OpenFiles:
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
-        """Wait for the disk after all: what follows reads too much to begin again."""
+        """Allow blocking reads inside the block, for work that reads too much to be restarted after each cache miss."""
         reads, self.cached_reads = self.cached_reads, None
         try:
             yield
@@ -132,7 +132,7 @@ class OpenFiles:
 
 
 class LogFile:
-    """A file of a log: its path and size are always known, its descriptor is there while it is used."""
+    """A file of a log. Its path and size are always known; its descriptor is opened on demand and may be evicted."""
 
     __slots__ = ("_file", "_files", "_tail_is_dirty", "path", "size", "used", "version")
 
@@ -141,9 +141,9 @@ class LogFile:
         self._file: File | None = None
         self.path = path
         self.used = False
-        # An append failed, and part of it may still stand behind `size`. The file itself forgets that when it is closed.
+        # True if a failed append may have left bytes after `size`. It is tracked here because it must outlive the descriptor.
         self._tail_is_dirty = False
-        # Grows when bytes that were there are no longer: who remembers a place in the file looks here first.
+        # Incremented when the file is truncated or retired, so that a `FileSlice` can tell that it is stale.
         self.version = 0
         self.size = files.storage.size(path) if exists else 0
 
@@ -152,9 +152,9 @@ class LogFile:
         return self._files.storage
 
     def get(self) -> File:
-        """The open file."""
+        """Return the open file, opening or creating it if needed."""
         if self._file is None:
-            # One use is no habit: what is used again before its turn to be closed stays open.
+            # Only a file that is used again after its opening gets a second chance at eviction.
             self.used = False
             self._file = self._files.storage.open(self.path)
             if not self._tail_is_dirty:
@@ -165,7 +165,7 @@ class LogFile:
         return self._file
 
     def append(self, buffers: Sequence[Buffer]) -> int:
-        """Where the buffers went. On OSError nothing of them stays."""
+        """Append the buffers and return their position. After an OSError, none of them counts as part of the file."""
         file = self._file
         if file is None:
             file = self.get()
@@ -182,7 +182,7 @@ class LogFile:
         return position
 
     def cut_dirty_tail(self) -> None:
-        """Remove what a failed append has left behind; before anything is appended, and before the file gets no more appends."""
+        """Truncate what a failed append has left. This must happen before the next append, and before the file is sealed."""
         if self._tail_is_dirty:
             self.truncate(self.size)
 
@@ -201,14 +201,14 @@ class LogFile:
         self._tail_is_dirty = False
 
     def close(self) -> None:
-        """Give the descriptor back; the next use opens the file again."""
+        """Release the file descriptor. The next use opens the file again."""
         if self._file is not None:
             self._file.close()
             self._file = None
             self._files.remove(self)
 
     def retire(self) -> None:
-        """Close it for good: it is removed, or its log is closed."""
+        """Close the file and invalidate its slices, because it is deleted or its log is closed."""
         self.version += 1
         self.close()
 

@@ -1,7 +1,8 @@
-"""The log of one partition, and how batches get into it: checks them and their producers, gives offsets, says when to roll.
+"""Appends batches to a partition's log: validates them, checks their producers, assigns offsets, and rolls segments.
 
-Invariant: an append either happened whole or not at all. It is done when write(2) returned, and durable later.
-Leaves out: the segments, truncating and reading (`local_log`), who may append (`replication`). Source: ``UnifiedLog``.
+An append happens whole or not at all. It is complete when write(2) has returned, and becomes durable later. The base class in
+`local_log` manages the segments, truncation and reading, and `replication` decides who may append. This corresponds to Kafka's
+``UnifiedLog``.
 """
 
 import zlib
@@ -30,7 +31,7 @@ LOG_APPEND_TIME = "LogAppendTime"
 
 
 class AppendInfo(NamedTuple):
-    """Where a batch went. A duplicate is answered with the offsets it got the first time."""
+    """The offsets that a batch was given; for a duplicate, those of the original. `log_append_time_ms` is -1 if not used."""
 
     first_offset: int
     last_offset: int
@@ -39,7 +40,7 @@ class AppendInfo(NamedTuple):
 
 
 class PartitionLog(LocalLog):
-    """See the module."""
+    """A partition's log, with an append method for each source: clients, this broker, transaction markers and the leader."""
 
     def configure(self, config: LogConfig) -> None:
         super().configure(config)
@@ -58,9 +59,10 @@ class PartitionLog(LocalLog):
     def append_as_leader(
         self, buffer: Buffer, leader_epoch: int, now_ms: int, guard: VerificationGuard | None = None
     ) -> AppendInfo:
-        """Check, give offsets to and write the one batch of a produce request. KafkaError when it is refused.
+        """Validate the one batch of a Produce request, assign its offsets and write it. Raises KafkaError if it is refused.
 
-        `now_ms` is wall time. `guard`: see `ProducerState.check`.
+        An idempotent producer's duplicate is not written again. `now_ms` is wall time, and `guard` comes from
+        `ProducerState.start_verification`.
         """
         header, batch = only_batch(buffer)
         if repaired := validate_client_batch(batch, header, self.rules, now_ms):
@@ -72,9 +74,9 @@ class PartitionLog(LocalLog):
         return self._write_stamped(header, batch, leader_epoch, now_ms)
 
     def append_own(self, batch: Buffer, leader_epoch: int, now_ms: int, guard: VerificationGuard | None = None) -> AppendInfo:
-        """Write a batch this node made itself: the records of internal topics, and the control batches of the metadata log.
+        """Write a batch that this broker has built, for an internal topic or the metadata log. Its records are not validated.
 
-        KafkaError when it is written in the name of a producer that may not write.
+        Raises KafkaError if it is in the name of a producer that may not write, or the disk refuses it.
         """
         settled = read_header(batch).placed(self.log_end_offset, leader_epoch)
         if settled.producer_id >= 0 and not settled.is_control:
@@ -83,13 +85,13 @@ class PartitionLog(LocalLog):
         return AppendInfo(settled.base_offset, settled.last_offset, -1)
 
     def append_marker(self, marker: TxnMarker, leader_epoch: int, now_ms: int) -> AppendInfo:
-        """End a producer's transaction. KafkaError when the marker is late."""
+        """Write the marker that ends a producer's transaction. Raises KafkaError if one of its epochs is stale."""
         self.producers.check_marker(marker)
         batch = marker.batch(now_ms)
         return self._write_stamped(read_header(batch), batch, leader_epoch, now_ms)
 
     def _write_stamped(self, header: BatchHeader, batch: Buffer, leader_epoch: int, now_ms: int) -> AppendInfo:
-        """Write a batch with the kind of timestamp that the topic asks for."""
+        """Assign offsets to a batch and write it, with the broker's time if the topic uses LogAppendTime."""
         settled = header.placed(self.log_end_offset, leader_epoch)
         if self.rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
             settled, buffers = stamp(batch, settled, timestamp_type=TimestampType.LOG_APPEND_TIME, max_timestamp=now_ms)
@@ -99,10 +101,10 @@ class PartitionLog(LocalLog):
         return AppendInfo(settled.base_offset, settled.last_offset, -1)
 
     def append_as_follower(self, buffer: Buffer, *, contiguous: bool = False) -> AppendInfo:
-        """Write whole batches as the leader has them, offsets and epochs included; a torn last one is left out.
+        """Write the leader's batches unchanged, with their offsets and epochs. An incomplete last one is ignored.
 
-        KafkaError, with nothing written, when they do not fit (`leader_batches`). What the disk refuses in the middle leaves the
-        batches before it. Time, as far as rolling asks for it, is that of the batches.
+        Raises KafkaError, with nothing written, if they are corrupt or do not continue the log; with `contiguous`, also for a
+        gap. A disk error in the middle leaves the earlier batches. Rolling by time uses the batches' timestamps.
         """
         batches = leader_batches(buffer, self.log_end_offset, contiguous=contiguous)
         position = 0
@@ -111,11 +113,11 @@ class PartitionLog(LocalLog):
         return AppendInfo(batches[0][0].base_offset, self.log_end_offset - 1, -1)
 
     def _write_run(self, batches: list[tuple[BatchHeader, memoryview]]) -> int:
-        """Write as many of the leader's batches as go into one segment, at once; how many."""
+        """Write as many of the leader's batches as fit into one segment, with one write. Return how many."""
         first = batches[0][0]
         now_ms = first.max_timestamp
         if first.last_offset - self.active.base_offset > RELATIVE_OFFSET_MAX:
-            # The next segment has to begin with this batch, however large the gap before it is.
+            # The next segment must begin at this batch, so that its relative offsets fit however large the gap is.
             self.log_end_offset = first.base_offset
         self._roll_for(first, first.size, now_ms)
         size = count = 0
@@ -133,7 +135,7 @@ class PartitionLog(LocalLog):
         return count
 
     def _write(self, header: BatchHeader, buffers: list[Buffer], now_ms: int) -> None:
-        """Append one batch of this node's own leadership. A full disk leaves everything as it was."""
+        """Append one batch as the leader, rolling first if necessary. A full disk leaves everything as it was."""
         self._roll_for(header, header.size, now_ms)
         self._append((header,), buffers)
         if header.producer_id >= 0:
@@ -141,7 +143,7 @@ class PartitionLog(LocalLog):
         self.assign_epoch(header.partition_leader_epoch, header.base_offset)
 
     def _note_producer(self, header: BatchHeader, buffers: Sequence[Buffer]) -> None:
-        """A batch of a producer was appended to the active segment."""
+        """Update the producer state, and for an abort the transaction index, with a batch that was just appended."""
         if not header.is_transactional:
             self.producers.update(header)
             return
@@ -153,7 +155,7 @@ class PartitionLog(LocalLog):
             self._save_aborted_checkpoint()
 
     def _is_due(self, header: BatchHeader, size: int, now_ms: int) -> bool:
-        """Whether `size` bytes that end with this batch belong into a new segment."""
+        """Return whether `size` bytes that end with this batch must go into a new segment."""
         config = self.config
         return self.active.should_roll(
             header,
@@ -166,12 +168,12 @@ class PartitionLog(LocalLog):
         )
 
     def _jitter_ms(self) -> int:
-        """How much earlier the active segment is closed. A hash spreads partitions as a random number would, and has no state."""
+        """Return how much earlier to roll the active segment. A hash spreads partitions like a random number, without state."""
         spread = zlib.crc32(f"{self.directory}/{self.active.base_offset}".encode(errors="replace"))
         return spread % min(self.config.segment_jitter_ms, self._segment_ms)
 
     def _roll_for(self, header: BatchHeader, size: int, now_ms: int) -> None:
-        """Begin a new segment when this batch needs one; KafkaError when none can hold it."""
+        """Roll the segment if this batch needs a new one. Raises KafkaError if it is larger than a segment, or the roll fails."""
         if size > self.config.segment_bytes:
             raise KafkaError(
                 ErrorCode.RECORD_LIST_TOO_LARGE,
@@ -184,9 +186,9 @@ class PartitionLog(LocalLog):
             raise self.refusal(error) from error
 
     def _append(self, headers: Sequence[BatchHeader], buffers: Sequence[Buffer]) -> None:
-        """The only place that appends."""
+        """Write batches to the active segment and advance the log end offset. Every append goes through here."""
         if self.is_rebuilding_producers:
-            # The rebuild would replay these batches too, and they would be applied twice.
+            # Finish the rebuild first. It would otherwise replay these batches too, and they would be applied twice.
             self._producers.current()
         try:
             if self.before_append is not None:
@@ -197,7 +199,7 @@ class PartitionLog(LocalLog):
         self.log_end_offset = headers[-1].next_offset
 
     def last_stable_offset(self, high_watermark: int) -> int:
-        """Below it every transaction has ended, with a marker below the high watermark."""
+        """Return the offset below which every transaction has ended with a marker that is below the high watermark."""
         transactions = self.producers.transactions
         transactions.replicated(high_watermark)
         first = transactions.first_unstable_offset

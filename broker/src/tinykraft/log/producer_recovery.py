@@ -1,7 +1,7 @@
-"""What follows from the batches of a log's producers, found again from a snapshot and the batches after it: their state, the
-indexes of aborted transactions, and the transactions that are not replicated.
+"""Rebuilds a log's producer state from a snapshot and the batches after it, as ``UnifiedLog.rebuildProducerState`` does.
 
-Leaves out: which segments stand, and which of them need this (`recovery`). Source: ``UnifiedLog.rebuildProducerState``.
+The same replay rebuilds the transaction indexes, and finds the transactions whose markers are not replicated yet. `recovery`
+decides which segments survive and which need this. An `*_in_steps` function yields to the event loop as it works.
 """
 
 import contextlib
@@ -18,12 +18,12 @@ from tinykraft.log.scan import BATCHES_PER_STEP, scan_headers
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import Storage
 
-# How far before a snapshot of the producers their batches are looked for.
+# How many offsets before a producer snapshot are searched for the producers' earlier batches.
 RECALLED_OFFSETS = 500
 
 
 def write_snapshot(storage: Storage, directory: str, offset: int, state: ProducerState, *, durable: bool = False) -> None:
-    """Keep the producers as they are at `offset`. OSError."""
+    """Write `state` as the producer snapshot at `offset`. Raises OSError if the write fails."""
     storage.write_atomically(segment_path(directory, offset, SNAPSHOT), producer_snapshot.encode(state), durable=durable)
 
 
@@ -35,21 +35,21 @@ def drop_snapshot(storage: Storage, directory: str, offset: int) -> None:
 
 
 def drop_snapshots_before(storage: Storage, directory: str, start_offset: int) -> None:
-    """Remove the snapshots of producers that nobody needs who begins at `start_offset`."""
+    """Delete the producer snapshots before `start_offset`."""
     for offset, path in _snapshots(storage, directory):
         if offset < start_offset:
             storage.remove(path)
 
 
 def drop_snapshots_after(storage: Storage, directory: str, end_offset: int) -> None:
-    """Remove the snapshots of producers that know batches which a truncation at `end_offset` has removed."""
+    """Delete the producer snapshots after `end_offset`, which include batches that a truncation has removed."""
     for offset, path in _snapshots(storage, directory):
         if offset > end_offset:
             storage.remove(path)
 
 
 def _snapshots(storage: Storage, directory: str) -> list[tuple[int, str]]:
-    """(offset, path), the newest first."""
+    """Return (offset, path) of each producer snapshot, the newest first."""
     names = reversed(storage.list_directory(directory))
     return [(offset, f"{directory}/{name}") for name in names if (offset := offset_in_name(name, SNAPSHOT)) is not None]
 
@@ -63,11 +63,12 @@ def load_producers(
     recovered: Sequence[Segment] = (),
     has_transactions: bool = False,
 ) -> tuple[ProducerState, bool]:
-    """A log's producers, from the newest usable snapshot and the batches after it, and whether a snapshot was removed.
+    """Return the producer state from the newest usable snapshot and the batches after it, and whether a snapshot was deleted.
 
-    Removed are those that are outside the log, damaged, or belong to no segment. `recovered`: the last segments, which were
-    checked after a crash; `has_transactions`: whether that has met one. They get their aborted transactions again, and a
-    snapshot among them is not trusted with transactions: a power cut may have brought it back from before a truncation.
+    Snapshots are deleted if they lie outside the log, are damaged, or are older and begin no segment. `recovered` are the last
+    segments, which were checked after a crash, and get their transaction indexes rebuilt. `has_transactions` says whether that
+    check saw a transaction. With transactions, a snapshot inside those segments is not trusted, since a power cut may have
+    restored it from before a truncation.
     """
     return finish(
         load_producers_in_steps(storage, directory, segments, end_offset, recovered=recovered, has_transactions=has_transactions)
@@ -83,7 +84,7 @@ def load_producers_in_steps(
     recovered: Sequence[Segment] = (),
     has_transactions: bool = False,
 ) -> Steps[tuple[ProducerState, bool]]:
-    """As `load_producers`. The segments must not change between the steps."""
+    """Do the work of `load_producers` in steps. The segments must not change between the steps."""
     bases = {segment.base_offset for segment in segments}
     trusted_offset = recovered[0].base_offset if recovered else end_offset
     state, start = ProducerState(), 0
@@ -113,7 +114,10 @@ def load_producers_in_steps(
 def rebuild_producers(
     storage: Storage, directory: str, segments: list[Segment], end_offset: int, before: ProducerState
 ) -> Steps[ProducerState]:
-    """The producers of a log that was truncated at `end_offset`. `before` has only checkpoints that are still valid."""
+    """Return the producer state after a truncation at `end_offset`, replayed from a checkpoint or else from a snapshot.
+
+    `before` is the old state, and must have only checkpoints that are still valid.
+    """
     if before.checkpoints:
         state, start = before.at_last_checkpoint(), before.checkpoints[-1].offset
         for segment in _from(segments, start):
@@ -125,14 +129,14 @@ def rebuild_producers(
 
 
 def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]) -> bool:
-    """Index the aborted transactions of some segments anew; whether a transaction was met on the way."""
+    """Rebuild the transaction indexes of the `doubtful` segments. Return whether the replay saw a transaction."""
     return finish(rebuild_aborted_in_steps(storage, directory, segments, doubtful))
 
 
 def rebuild_aborted_in_steps(
     storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]
 ) -> Steps[bool]:
-    """As `rebuild_aborted`."""
+    """Do the work of `rebuild_aborted` in steps."""
     bases = {segment.base_offset for segment in doubtful}
     state, start = yield from _snapshot_before(storage, directory, segments, min(bases))
     last_base = max(bases)
@@ -146,17 +150,21 @@ def rebuild_aborted_in_steps(
 
 
 def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int) -> None:
-    """Let `state` count the transactions whose markers are at `offset` or after it, if its snapshot has hidden some."""
+    """Make `state` hold back the last stable offset for transactions with markers at or after `offset`, the high watermark.
+
+    A snapshot lists only open transactions, so those that ended between `offset` and the snapshot must be replayed.
+    """
     finish(recall_unreplicated_in_steps(storage, directory, segments, state, offset))
 
 
 def recall_unreplicated_in_steps(
     storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int
 ) -> Steps[None]:
-    """As `recall_unreplicated`."""
+    """Do the work of `recall_unreplicated` in steps."""
     seen_from = state.transactions.seen_from
     if offset >= seen_from:
         return
+    # The replay is only needed if there is a marker between `offset` and the snapshot.
     headers = (header for segment in _from(segments, offset) for _, header in _headers(segment, offset))
     for number, header in enumerate(headers, start=1):
         if header.base_offset >= seen_from:
@@ -174,7 +182,7 @@ def recall_unreplicated_in_steps(
 
 
 def _snapshot_before(storage: Storage, directory: str, segments: list[Segment], limit: int) -> Steps[tuple[ProducerState, int]]:
-    """The producers at `limit` or at an offset before it, and that offset."""
+    """Return the newest readable snapshot at or before `limit`, and its offset; an empty state and 0 if there is none."""
     for offset, path in _snapshots(storage, directory):
         if segments[0].base_offset <= offset <= limit:
             state = yield from producer_snapshot.decode_in_steps(storage.read(path))
@@ -184,10 +192,10 @@ def _snapshot_before(storage: Storage, directory: str, segments: list[Segment], 
 
 
 def _recall(state: ProducerState, start: int, segments: list[Segment]) -> None:
-    """Learn from the last batches before a snapshot what it leaves out.
+    """Restore the producers' earlier batches from the log just before a snapshot, which has only the last batch of each.
 
-    In Kafka a leader that was restarted knows the last batch of a producer alone, and refuses a retry of one that was sent
-    with it as out of order, which is the end of an idempotent producer. Brokers that are back at once meet such retries.
+    A restarted Kafka leader knows only that last batch, and rejects a retry of an earlier one as out of order, which is fatal for
+    an idempotent producer. A broker that restarts quickly does get such retries.
     """
     if not len(state):
         return
@@ -199,18 +207,18 @@ def _recall(state: ProducerState, start: int, segments: list[Segment]) -> None:
 
 
 def _from(segments: list[Segment], offset: int) -> list[Segment]:
-    """The segment that holds `offset`, and those after it."""
+    """Return the segment that holds `offset`, and those after it."""
     return segments[max(0, sum(segment.base_offset <= offset for segment in segments) - 1) :]
 
 
 def _headers(segment: Segment, offset: int) -> Iterator[tuple[int, BatchHeader]]:
-    """(position, header) of its batches, from the one that holds `offset`."""
+    """Return (position, header) for a segment's batches, from the one that holds `offset`."""
     found = segment.position_of(max(offset, segment.base_offset)) if segment.size else None
     return scan_headers(segment.log, found[0], segment.size) if found is not None else iter(())
 
 
 def _replay(state: ProducerState, start: int, segment: Segment, *, indexes: bool) -> Steps[None]:
-    """Tell `state` of the batches from `start` on. `indexes`: add the aborted transactions to the segment's index."""
+    """Apply a segment's batches from `start` on to `state`. With `indexes`, add aborted transactions to its index."""
     for number, (position, header) in enumerate(_headers(segment, start), start=1):
         if number % BATCHES_PER_STEP == 0:
             yield

@@ -1,7 +1,7 @@
-"""`<offset>.snapshot`: a partition's producers as of an offset, in Kafka's format. Source: ``ProducerSnapshot.json``.
+"""Encodes and decodes `<offset>.snapshot`, a partition's producer state at an offset, in Kafka's ``ProducerSnapshot`` format.
 
-Only the last batch of each producer is in it. A file that is not whole reads as None: an older snapshot and the batches after
-it say the same.
+It holds only the last batch of each producer. A damaged file decodes to None, which is safe: an older snapshot and the batches
+after it give the same state.
 """
 
 import struct
@@ -22,12 +22,12 @@ _ENTRY = struct.Struct(">qhiqiqiq")
 
 
 def encode(state: ProducerState) -> bytes:
-    """The file's content."""
+    """Return the content of the snapshot file for `state`."""
     return finish(encode_in_steps(dict(state.items())))
 
 
 def encode_in_steps(producers: Mapping[int, ProducerEntry]) -> Steps[bytes]:
-    """As `encode`. The producers must not change between the steps: see `ProducerState.frozen`."""
+    """Encode a snapshot in steps. `producers` must not change between them, which `ProducerState.frozen` ensures."""
     body = bytearray(_COUNT.pack(len(producers)))
     for number, (producer_id, entry) in enumerate(producers.items(), start=1):
         if number % PRODUCERS_PER_STEP == 0:
@@ -47,12 +47,12 @@ def encode_in_steps(producers: Mapping[int, ProducerEntry]) -> Steps[bytes]:
 
 
 def decode(data: bytes) -> ProducerState | None:
-    """None when the file is not whole, or of another version."""
+    """Return the state in a snapshot file, or None if the file is incomplete, damaged or of another version."""
     return finish(decode_in_steps(data))
 
 
 def decode_in_steps(data: bytes) -> Steps[ProducerState | None]:
-    """As `decode`."""
+    """Do the work of `decode` in steps."""
     if len(data) < _START.size + _COUNT.size:
         return None
     version, crc = _START.unpack_from(data)

@@ -1,11 +1,12 @@
-"""What a partition remembers of its idempotent producers.
+"""Tracks a partition's idempotent and transactional producers, to detect duplicates, gaps and stale epochs.
 
-Per producer: its epoch and its last five batches. A batch that is among them is answered with its first offset again;
-a gap is refused; an unknown producer may begin anywhere (its state may have been lost to retention). A marker is refused when
-its producer epoch or its coordinator epoch is stale. A producer with an open transaction never expires.
-Entries are copy-on-write, so a `Checkpoint` of all producers costs only a shallow copy of a dictionary.
-Leaves out: what transactions hold back (`transactions`), the guards of their first writes (`verification`).
-Source: ``ProducerAppendInfo``, ``ProducerStateEntry``, ``ProducerStateManager``.
+For each producer it keeps the epoch and the last five batches. A retry of one of those gets its original offsets, and a gap in
+the sequence numbers is refused. An unknown producer may start at any sequence number, since retention may have removed its state.
+A marker with a stale producer or coordinator epoch is refused. A producer with an open transaction never expires.
+
+Entries are copy-on-write, so a `Checkpoint` of all producers is only a shallow copy of a dictionary. `transactions` tracks the
+last stable offset, and `verification` guards a transaction's first write. This corresponds to Kafka's
+``ProducerStateManager``, ``ProducerStateEntry`` and ``ProducerAppendInfo``.
 """
 
 from collections import deque
@@ -31,7 +32,7 @@ BATCHES_RETAINED = 5
 NO_OFFSET = -1
 NO_COORDINATOR_EPOCH = -1
 EPOCH_MAX = 2**15 - 1
-# A checkpoint is taken after this many offsets, or after as many as there are producers, so that its cost per record is constant.
+# A checkpoint is taken after this many offsets, or as many as there are producers if that is more: a constant cost per record.
 CHECKPOINT_OFFSETS = 10_000
 # The older one serves a truncation that reaches back beyond the newer one.
 CHECKPOINTS_RETAINED = 2
@@ -39,7 +40,7 @@ PRODUCERS_PER_STEP = 250
 
 
 class ProducedBatch(NamedTuple):
-    """One remembered batch."""
+    """The sequence numbers and offsets of one of a producer's recent batches."""
 
     last_sequence: int
     last_offset: int
@@ -56,7 +57,7 @@ class ProducedBatch(NamedTuple):
 
 
 class ProducerEntry:
-    """One producer."""
+    """The state of one producer id: its epoch, its recent batches, and the first offset of its open transaction, if any."""
 
     __slots__ = ("batches", "coordinator_epoch", "epoch", "generation", "last_timestamp", "txn_first_offset")
 
@@ -73,7 +74,7 @@ class ProducerEntry:
         self.last_timestamp = last_timestamp
         self.coordinator_epoch = coordinator_epoch
         self.txn_first_offset = txn_first_offset
-        # If this is not the generation of its `ProducerState`, a checkpoint may share the entry, and it must not be changed.
+        # If this differs from its `ProducerState`'s generation, a checkpoint may share the entry: copy it before a change.
         self.generation = 0
 
     def copy(self) -> "ProducerEntry":
@@ -91,7 +92,7 @@ class ProducerEntry:
         return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
 
     def find(self, header: BatchHeader) -> ProducedBatch | None:
-        """The remembered batch with exactly these sequence numbers."""
+        """Return the recent batch with the same epoch and sequence numbers, of which `header` is a duplicate, or None."""
         if header.producer_epoch != self.epoch:
             return None
         for batch in self.batches:
@@ -125,13 +126,13 @@ class ProducerState:
         self.verifications = Verifications()
         # No batch at or after this offset has changed the state.
         self.end_offset = 0
-        # The oldest first. A truncation replays the log from one of them instead of from the start of the segment.
+        # Oldest first. After a truncation the log is replayed from one of these, instead of from the start of the segment.
         self.checkpoints: list[Checkpoint] = []
         self._checkpoint_due = CHECKPOINT_OFFSETS
         self._generation = 0
 
     def frozen(self) -> dict[int, ProducerEntry]:
-        """The producers as they are now, for work that takes several steps. Later batches change nothing in the result."""
+        """Return a copy-on-write view of the producers, which later batches do not change, for work that takes several steps."""
         self._generation += 1
         return self.producers.copy()
 
@@ -142,7 +143,7 @@ class ProducerState:
         self._checkpoint_due = offset + max(CHECKPOINT_OFFSETS, len(self.producers))
 
     def at_last_checkpoint(self) -> "ProducerState":
-        """A new state that continues from the newest checkpoint."""
+        """Return a new state as of the newest checkpoint."""
         offset, producers, open_transactions = self.checkpoints[-1]
         state = ProducerState()
         state.producers, state.transactions.open = producers.copy(), open_transactions.copy()
@@ -160,7 +161,7 @@ class ProducerState:
 
     @property
     def first_unstable_offset(self) -> int | None:
-        """Where the earliest transaction begins that is open, or whose marker is not known to be replicated."""
+        """The first offset of the earliest transaction that is open, or whose marker is not known to be replicated."""
         return self.transactions.first_unstable_offset
 
     @property
@@ -172,26 +173,29 @@ class ProducerState:
         return producer_id in self.transactions.open and self.producers[producer_id].epoch == epoch
 
     def has_late_transaction(self, before_ms: int) -> bool:
-        """Whether the oldest open transaction got its last record before this wall time."""
+        """Return whether the oldest open transaction got its last record before the wall time `before_ms`."""
         first_offsets = self.transactions.open
         oldest = min(first_offsets, key=first_offsets.__getitem__, default=None)
         return oldest is not None and 0 < self.producers[oldest].last_timestamp < before_ms
 
     def add(self, producer_id: int, entry: ProducerEntry) -> None:
-        """Take over a producer from a snapshot."""
+        """Add a producer that was read from a snapshot."""
         self.producers[producer_id] = entry
         if entry.txn_first_offset != NO_OFFSET:
             self.transactions.open[producer_id] = entry.txn_first_offset
 
     def take_over(self, before: "ProducerState", end_offset: int) -> None:
-        """The log was cut at `end_offset`: keep what is in no snapshot."""
+        """Copy from the state `before` a truncation what no snapshot has: unreplicated transactions and verification guards."""
         self.transactions.take_unreplicated(before.transactions, end_offset)
         self.verifications = before.verifications
 
     def start_verification(
         self, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool, now_ms: int
     ) -> VerificationGuard:
-        """The guard for a write in a transaction; `ONGOING` when the coordinator need not be asked. KafkaError: a stale epoch."""
+        """Return the guard for a transactional write, or `ONGOING` if its transaction is open here and needs no verification.
+
+        Raises KafkaError if the producer epoch is stale.
+        """
         if (entry := self.producers.get(producer_id)) is not None and epoch < entry.epoch:
             raise _stale_epoch(producer_id, epoch, entry)
         if self.has_ongoing_transaction(producer_id, epoch):
@@ -201,10 +205,11 @@ class ProducerState:
     def check(
         self, header: BatchHeader, *, sequences: bool = True, guard: VerificationGuard | None = None
     ) -> ProducedBatch | None:
-        """The remembered batch when this one is a duplicate, None when it may be appended; KafkaError when it may not.
+        """Check a batch before its append. Return the original if it is a duplicate, or None if it may be appended.
 
-        `sequences`: whether it comes from a client; a coordinator's batches have epochs only.
-        `guard`: from `start_verification`; None where transactions are not verified.
+        Raises KafkaError for a stale epoch, a wrong sequence number, a guard that is no longer valid, or a non-transactional
+        batch during an open transaction. `sequences` is False for a coordinator's batches, which have no sequence numbers.
+        `guard` comes from `start_verification`, and is None if transactions are not verified.
         """
         producer_id = header.producer_id
         entry = self.producers.get(producer_id)
@@ -228,11 +233,12 @@ class ProducerState:
         return None
 
     def check_marker(self, marker: TxnMarker) -> None:
-        """KafkaError when the marker is late: it is meant for an earlier transaction, or comes from an earlier coordinator."""
+        """Raise KafkaError if the marker is stale: it is for an earlier transaction, or from an earlier coordinator."""
         entry = self.producers.get(marker.producer_id) or ProducerEntry()
         if marker.producer_epoch < entry.epoch:
             raise _stale_epoch(marker.producer_id, marker.producer_epoch, entry)
-        # With nothing open, the same epoch is a retry, which does no harm. The last epoch cannot be raised.
+        # From transaction version 2 on, a marker must raise the epoch, unless that is at its maximum. With no open transaction,
+        # the same epoch is a harmless retry.
         is_repeated = marker.transaction_version >= EPOCH_BUMP_SINCE and marker.producer_epoch == entry.epoch < EPOCH_MAX
         if is_repeated and entry.txn_first_offset != NO_OFFSET:
             why = f"the marker of producer {marker.producer_id} needs a higher epoch than {entry.epoch}, that of its transaction"
@@ -262,9 +268,9 @@ class ProducerState:
         )
 
     def update(self, header: BatchHeader, batch: Buffer | None = None) -> AbortedTransaction | None:
-        """Remember a batch that was appended (its offsets are settled); the transaction that it aborts, if any.
+        """Apply a batch that was appended and has its offsets. Return the transaction that it aborts, if any.
 
-        A control batch brings its bytes.
+        For a control batch, `batch` must have its bytes, from which the marker is read.
         """
         if header.base_offset >= self._checkpoint_due:
             self.take_checkpoint(header.base_offset)
@@ -286,7 +292,7 @@ class ProducerState:
         return None
 
     def recall(self, header: BatchHeader) -> None:
-        """Know again a batch from before a snapshot, which has the last one of each producer alone. To be called in order."""
+        """Restore a batch from before the snapshot, which has only each producer's last one. Call this in offset order."""
         entry = self.producers.get(header.producer_id)
         if entry is None or header.is_control or header.producer_epoch != entry.epoch or not entry.batches:
             return
@@ -308,11 +314,11 @@ class ProducerState:
         return self.transactions.end(header.producer_id, header.base_offset, committed=marker.committed)
 
     def expire(self, now_ms: int, expiration_ms: int) -> int:
-        """Forget producers that were silent for `expiration_ms` and have nothing open; how many. `now_ms` is wall time."""
+        """Forget producers without an open transaction that were idle for `expiration_ms` (wall time). Return how many."""
         return finish(self.expire_in_steps(now_ms, expiration_ms))
 
     def expire_in_steps(self, now_ms: int, expiration_ms: int) -> Steps[int]:
-        """As `expire`. Each producer is judged when its turn comes, so one that writes in the meantime stays."""
+        """Do the work of `expire` in steps. Each producer is checked when it is reached, so one that writes meanwhile stays."""
         expired = 0
         for number, producer_id in enumerate(list(self.producers), start=1):
             entry = self.producers.get(producer_id)
@@ -328,7 +334,7 @@ class ProducerState:
         return expired
 
     def items(self) -> Iterator[tuple[int, ProducerEntry]]:
-        """By ascending producer id."""
+        """Yield (producer id, entry) in ascending order of the ids."""
         yield from sorted(self.producers.items())
 
 

@@ -1,4 +1,4 @@
-"""meta.properties: whose directory this is. Source: ``MetaProperties``, version 1."""
+"""Reads and writes meta.properties, which says whose log directory this is (version 1 of Kafka's ``MetaProperties``)."""
 
 import uuid
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ class DirectoryError(Exception):
 
 @dataclass(frozen=True)
 class MetaProperties:
-    """Identity of a log directory."""
+    """The identity of a log directory: its cluster, its node, and its own id."""
 
     FILE: ClassVar[str] = "meta.properties"
 
@@ -29,7 +29,7 @@ class MetaProperties:
 
     @classmethod
     def parse(cls, data: bytes, directory: str) -> "MetaProperties":
-        """DirectoryError names the file and what it lacks."""
+        """Parse the file's content. Raises DirectoryError, which names the file, if a field is missing or malformed."""
         try:
             found = parse_properties(decode(data, f"{directory}/{cls.FILE}"))
             return cls(found["cluster.id"], int(found["node.id"]), uuid_from_base64(found["directory.id"]))

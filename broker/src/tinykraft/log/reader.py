@@ -1,8 +1,8 @@
-"""Finding things in one log: batches by offset, records by time, the transactions that were aborted among some offsets.
+"""Searches one log: for batches by offset, for records by timestamp, and for the aborted transactions in a range of offsets.
 
-Invariant: where a slice ended is remembered, so that a consumer that continues there needs no index. Leaves out: what a reader
-may see (`replication`), what an error of the disk means (`local_log`), reading the batches (`file_slice`).
-Source: ``LocalLog.read``, ``UnifiedLog.fetchOffsetByTimestamp``.
+It caches the file positions at which recent slices ended, so a consumer that continues there needs no index lookup. `replication`
+decides what a reader may see, `local_log` handles disk errors, and `file_slice` reads the batches. This corresponds to Kafka's
+``LocalLog.read`` and ``UnifiedLog.fetchOffsetByTimestamp``.
 """
 
 from bisect import bisect_right
@@ -20,47 +20,47 @@ from tinykraft.log.scan import scan_headers
 from tinykraft.log.segment import Segment
 from tinykraft.log.transactions import AbortedTransaction
 
-# How many ends of slices are remembered.
+# How many end positions of slices are cached.
 ENDS_MAX = 16
-# How many batches without records one read skips.
+# The most empty batches that one read skips.
 SKIPPED_MAX = 2_000
 
 
 class TimestampOffset(NamedTuple):
-    """A record found by its time."""
+    """A record that was found by its timestamp."""
 
     timestamp: int
     offset: int
     leader_epoch: int
 
 
-# A search by time whose batches are read, but not decoded yet. Later changes of the log do not affect it.
+# A search by timestamp whose batches are read, and are decoded in steps. Later changes of the log do not affect it.
 Search = Steps[TimestampOffset | None]
 
 
 class LogReader:
-    """See the module. Every method may raise OSError.
+    """Searches `segments`, the log's live list. Every method may raise OSError.
 
-    `segments` is the list that the log keeps current. `on_slice_failed(segment, position, error)` hears of a slice that the disk
-    failed to read later.
+    `on_slice_failed(segment, position, error)` is called if the disk later fails to read a slice.
     """
 
     def __init__(self, segments: Sequence[Segment], on_slice_failed: Callable[[Segment, int, OSError], None]) -> None:
         self._segments = segments
         self._on_slice_failed = on_slice_failed
-        # Where slices ended: the offset there -> (segment, position).
+        # The cached ends of slices: next offset -> (segment, position).
         self._ends: dict[int, tuple[Segment, int]] = {}
         # The offsets of the last slice.
         self.sliced = range(0)
 
     def forget(self) -> None:
-        """Segments were cut or removed."""
+        """Clear the cached positions, because segments were truncated, removed or replaced."""
         self._ends.clear()
 
     def slice(self, offset: int, max_bytes: int, upper_offset: int, log_end_offset: int, *, at_least_one: bool) -> Batches | None:
-        """Whole batches from the one that holds `offset`, below `upper_offset`: at most `max_bytes`, but `at_least_one`.
+        """Return whole batches of one segment, from the one that holds `offset` and below `upper_offset`, or None.
 
-        A batch that the disk may fail to read is read here, alone.
+        They fit into `max_bytes`, except that `at_least_one` allows one larger batch. Normally the result is a `FileSlice`, which
+        is not read yet. In a range that had a read error, one batch is read now and returned as bytes.
         """
         if offset >= upper_offset or (max_bytes <= 0 and not at_least_one):
             return None
@@ -73,6 +73,7 @@ class LogReader:
         if segment.is_suspect(position, limit):
             limit = max(position, segment.suspect.start)
         if limit < end:
+            # Not everything fits: end at the last batch boundary within the limit.
             end, header = segment.last_boundary(position, limit)
             next_offset = header.base_offset
             if end == position:
@@ -88,7 +89,7 @@ class LogReader:
         return FileSlice(segment.log, position, end - position, partial(self._on_slice_failed, segment))
 
     def headers_in_slice(self, batches: Batches, end_offset: int, max_bytes: int, max_count: int) -> list[BatchHeader]:
-        """For a reader that takes only the first batches of the last slice. Where those end is remembered as well."""
+        """Return the first headers of the last slice, up to `end_offset` or a limit, and cache the position after them."""
         segment, end = self._ends[self.sliced.stop]
         headers: list[BatchHeader] = []
         size, begin = 0, end - len(batches)
@@ -105,7 +106,7 @@ class LogReader:
         return headers
 
     def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
-        """The aborted transactions that reach into `offsets`, in the order of their markers, which may be in later segments."""
+        """Return the aborted transactions that overlap `offsets`, ordered by their markers, which may be in later segments."""
         found: list[AbortedTransaction] = []
         first = max(bisect_right(self._segments, offsets.start, key=lambda segment: segment.base_offset) - 1, 0)
         for segment in islice(self._segments, first, None):
@@ -114,7 +115,7 @@ class LogReader:
         return found
 
     def skip_empty(self, offset: int, upper_offset: int) -> int:
-        """Where a consumer's read from `offset` begins: after the batches that compaction has emptied, or at the last of them.
+        """Return where a consumer's read from `offset` should begin: after batches that compaction emptied, or at the last one.
 
         A slice ends with its segment, and kafkajs and kafka-go never get past a response that has batches but no records.
         """
@@ -127,14 +128,14 @@ class LogReader:
         return offset
 
     def _headers_from(self, offset: int) -> Iterator[BatchHeader]:
-        """The headers from that of the batch that holds `offset` to the end of the log."""
+        """Yield the batch headers from the one that holds `offset` to the end of the log."""
         if found := self._begin(offset):
             first, position = found
             for segment in islice(self._segments, self._segments.index(first), None):
                 yield from (header for _, header in scan_headers(segment.log, position if segment is first else 0, segment.size))
 
     def _begin(self, offset: int) -> tuple[Segment, int] | None:
-        """Where the batch that holds `offset` begins."""
+        """Return the segment and position of the batch that holds `offset`, or of the next one; None past the log's end."""
         known = self._ends.get(offset)
         if known is not None and (known[1] < known[0].size or known[0] is self._segments[-1]):
             return known
@@ -148,7 +149,7 @@ class LogReader:
         return None
 
     def _end(self, segment: Segment, upper_offset: int, log_end_offset: int) -> tuple[int, int]:
-        """Where in a segment the batches below `upper_offset` end, and the offset there."""
+        """Return the position in a segment at which the batches below `upper_offset` end, and the offset there."""
         segments = self._segments
         if segment is segments[-1]:
             if upper_offset >= log_end_offset:
@@ -169,21 +170,21 @@ class LogReader:
             del self._ends[next(iter(self._ends))]
 
     def offset_for_timestamp(self, timestamp: int, offsets: range) -> Search:
-        """The first record that is not older than `timestamp`; None when there is none among `offsets`."""
+        """Start a search for the first record in `offsets` whose timestamp is at least `timestamp`."""
         segments = (segment for segment in self._segments if segment.largest_timestamp() >= timestamp)
         return search(segments, timestamp, offsets)
 
     def max_timestamp_offset(self, offsets: range) -> Search:
-        """The first record with the largest timestamp; None when it is not among `offsets`."""
+        """Start a search for the first record with the largest timestamp. Its result is None unless that is in `offsets`."""
         best = max(self._segments, key=lambda segment: (segment.max_timestamp, -segment.base_offset))
         segments = [best] if best.max_timestamp >= 0 else []
         return search(segments, best.max_timestamp, offsets)
 
 
 def search(segments: Iterable[Segment], timestamp: int, offsets: range) -> Search:
-    """Read the batch with the first record among `offsets` that is not older than `timestamp`.
+    """Read the batch that should have the first record in `offsets` at or after `timestamp`, and return the search in it.
 
-    When the log starts inside that batch, its matching records may all be deleted, so the next candidate is read as well.
+    If the log starts inside that batch, its matching records may all be deleted, so the next candidate is read as well.
     """
     batches = []
     for header, batch in (found for segment in segments for found in segment.batches_since(timestamp, offsets.start)):

@@ -1,11 +1,12 @@
-"""Opening a partition's directory: which segments there are, what of them stands, and what their producers and epochs are.
+"""Opens a partition's directory, and recovers its segments, leader epochs and producer state (Kafka's ``LogLoader``).
 
-After a clean stop only what lies behind the indexes is read. Otherwise every segment that reaches past the recovery point is
-checked batch by batch: its torn tail is cut, its indexes are rebuilt, and segments behind a cut are dropped: what was not
-fsynced survives up to some offset, never with a hole. An index that is missing or does not agree with its log is rebuilt, an
-index without a log is removed, and leader epochs without a file are read from all batch headers. Source: ``LogLoader``.
-Aborted transactions are indexed anew in the checked segments, and where `aborted_checkpoint` does not vouch for the index.
-An exchange of segments that a crash has interrupted is completed (`finish_exchange`).
+After a clean shutdown, only the batches after the last index entries are read. After a crash, every segment that reaches past the
+recovery point is checked batch by batch: its torn tail is truncated, its indexes are rebuilt, and the segments after a truncation
+are deleted. So what was not fsynced survives up to some offset, never with a gap.
+
+In both cases, an index that is missing or disagrees with its log is rebuilt, an index without a log is deleted, and lost leader
+epochs are read from all batch headers. Transaction indexes are rebuilt for the checked segments and for those that do not match
+`aborted_checkpoint`. A segment swap of compaction that a crash interrupted is completed (`finish_exchange`).
 """
 
 import contextlib
@@ -45,7 +46,7 @@ SEGMENTS_PER_STEP = 10
 
 @dataclass
 class Loaded:
-    """What was found."""
+    """The result of loading a directory. `cut_bytes` is how much recovery had to discard."""
 
     segments: list[Segment]
     epochs: LeaderEpochs
@@ -56,7 +57,7 @@ class Loaded:
 
 
 class EpochSeen(NamedTuple):
-    """Its first batch, and where the one before it ends. It began between them: compaction may have removed its first records."""
+    """A leader epoch found in batch headers. It began between `end_before` and `first_offset`; compaction may have left a gap."""
 
     epoch: int
     end_before: int
@@ -64,10 +65,11 @@ class EpochSeen(NamedTuple):
 
 
 class LogLoader:
-    """One opening of one directory. `recovery_point`: what lies below it was durable; `clean`: everything was.
+    """Loads one partition's directory, once.
 
-    `compacted`: offsets may be missing at the end of a segment. `high_watermark`: transactions whose markers are not below it
-    still count. `may_be_unindexed`: it may have transactions of which its directory shows no sign.
+    Everything below `recovery_point` was durable, and with `clean` the whole log was. In a `compacted` log, offsets may be
+    missing at the end of a segment. Transactions with markers at or after `high_watermark` still hold back the last stable
+    offset. `may_be_unindexed` means that the log may have transactions although its directory has no transaction index.
     """
 
     def __init__(
@@ -93,7 +95,7 @@ class LogLoader:
         self._now_ms = now_ms
         self._high_watermark = high_watermark
         self._may_be_unindexed = may_be_unindexed
-        # What the headers of checked batches show, and where the checked batches begin.
+        # What the headers of the checked batches have shown, and the offset at which checking began.
         self._epochs_seen: list[EpochSeen] = []
         self._end_of_seen = 0
         self._checked_from: int | None = None
@@ -105,7 +107,7 @@ class LogLoader:
         return finish(self.load_in_steps())
 
     def load_in_steps(self) -> Steps[Loaded]:
-        """As `load`. Nothing else may use the directory between the steps."""
+        """Do the work of `load` in steps. Nothing else may use the directory between the steps."""
         names = self._names()
         bases = sorted(base for name in names if (base := offset_in_name(name, LOG)) is not None)
         segments: list[Segment] = []
@@ -115,7 +117,7 @@ class LogLoader:
         for number, base in enumerate(bases):
             segment = self._segment(base, names)
             last = number == len(bases) - 1
-            # One that is left by a roll that a full disk refused, or by a cut that a power cut has undone.
+            # An empty segment left by a roll that failed on a full disk, or by a truncation that a power cut has undone.
             needless = not segment.size and bool(loaded.segments) and (not last or self._reaches(loaded.segments[-1], base))
             hole = hole or (bool(loaded.segments) and not needless and self._lacks_something_before(base, loaded))
             if hole or needless:
@@ -127,6 +129,7 @@ class LogLoader:
                 continue
             if loaded.segments and not self._clean:
                 self._cut_overlap(loaded.segments[-1], base)
+            # After a crash, check the last segment and every one that reaches past the recovery point.
             suspect = not self._clean and (last or bases[number + 1] > self._recovery_point)
             yield from self._open(segment, loaded, suspect=suspect, last=last)
             if len(segments) % SEGMENTS_PER_STEP == 0:
@@ -138,7 +141,7 @@ class LogLoader:
         loaded.epochs = yield from self._epochs(loaded)
         yield from self._load_producers(loaded)
         if self._removed:
-            # What is gone must not come back beside the batches that will take its place.
+            # Otherwise a power cut could restore the deleted files beside the batches that will take their offsets.
             self._storage.fsync_directory(self._directory)
         return loaded
 
@@ -159,7 +162,7 @@ class LogLoader:
             yield from recall_unreplicated_in_steps(storage, directory, segments, loaded.producers, self._high_watermark)
 
     def _check_aborted(self, loaded: Loaded, trusted: list[Segment]) -> Steps[None]:
-        """Index anew those segments that were not checked, and for whose aborted transactions the checkpoint does not vouch."""
+        """Rebuild the transaction indexes of those `trusted` (unchecked) segments that do not match the checkpoint."""
         checkpoint = loaded.aborted_checkpoint
         has_index = any(segment.aborted is not None for segment in loaded.segments)
         checkpoint.is_kept = checkpoint.is_kept or has_index or loaded.producers.has_transactions
@@ -173,23 +176,23 @@ class LogLoader:
                 checkpoint.save()
 
     def _keep_aborted(self, checkpoint: AbortedCheckpoint, indexed: list[Segment]) -> None:
-        """On a full disk the entries stay in memory, and the log opens so that retention can make room."""
+        """Fsync the rebuilt indexes. On a full disk they stay in memory, and the log opens so that retention can free space."""
         try:
             for segment in indexed:
                 segment.fsync_aborted()
             checkpoint.save(durable=True)
         except OSError as error:
-            # The next start finds the same difference, unless only this one was told to look.
+            # The next start will find the same mismatch and retry, unless only `may_be_unindexed` caused this check.
             if is_of_directory(error) or self._may_be_unindexed:
                 raise
 
     @staticmethod
     def _reaches(segment: Segment, offset: int) -> bool:
-        """Whether a segment has a batch at or behind an offset."""
+        """Return whether a segment has a batch that ends at or after `offset`."""
         return segment.position_of(offset) is not None
 
     def _cut_overlap(self, before: Segment, base: int) -> None:
-        """A segment ends where the next one begins. It was cut there, and a power cut has brought back what was cut off."""
+        """Truncate a segment that overlaps the next one, which happens when a power cut undoes a truncation."""
         if self._reaches(before, base):
             before.truncate_to(base, self._now_ms)
             before.seal()
@@ -197,13 +200,13 @@ class LogLoader:
             before.fsync_indexes()
 
     def _lacks_something_before(self, base: int, loaded: Loaded) -> bool:
-        """Whether what was not fsynced does not go on with the segment at `base`: a cut, or batches that never arrived."""
+        """Return whether there is a gap before the segment at `base`: a truncated tail, or batches that never reached disk."""
         if loaded.cut_bytes:
             return True
         return not (self._clean or self._compacted) and base > self._recovery_point and loaded.end_offset != base
 
     def _names(self) -> list[str]:
-        """The files of the directory, without what a crash has left over."""
+        """Finish any interrupted swap, delete leftover files and orphaned indexes, and return the names that remain."""
         kept = []
         found = self._storage.list_directory(self._directory)
         if any(name.endswith(SWAP) for name in found):
@@ -212,7 +215,7 @@ class LogLoader:
         logs = {offset_in_name(name, LOG) for name in found}
         for name in found:
             if name.endswith(LEFTOVER_SUFFIXES) or not _indexed_offsets(name) <= logs:
-                # A log that is opened again may have files that are being removed off the loop.
+                # If the log is being reopened, a worker thread may be deleting the same files.
                 with contextlib.suppress(FileNotFoundError):
                     self._storage.remove(f"{self._directory}/{name}")
             else:
@@ -231,6 +234,7 @@ class LogLoader:
         )
 
     def _open(self, segment: Segment, loaded: Loaded, *, suspect: bool, last: bool) -> Steps[None]:
+        """Add a segment to `loaded`. Recover it if it is `suspect` or ends with garbage; otherwise only check its indexes."""
         loaded.segments.append(segment)
         if suspect:
             yield from self._recover(segment, loaded)
@@ -262,7 +266,7 @@ class LogLoader:
         self._end_of_seen = header.next_offset
 
     def _epochs(self, loaded: Loaded) -> Steps[LeaderEpochs]:
-        """From the checkpoint and, behind it, from the headers of the checked batches; from all headers without a checkpoint."""
+        """Return the leader epochs: from the checkpoint and the checked batches, or from all headers if the file is unusable."""
         lines = read_lines(self._storage, f"{self._directory}/{LEADER_EPOCHS}")
         epochs = LeaderEpochs.parse(lines) if lines is not None else None
         if epochs is None or not _agree(epochs, loaded.segments):
@@ -275,7 +279,7 @@ class LogLoader:
                     if number % BATCHES_PER_STEP == 0:
                         yield
         starts = dict(epochs.entries)
-        # The checkpoint may be of a time before a truncation; what was checked says it by itself.
+        # The checkpoint may predate a truncation, so for the checked range trust only the batch headers.
         epochs.truncate_from_end(loaded.end_offset if self._checked_from is None else self._checked_from)
         for seen in self._epochs_seen:
             if seen.epoch > epochs.latest:
@@ -285,10 +289,10 @@ class LogLoader:
 
 
 def finish_exchange(files: OpenFiles, directory: str, names: list[str]) -> None:
-    """Let the segments that compaction has completed take the place of those they were made from (``LogLoader``).
+    """Complete a segment swap of compaction that a crash has interrupted, as Kafka's ``LogLoader`` does.
 
-    A `.swap` file is the only copy of its records when the old segments are gone already. While there is a `.cleaned` file
-    before it, or of the same segment, nothing was removed yet, and it is worth nothing.
+    A `.swap` segment replaces the segments that it covers, and may be the only copy of their records. But if a `.cleaned` file
+    exists at the same or a lower offset, no old segment has been removed yet, and the `.swap` file is deleted instead.
     """
     storage = files.storage
     unfinished = min((offset_of(name, CLEANED) for name in names if name.endswith(CLEANED)), default=sys.maxsize)
@@ -313,7 +317,7 @@ def finish_exchange(files: OpenFiles, directory: str, names: list[str]) -> None:
 
 
 def _agree(epochs: LeaderEpochs, segments: list[Segment]) -> bool:
-    """Whether the epochs are those of the first batch of each segment, as far as they reach. The file may be torn."""
+    """Return whether the epochs match the first batch of each segment, as far as they reach. The file may be torn."""
     for segment in segments:
         _, first = next(scan_headers(segment.log, 0, segment.size), (0, None))
         if first is None or first.partition_leader_epoch > epochs.latest:
@@ -324,5 +328,5 @@ def _agree(epochs: LeaderEpochs, segments: list[Segment]) -> bool:
 
 
 def _indexed_offsets(name: str) -> set[int]:
-    """The offset in the name of an index file; nothing for another file."""
+    """Return the base offset of an index file as a set of one, or an empty set for any other file."""
     return {offset for suffix in INDEX_SUFFIXES if (offset := offset_in_name(name, suffix)) is not None}

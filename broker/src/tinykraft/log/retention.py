@@ -1,7 +1,7 @@
-"""Which segments leave a log at its front: old ones by time and size, and those before a start that was moved.
+"""Decides which segments at the front of a log can be deleted: by age, by size, or because the log start offset passed them.
 
-Segments go as a whole. Leaves out: removing them (`local_log`).
-Source: ``UnifiedLog.deleteOldSegments``, ``UnifiedLog.maybeIncrementLogStartOffset``.
+Only whole segments are deleted, and `local_log` does the deleting. This corresponds to Kafka's
+``UnifiedLog.deleteOldSegments`` and ``maybeIncrementLogStartOffset``.
 """
 
 from collections.abc import Sequence
@@ -11,20 +11,20 @@ from tinykraft.log.segment import Segment
 
 
 class Retention:
-    """See the module. `segments` is the list that the log keeps current."""
+    """Applies the retention rules to `segments`, the log's live list."""
 
     def __init__(self, segments: Sequence[Segment]) -> None:
         self._segments = segments
 
     def count_before(self, offset: int) -> int:
-        """How many segments end at `offset` or before it; never the active one."""
+        """Return how many segments end at or before `offset`. The active one never counts."""
         count = 0
         while count + 1 < len(self._segments) and self._segments[count + 1].base_offset <= offset:
             count += 1
         return count
 
     def first_is_due(self, config: LogConfig, now_ms: int, high_watermark: int, log_end_offset: int) -> bool:
-        """Whether the oldest segment is committed, and beyond retention.ms or retention.bytes. `now_ms` is wall time."""
+        """Return whether the oldest segment is committed and beyond retention.ms or retention.bytes. `now_ms` is wall time."""
         first = self._segments[0]
         end = self._segments[1].base_offset if len(self._segments) > 1 else log_end_offset
         if end > high_watermark or not first.size:

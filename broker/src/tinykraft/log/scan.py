@@ -1,4 +1,4 @@
-"""Walking over the batches of a file, from a position to an end. A walk ends at the first bytes that are no whole batch."""
+"""Iterates over the batches of a segment file between two positions. A scan stops at the first bytes that are no whole batch."""
 
 from collections.abc import Iterator
 
@@ -7,15 +7,15 @@ from tinykraft_wire.record.batch import HEADER_SIZE, BatchHeader, CorruptBatch, 
 from tinykraft.log.open_files import LogFile
 from tinykraft.storage.port import ReadError
 
-# Pieces in which a file is read: small where only headers are looked at, large where everything is.
+# The size of one read: small when only headers are needed, large when whole batches are.
 HEADER_WINDOW_BYTES = 16 << 10
 BATCH_WINDOW_BYTES = 1 << 20
-# How many batches one step of a long walk takes, or how many bytes if it checks them.
+# How many batches one step of a long scan handles, and how many bytes if it verifies their checksums.
 BATCHES_PER_STEP, BYTES_PER_STEP = 100, 1 << 20
 
 
 def scan_headers(file: LogFile, position: int, end: int) -> Iterator[tuple[int, BatchHeader]]:
-    """(position, header) of each batch, without reading what is inside where batches are large."""
+    """Yield (position, header) of each batch, without reading the records of large batches."""
     window, start = b"", position
     while position + HEADER_SIZE <= end:
         if position + HEADER_SIZE > start + len(window):
@@ -31,7 +31,7 @@ def scan_headers(file: LogFile, position: int, end: int) -> Iterator[tuple[int, 
 
 
 def _headers_at(file: LogFile, position: int, end: int) -> bytes:
-    """A window of a file, or one header when the disk fails to read what is behind that."""
+    """Read a window of the file, or only one header if the disk fails to read the bytes after it."""
     try:
         return file.pread(min(HEADER_WINDOW_BYTES, end - position), position)
     except ReadError:
@@ -39,7 +39,7 @@ def _headers_at(file: LogFile, position: int, end: int) -> bytes:
 
 
 def scan_batches(file: LogFile, position: int, end: int) -> Iterator[tuple[int, BatchHeader, memoryview]]:
-    """(position, header, bytes) of each batch. Checksums are the caller's."""
+    """Yield (position, header, bytes) of each batch. The caller must verify the checksums."""
     window, start = memoryview(b""), position
     while position + HEADER_SIZE <= end:
         if position + HEADER_SIZE > start + len(window):

@@ -1,10 +1,11 @@
-"""One segment: a file of consecutive batches with its two indexes, and one of aborted transactions if it has any.
+"""Implements one log segment: a file of batches, its offset and time indexes, and a transaction index if it has aborts.
 
-Owns: appending with index entries where Kafka places them, finding a batch by offset or time, reading whole batches, cutting
-a torn tail, rebuilding indexes. Invariant: an index entry stands at the first batch that begins more than
-`index_interval_bytes` behind the last one that has one, so a rebuilt index equals the one that grew. An index is a hint: one
-that does not agree with the log, when it is opened or when it is used, is built anew.
-Leaves out: which segment is active (`local_log`), offsets to assign, producers (`partition_log`). Source: ``LogSegment``.
+A segment appends batches, finds them by offset or timestamp, truncates a torn tail, and rebuilds its indexes. As in Kafka, a
+batch gets an index entry if it begins more than `index_interval_bytes` after the last indexed one, so a rebuilt index equals the
+original. An index is only a hint: it is rebuilt if it disagrees with the log, when it is opened or used.
+
+`local_log` decides which segment is active, and `partition_log` assigns offsets and checks producers. This corresponds to Kafka's
+``LogSegment``.
 """
 
 import contextlib
@@ -33,7 +34,7 @@ NO_OFFSET = -1
 
 
 class Segment:
-    """Batches from `base_offset` on."""
+    """The files of the segment whose offsets begin at `base_offset`."""
 
     __slots__ = (
         "_directory",
@@ -66,12 +67,12 @@ class Segment:
         existing: Sequence[str] = (),
         suffix: str = "",
     ) -> None:
-        """`existing`: the kinds of those of its files that are there already. `suffix`: what their names end with (`rename`)."""
+        """`existing` lists the extensions of the files that are on disk. `suffix`, such as `.cleaned`, is added to all names."""
         self._files = files
         self._suffix = suffix
         self._directory = directory
         self._has_indexes = OFFSET_INDEX in existing and TIME_INDEX in existing
-        # Whether the index files were fsynced since they changed. Set by whoever fsyncs them.
+        # Whether the index files were fsynced since they last changed. The caller of fsync sets it.
         self.indexes_durable = False
         self.base_offset = base_offset
         self.index_interval_bytes = index_interval_bytes
@@ -83,10 +84,10 @@ class Segment:
         self.time_index = TimeIndex(files, path, base_offset, exists=TIME_INDEX in existing)
         self.aborted = AbortedIndex(files, self._path(TXN_INDEX), exists=True) if TXN_INDEX in existing else None
         self._indexed_position = 0
-        # Bytes of the log of which the disk has failed to read some.
+        # The byte range that follows a read error, and is read one batch at a time.
         self.suspect = range(0)
         self.max_timestamp, self.max_timestamp_offset = NO_TIMESTAMP, base_offset
-        # The max timestamp of the first batch: rolling by time counts from there. None: not looked up, or no batch yet.
+        # The max timestamp of the first batch, from which rolling by time counts. None if not read yet, or there is no batch.
         self.first_timestamp: int | None = None
 
     @property
@@ -97,7 +98,7 @@ class Segment:
         return segment_path(self._directory, self.base_offset, kind) + self._suffix
 
     def create(self) -> None:
-        """Make the files, so that even an empty segment is found after a restart."""
+        """Create the files, so that even an empty segment is found after a restart."""
         for file in (self.log, self.offset_index.file, self.time_index.file):
             file.get()
             if file is not self.log:
@@ -106,7 +107,7 @@ class Segment:
     # Appending
 
     def append(self, headers: Sequence[BatchHeader], buffers: Sequence[Buffer]) -> int:
-        """Append batches whose offsets are settled; where they begin. OSError leaves everything as it was."""
+        """Append batches that already have their offsets, and return their position. An OSError leaves everything as it was."""
         start = position = self.log.append(buffers)
         for header in headers:
             self._note(header, position)
@@ -114,7 +115,7 @@ class Segment:
         return start
 
     def _note(self, header: BatchHeader, position: int) -> None:
-        """What the indexes learn of a batch that stands at `position`."""
+        """Update the timestamps and, if an entry is due, the indexes for the batch at `position`."""
         max_timestamp = _time_of(header)
         if position == 0:
             self.first_timestamp = max_timestamp
@@ -127,7 +128,7 @@ class Segment:
             self.indexes_durable = False
 
     def add_aborted(self, aborted: AbortedTransaction) -> None:
-        """Its marker is a batch of this segment, behind those of all that were added before."""
+        """Add an abort to the transaction index. Its marker must be in this segment, after those of all earlier entries."""
         if self.aborted is None:
             self.aborted = AbortedIndex(self._files, self._path(TXN_INDEX), exists=False)
         self.aborted.append(aborted)
@@ -143,9 +144,9 @@ class Segment:
         segment_ms: int,
         index_bytes: int,
     ) -> bool:
-        """Whether these bytes belong into a new segment: by size, age, a full index, or an offset out of reach."""
+        """Return whether `size` more bytes need a new segment: by size, age, a full index, or a relative offset overflow."""
         if not self.log.size and size <= first.size:
-            # The next one would begin at the same offset, unless a gap takes this batch out of reach.
+            # Do not roll an empty segment, unless a gap makes this batch's relative offset overflow.
             return first.base_offset > self.base_offset and last_offset - self.base_offset > RELATIVE_OFFSET_MAX
         if self.log.size + size > segment_bytes:
             return True
@@ -155,7 +156,7 @@ class Segment:
             waited > segment_ms
             or last_offset - self.base_offset > RELATIVE_OFFSET_MAX
             or self.offset_index.size_bytes + 8 > index_bytes
-            # The last place is for the entry at the roll.
+            # Keep the last slot for the entry that `seal` adds.
             or self.time_index.size_bytes + 24 > index_bytes
         )
 
@@ -165,7 +166,7 @@ class Segment:
         return NO_TIMESTAMP if self.first_timestamp is None else self.first_timestamp
 
     def seal(self) -> None:
-        """No more appends for now: the time index gets the largest timestamp, and everything pending is written."""
+        """Finish the segment for a roll or a close: add the largest timestamp to the time index, and write buffered entries."""
         self.log.cut_dirty_tail()
         if self.time_index.maybe_append(self.max_timestamp, self.max_timestamp_offset):
             self.indexes_durable = False
@@ -178,14 +179,14 @@ class Segment:
             self.aborted.flush()
 
     def fsync_indexes(self) -> None:
-        """Make the indexes durable, blocking."""
+        """Fsync the offset and time indexes, blocking on the disk."""
         self.flush_indexes()
         for index in (self.offset_index, self.time_index):
             index.file.get().fsync()
         self.indexes_durable = True
 
     def fsync_aborted(self) -> None:
-        """Make the index of aborted transactions durable, blocking."""
+        """Fsync the transaction index, blocking on the disk."""
         if self.aborted is not None:
             self.aborted.flush()
             self.aborted.file.get().fsync()
@@ -194,30 +195,30 @@ class Segment:
     # Reading
 
     def position_of(self, offset: int) -> tuple[int, BatchHeader] | None:
-        """Position and header of the batch that holds `offset`, or of the first one after it; None when there is none."""
+        """Return the position and header of the batch that holds `offset`, or of the next one; None if there is neither."""
         for position, header in self._headers_from(offset):
             if header.last_offset >= offset:
                 return position, header
         return None
 
     def _headers_from(self, offset: int) -> Iterator[tuple[int, BatchHeader]]:
-        """(position, header) of the batches from one on that begins at `offset` or before it."""
+        """Return (position, header) of the batches, starting at the last indexed one that ends at or before `offset`."""
         indexed, position = self.offset_index.entry_before(offset)
         headers = scan_headers(self.log, position, self.log.size)
         if indexed < 0:
             return headers
         first = next(headers, None)
         if first is None or first[1].last_offset != indexed:
-            # The index lies. A full disk does not matter here: what cannot be written waits for the next flush.
+            # The index is wrong. A full disk is harmless here: entries that cannot be written stay buffered.
             with contextlib.suppress(OSError):
                 self.rebuild_indexes()
             return scan_headers(self.log, 0, self.log.size)
         return itertools.chain((first,), headers)
 
     def last_boundary(self, position: int, limit: int) -> tuple[int, BatchHeader]:
-        """The first batch that ends behind `limit`: where it begins, and its header.
+        """Return the position and header of the first batch that ends after the byte position `limit`.
 
-        A batch begins at `position`, and there is one that ends behind `limit`.
+        The caller ensures that a batch begins at `position`, and that one ends after `limit`.
         """
         begin = max(position, self.offset_index.position_before(limit))
         while True:
@@ -226,37 +227,37 @@ class Segment:
                     return start, header
             if begin == position:
                 raise CorruptBatch(f"{self.log.path} has no batch at {position}")
-            # The index lies.
+            # The index is wrong: scan from the known boundary instead.
             begin = position
 
     def is_suspect(self, position: int, end: int) -> bool:
-        """Whether the disk may fail to read some of these bytes."""
+        """Return whether these bytes overlap the range that follows a read error."""
         return bool(self.suspect) and position < self.suspect.stop and self.suspect.start < end
 
     def read_suspect(self, position: int, end: int) -> bytes:
-        """Bytes of which the disk may fail to read some. A beginning that can be read is suspect no longer."""
+        """Read bytes of the suspect range. If its beginning turns out to be readable, the range shrinks."""
         data = self.log.pread(end - position, position)
         if position <= self.suspect.start:
             self.suspect = range(end, max(end, self.suspect.stop))
         return data
 
     def batches_since(self, timestamp: int, start_offset: int) -> Iterator[tuple[BatchHeader, bytes]]:
-        """The batches from the one that holds `start_offset` on, if they have a record that is not older than `timestamp`."""
+        """Yield the batches from `start_offset` on whose max timestamp is at least `timestamp`, with their headers."""
         first = max(self.time_index.lookup(timestamp), start_offset)
         for position, header in self._headers_from(first):
             if header.max_timestamp >= timestamp and header.last_offset >= start_offset and header.records_count:
                 yield header, self.log.pread(header.size, position)
 
     def largest_timestamp(self) -> int:
-        """Of all records; of the file when they have none."""
+        """Return the largest record timestamp, or the file's modification time if no record has one."""
         return self.max_timestamp if self.max_timestamp >= 0 else self._files.storage.modified_ms(self.log.path)
 
-    # Opening and mending
+    # Opening and recovery
 
     def load(self) -> tuple[int, int]:
-        """Take over the files as they are: (offset after the last batch, the bytes behind it that are no batch).
+        """Load the last segment without checking it. Return (next offset, number of trailing bytes that are no whole batch).
 
-        Only what lies behind the index is read.
+        Only the batch headers after the last index entry are read.
         """
         self.load_sealed()
         end, next_offset = self._indexed_position, self.base_offset
@@ -267,15 +268,15 @@ class Segment:
         return next_offset, self.log.size - end
 
     def load_sealed(self) -> None:
-        """Take over the files of a segment that is followed by another: its last time entry says what there is to know."""
+        """Load a sealed segment from its indexes alone: the last time index entry has its largest timestamp."""
         self.max_timestamp, self.max_timestamp_offset = self.time_index.last_entry
         self._indexed_position = self.offset_index.last_entry[1]
         self.indexes_durable = True
 
     def indexes_are_sound(self) -> bool:
-        """Whether the index files of a sealed segment can belong to its log.
+        """Return whether a sealed segment's indexes match its log.
 
-        Looked at are their shape, their last entries, and whether something behind these should have one, too.
+        This checks their sizes, that their last entries match their batches, and that no later batch should have an entry.
         """
         if not self._has_indexes:
             return not self.log.size
@@ -300,12 +301,12 @@ class Segment:
         return False
 
     def rebuild_indexes(self) -> None:
-        """Make both indexes anew from the headers of the batches; the log stays as it is."""
+        """Rebuild the offset and time indexes from the batch headers, blocking on the disk. The log file is not changed."""
         with self._files.waiting():
             finish(self.rebuild_indexes_in_steps())
 
     def rebuild_indexes_in_steps(self) -> Steps[None]:
-        """As `rebuild_indexes`, for a segment that nobody else uses."""
+        """Do the work of `rebuild_indexes` in steps. Nothing else may use the segment between the steps."""
         self._reset_indexes()
         for number, (position, header) in enumerate(scan_headers(self.log, 0, self.log.size), start=1):
             self._note(header, position)
@@ -321,16 +322,16 @@ class Segment:
         self.indexes_durable = False
 
     def reset_aborted(self) -> None:
-        """Forget the aborted transactions; only who knows the producers can find them again."""
+        """Clear the transaction index. Rebuilding it needs the producer state, so `producer_recovery` does that."""
         if self.aborted is not None:
             self.aborted.reset()
 
     def recover(self, on_batch: Callable[[BatchHeader], None] | None = None) -> tuple[int, int]:
-        """Check every batch, cut the torn tail, rebuild the indexes: (offset after the last batch, bytes cut off)."""
+        """Verify every batch, truncate at the first bad one, and rebuild the indexes. Return (next offset, bytes removed)."""
         return finish(self.recover_in_steps(on_batch))
 
     def recover_in_steps(self, on_batch: Callable[[BatchHeader], None] | None = None) -> Steps[tuple[int, int]]:
-        """As `recover`."""
+        """Do the work of `recover` in steps. `on_batch` is called with the header of each valid batch."""
         self._reset_indexes()
         self.reset_aborted()
         end, next_offset = 0, self.base_offset
@@ -347,13 +348,13 @@ class Segment:
         cut = self.log.size - end
         if cut:
             self.log.truncate(end)
-            # Else the tail could be back after the next power cut, when a recovery point says that nothing here needs a look.
+            # Otherwise the next power cut could restore the tail, below a recovery point that says it needs no check.
             self.log.get().fsync()
         self.seal()
         return next_offset, cut
 
     def truncate_to(self, offset: int, now_ms: int) -> int:
-        """Cut off the batch that holds `offset` and all after it; the offset after the last batch that stays."""
+        """Remove the batch that holds `offset` and all after it. Return the offset after the last remaining batch."""
         found = self.position_of(offset)
         if found is not None:
             self.log.truncate(found[0])
@@ -372,7 +373,7 @@ class Segment:
         self.max_timestamp, self.max_timestamp_offset = NO_TIMESTAMP, self.base_offset
         self.first_timestamp = None
 
-    # The end
+    # Closing and deleting
 
     def close(self) -> None:
         self.log.retire()
@@ -382,7 +383,7 @@ class Segment:
             self.aborted.file.close()
 
     def rename(self, suffix: str) -> list[str]:
-        """Give the names of the files another suffix, which takes them out of the log, or none; their new paths."""
+        """Rename the files to end with `suffix`, and return their new paths. Only files without a suffix belong to the log."""
         storage = self._files.storage
         aborted = self._path(TXN_INDEX)
         self._suffix = suffix
@@ -409,5 +410,5 @@ class Segment:
 
 
 def _time_of(header: BatchHeader) -> int:
-    """The largest timestamp of its records; compaction may have left none."""
+    """Return the batch's max timestamp, or NO_TIMESTAMP if compaction has left it no records."""
     return header.max_timestamp if header.records_count else NO_TIMESTAMP

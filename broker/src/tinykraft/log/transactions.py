@@ -1,8 +1,8 @@
-"""The transactions of one partition: which are open, which have ended but are not replicated yet, and the markers that end them.
+"""Tracks the transactions of one partition that hold back its last stable offset, and defines the markers that end them.
 
-Invariant: a transaction holds the last stable offset back until the high watermark has passed its marker.
-Leaves out: epochs and sequence numbers (`producer_state`), which transactions were aborted (`aborted`), deciding how one ends
-(`transaction`). Source: ``ProducerStateManager``.
+A transaction holds it back while it is open, and after that until the high watermark has passed its marker. `producer_state`
+checks epochs and sequence numbers, `aborted` indexes the aborts, and the package `transaction` decides how a transaction ends.
+This corresponds to a part of Kafka's ``ProducerStateManager``.
 """
 
 from collections import deque
@@ -12,13 +12,13 @@ from tinykraft_wire.record.markers import build_marker
 
 # From this transaction version on, every marker raises the producer's epoch (KIP-890).
 EPOCH_BUMP_SINCE = 2
-# How many ended transactions wait for the high watermark one by one. Further ones wait together with the last of them.
+# The most ended transactions that are tracked separately. Further ones are merged into the last entry.
 UNREPLICATED_MAX = 10_000
 MARKER_BYTES = 78
 
 
 class TxnMarker(NamedTuple):
-    """The end of a producer's transaction. `transaction_version` chooses the rule for its epoch, and is not stored."""
+    """A commit or abort marker. `transaction_version` selects the rule for checking its epoch, and is not stored."""
 
     producer_id: int
     producer_epoch: int
@@ -27,13 +27,13 @@ class TxnMarker(NamedTuple):
     transaction_version: int = 0
 
     def batch(self, timestamp: int) -> bytes:
-        """The control batch that says it."""
+        """Return the marker as a control batch."""
         producer_id, epoch, coordinator_epoch, committed, _ = self
         return build_marker(producer_id, epoch, committed=committed, coordinator_epoch=coordinator_epoch, timestamp=timestamp)
 
 
 class AbortedTransaction(NamedTuple):
-    """From its first record to its marker. Every transaction that began before `last_stable_offset` had ended with that."""
+    """An entry of the transaction index. `last_offset` is the marker's; no transaction was open before `last_stable_offset`."""
 
     producer_id: int
     first_offset: int
@@ -42,29 +42,29 @@ class AbortedTransaction(NamedTuple):
 
 
 class Transactions:
-    """See the module."""
+    """The open transactions of one partition, and the ended ones whose markers are not replicated yet."""
 
     __slots__ = ("_unreplicated", "open", "seen_from")
 
     def __init__(self) -> None:
-        # First offsets, by producer.
+        # The first offset of each open transaction, by producer id.
         self.open: dict[int, int] = {}
-        # What ended before this offset is not counted: the rest is known from a snapshot there.
+        # The offset of the snapshot that this state was loaded from. Transactions that ended before it are not tracked.
         self.seen_from = 0
-        # (first offset, offset of the marker), both growing: one that lies within a later one holds nothing back.
-        # An empty deque takes 600 bytes, so a partition without transactions has none.
+        # (first offset, marker offset), both increasing: a transaction that lies within a later one needs no entry. An empty
+        # deque takes 600 bytes, so a partition without transactions has None.
         self._unreplicated: deque[tuple[int, int]] | None = None
 
     @property
     def first_unstable_offset(self) -> int | None:
-        """Where the earliest transaction begins that is open, or whose marker is not known to be replicated."""
+        """The first offset of the earliest transaction that is open, or whose marker is not known to be replicated."""
         first = min(self.open.values()) if self.open else None
         if self._unreplicated and (first is None or self._unreplicated[0][0] < first):
             return self._unreplicated[0][0]
         return first
 
     def end(self, producer_id: int, offset: int, *, committed: bool) -> AbortedTransaction | None:
-        """A marker stands at `offset`. Returns the entry for the index, if it aborts a transaction that has records here."""
+        """Apply the marker at `offset`. Return the index entry if it aborts a transaction that has records in this partition."""
         first_offset = self.open.pop(producer_id, None)
         if first_offset is None:
             return None
@@ -74,7 +74,7 @@ class Transactions:
         return AbortedTransaction(producer_id, first_offset, offset, min(self.open.values(), default=offset + 1))
 
     def hold_until_replicated(self, first_offset: int, marker_offset: int) -> None:
-        """Count a transaction that has ended: the next leader may lack its marker."""
+        """Keep an ended transaction unstable until its marker is replicated, since the next leader may lack the marker."""
         if self._unreplicated is None:
             self._unreplicated = deque()
         waiting = self._unreplicated
@@ -88,7 +88,7 @@ class Transactions:
             self._unreplicated.popleft()
 
     def take_unreplicated(self, other: "Transactions", end_offset: int) -> None:
-        """Hold back what `other` does, as far as it lies before `end_offset`. A snapshot knows only open transactions."""
+        """Replace the unreplicated transactions with those of `other` that begin before `end_offset`. Snapshots lack them."""
         self._unreplicated = None
         for first_offset, marker_offset in other._unreplicated or ():
             if first_offset < end_offset:

@@ -1,12 +1,14 @@
-"""What a leader checks before it takes a batch from a client, and a follower before it takes batches from its leader: header
-and checksum, as Kafka 4.3 answers.
+"""Validates batches before an append: a client's at the leader, with Kafka 4.3's error codes, and the leader's at a follower.
 
-Records are opened in four cases only: the topic is compacted (each needs a key), `message.timestamp.before.max.ms` is set
-(a batch's oldest timestamp is not in its header), a timestamp is out of bounds and the answer names the records, or the header
-has no max timestamp. Retention, ListOffsets and the expiry of producers rely on that field, so it is repaired whenever the
-records are opened; otherwise it is trusted (docs/adr/0001). `decoding` bounds the decompressed size.
-A batch whose codec is not the topic's is converted (`conversion`).
-Opening and converting take long, so Produce does them in steps before the append (`check_ahead`).
+Normally only the header and the checksum are checked. The records are decoded only if:
+- the topic is compacted, so each record needs a key;
+- `message.timestamp.before.max.ms` is set, since the header lacks the oldest timestamp;
+- a timestamp is invalid, and the response must name the records; or
+- the header has no max timestamp.
+
+Retention, ListOffsets and producer expiry rely on the max timestamp, so it is corrected whenever the records are decoded, and
+trusted otherwise (docs/adr/0001). A batch with another codec than the topic's is recompressed (`conversion`). Decoding and
+recompressing are slow, so Produce does them in steps before the append (`check_ahead`), within the limits of `decoding`.
 """
 
 from dataclasses import dataclass
@@ -40,23 +42,23 @@ from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.conversion import Compression, convert
 from tinykraft.log.decoding import decoded
 
-# Kafka's default of message.timestamp.before.max.ms: no bound.
+# Kafka's default of message.timestamp.before.max.ms, which means no limit.
 TIMESTAMP_BOUND_NONE = 2**63 - 1
-# How many single records an answer names.
+# The most rejected records that one response lists.
 RECORD_ERRORS_MAX = 100
-# An uncompressed batch of this size has records for about one step at most.
+# An uncompressed batch up to this size can be decoded in about one step.
 SMALL_BATCH_BYTES = 1024
 
 
 class RecordError(NamedTuple):
-    """Which record of the batch was refused, and why."""
+    """The index of a rejected record within its batch, and the reason."""
 
     batch_index: int
     message: str
 
 
 class RecordValidationError(KafkaError):
-    """Single records were refused: the Produce answer names them."""
+    """Individual records were rejected. The Produce response lists `record_errors`."""
 
     def __init__(self, code: ErrorCode, message: str, record_errors: list[RecordError]) -> None:
         super().__init__(code, message)
@@ -65,7 +67,7 @@ class RecordValidationError(KafkaError):
 
 @dataclass(slots=True, frozen=True)
 class ValidationRules:
-    """What the topic's configuration says about a batch."""
+    """The topic settings that a client's batch must satisfy."""
 
     max_message_bytes: int
     timestamp_type: TimestampType
@@ -76,7 +78,7 @@ class ValidationRules:
 
 
 class CheckedBatch(bytes):
-    """The result of `check_ahead`. It is for one append, which raises `refusal` unless the partition has an error."""
+    """A batch that `check_ahead` has validated, for one append. That raises `refusal`, if set, unless it fails earlier."""
 
     refusal: KafkaError | None = None
     # The codec that the client used.
@@ -92,7 +94,10 @@ class CheckedBatch(bytes):
 
 
 def only_batch(buffer: Buffer) -> tuple[BatchHeader, Buffer]:
-    """The one whole batch that a Produce request may carry per partition; an incomplete rest after it is cut off."""
+    """Return the header and bytes of the single batch that Produce may carry for a partition, without an incomplete rest.
+
+    Raises InvalidRecord if there is no whole batch, more than one, or an old format, and CorruptBatch for an impossible size.
+    """
     size = _frame_size(buffer, 0)
     if size is None or len(buffer) < size:
         raise InvalidRecord("a Produce request must have exactly one whole record batch per partition, and it has none")
@@ -109,9 +114,9 @@ def only_batch(buffer: Buffer) -> tuple[BatchHeader, Buffer]:
 
 
 def leader_batches(buffer: Buffer, next_offset: int, *, contiguous: bool) -> list[tuple[BatchHeader, memoryview]]:
-    """The whole batches that a leader sent to a follower whose log ends at `next_offset`; a torn last one is left out.
+    """Return the whole batches that a leader sent to a follower whose log ends at `next_offset`, without a partial last one.
 
-    Compaction leaves gaps between offsets; with `contiguous` there must be none. KafkaError when one does not fit.
+    Compaction leaves gaps between offsets, which `contiguous` forbids. Raises KafkaError if a batch is corrupt or out of order.
     """
     batches = list(iter_batches(buffer))
     for header, batch in batches:
@@ -129,7 +134,7 @@ def leader_batches(buffer: Buffer, next_offset: int, *, contiguous: bool) -> lis
 
 
 def _frame_size(buffer: Buffer, offset: int) -> int | None:
-    """Bytes of the batch at `offset` as far as they can be told; CorruptBatch when the frame cannot be one."""
+    """Return the size of the batch at `offset`, or None if its length is cut off. Raises CorruptBatch if it is too small."""
     size = peek_size(buffer, offset)
     if size is None:
         return None
@@ -141,7 +146,7 @@ def _frame_size(buffer: Buffer, offset: int) -> int | None:
 
 
 def validate_size_and_crc(batch: Buffer, header: BatchHeader, max_message_bytes: int) -> None:
-    """What every leader append checks, whoever it comes from."""
+    """Raise KafkaError if the batch exceeds `max_message_bytes` or its checksum is wrong."""
     if header.size > max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,
@@ -153,10 +158,9 @@ def validate_size_and_crc(batch: Buffer, header: BatchHeader, max_message_bytes:
 def validate_client_batch(
     batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int
 ) -> tuple[BatchHeader, Buffer] | None:
-    """Everything a batch of a client must be; raises KafkaError with the code of the answer.
+    """Validate a client's batch, as Kafka's ``LogValidator`` does. Raises KafkaError with the code for the response.
 
-    Returns the batch to append instead when its max timestamp had to be repaired, or its codec changed.
-    Source: ``LogValidator``.
+    Return the header and batch to append instead if the max timestamp was corrected or the codec changed; otherwise None.
     """
     _validate_header(batch, header, rules)
     if isinstance(batch, CheckedBatch):
@@ -166,7 +170,7 @@ def validate_client_batch(
 
 
 def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bool:
-    """Whether appending this would open or convert its records, and might take longer than a step."""
+    """Return whether appending this batch would decode or recompress its records, and might take longer than one step."""
     try:
         if len(buffer) <= SMALL_BATCH_BYTES and not peek_attributes(buffer) & CODEC_MASK:
             return False
@@ -176,7 +180,7 @@ def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bo
 
 
 def check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> Steps[CheckedBatch]:
-    """The batch to append instead of one that `needs_check_ahead`."""
+    """Validate and convert a batch in steps, and return the batch to append. A rejection is stored in it, not raised."""
     header, batch = only_batch(buffer)
     try:
         _validate_header(batch, header, rules)
@@ -192,7 +196,7 @@ def check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> Steps[Ch
 
 
 def sent_codec(batch: Buffer) -> int:
-    """The codec of a batch as its client sent it."""
+    """Return the codec that the client used for a batch, before any recompression."""
     return batch.sent_codec if isinstance(batch, CheckedBatch) else peek_attributes(batch) & CODEC_MASK
 
 
@@ -203,7 +207,7 @@ def _needs_steps(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bo
 def _rewritten(
     batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int
 ) -> Steps[tuple[BatchHeader, Buffer] | None]:
-    """Check the records and convert them, where the rules ask for it. None when the batch stays as it is."""
+    """Validate the records and recompress them, as far as the rules require. Return None if the batch is unchanged."""
     repaired = None
     if _needs_records(header, rules, now_ms):
         repaired = _repaired(batch, header, (yield from _validate_records(batch, header, rules, now_ms)))
@@ -248,7 +252,10 @@ def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> 
 
 
 def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int) -> Steps[int]:
-    """The largest timestamp of the records. A refusal is INVALID_TIMESTAMP when one timestamp was wrong, else INVALID_RECORD."""
+    """Check each record's key and timestamp, and return the largest timestamp.
+
+    Raises KafkaError: INVALID_TIMESTAMP if any timestamp is wrong, otherwise INVALID_RECORD for a missing key.
+    """
     max_timestamp = NO_TIMESTAMP
     errors: list[RecordError] = []
     code = ErrorCode.INVALID_RECORD

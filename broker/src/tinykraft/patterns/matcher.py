@@ -1,20 +1,22 @@
-"""Matches whole texts in time that is linear in their length, in steps: it follows all ways through the program at once.
+"""Matches a whole text against a regular expression in time linear in its length, without backtracking.
 
-Where a character led once is remembered, so most of them cost one look-up. Bound: `REMEMBERED_MAX`.
+The pattern is compiled to an NFA, and the matcher advances all active states at once for each character (Thompson's simulation).
+Transitions between sets of states are cached, which builds a DFA lazily, so most characters cost one lookup. The cache is cleared
+when it reaches its limit. Matching yields regularly, so that it does not block the event loop.
 """
 
 from tinykraft.clock.slices import Steps
 from tinykraft.patterns.syntax import Test, translate
 
-# Both in instructions.
+# The work between two yields, and the limit of the cache, both counted in instructions visited.
 WORK_PER_STEP, REMEMBERED_MAX = 2000, 50_000
-# The instructions at which the ways stand.
+# The set of active NFA states, as indexes of instructions.
 Ways = frozenset[int]
 START: Ways = frozenset({0})
 
 
 class Pattern:
-    """See the module. PatternError when `text` is no pattern."""
+    """A compiled regular expression. Raises PatternError if `text` is not a supported pattern."""
 
     def __init__(self, text: str) -> None:
         self._program = translate(text)
@@ -25,13 +27,17 @@ class Pattern:
         self._work = 0
 
     def matches(self, text: str) -> Steps[bool]:
-        """Work is counted across calls, so a caller with many short texts needs no steps of its own."""
+        """Return whether the whole text matches, yielding between steps.
+
+        Work is counted across calls, so a caller with many short texts need not yield itself.
+        """
         ways, before = START, ""
-        # The empty character stands for the end, and only a way that has reached the end of the program takes it.
+        # The empty string stands for the end of the text. Only the accepting state, at the program's end, survives it.
         for character in (*text, ""):
             key = ways, before, character
             known = self._known.get(key)
             ways = self._learn(key) if known is None else known
+            # Only assertions such as `^` and `\b` need the previous character. Without them it would just split the cache.
             before = character if self._has_positions else ""
             self._work += 1
             if self._work >= WORK_PER_STEP:
@@ -42,23 +48,30 @@ class Pattern:
         return True
 
     def _learn(self, key: tuple[Ways, str, str]) -> Ways:
+        """Compute and cache the states that follow `key`, which is (active states, previous character, next character).
+
+        This walks the epsilon closure of the active states, and keeps the successor of each instruction that accepts the
+        character. An empty result means that the text cannot match.
+        """
         ways, before, character = key
         pending, seen, following = list(ways), set(ways), []
-        # A repetition has many instructions with the same test.
+        # A repetition has many instructions with the same test, so each test runs only once.
         passed: dict[Test, bool] = {}
         while pending:
             index = pending.pop()
+            # The accepting state counts only at the end of the text.
             if index == len(self._program):
                 following += [] if character else [index]
                 continue
             offsets, takes, at = self._program[index]
+            # An instruction that consumes nothing is a jump or split. Follow it, unless its assertion fails here.
             if takes is None:
                 reached = {index + offset for offset in offsets} - seen if at is None or at(before, character) else set()
                 seen |= reached
                 pending += reached
             elif character and (passed[takes] if takes in passed else passed.setdefault(takes, takes(character))):
                 following.append(index + 1)
-        # The test of a class tries each of its members, and the pattern's length bounds those of all classes.
+        # A character class tries each of its members. The pattern's length bounds the members of all classes together.
         self._work += len(seen) + self._length
         self._cached += len(seen)
         if self._cached > REMEMBERED_MAX:

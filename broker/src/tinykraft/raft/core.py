@@ -1,16 +1,19 @@
-"""The Raft core of one replica: roles, epochs, votes, and how far the log is committed. Pure: no clock, disk or network.
+"""The Raft state machine of one replica: its role, epoch, vote and high watermark. It uses no clock, disk or network.
 
-`observe_*` takes messages and `now` (monotonic milliseconds); `take_ready` returns the effects in two lists: those to perform
-at once, and those to perform when the present election state and log are durable. The core only reads the log (`LogView`); the
-shell changes a follower's log as `observe_response` returns, and reports completion by `log_changed`.
+The driver (`driver.RaftDriver`) passes each message to an `observe_*` method, with `now` in monotonic milliseconds, and collects
+the resulting effects with `take_ready`. The core only reads the log (`LogView`). When a follower's log must change, the core
+returns the change, and the driver applies it and calls `log_changed`. All roles share one state, so they are sections of one
+class; `roles` lists the allowed transitions.
 
-Invariants: the epoch never goes back; one vote per epoch, durable before it is sent; a replica requests votes and
-fetches only with a durable log; the high watermark never goes back. Source: KIP-595, KIP-996, ``KafkaRaftClient``.
-Beyond Kafka: a replica considers a leader dead at once, not after the fetch time-out, when it refuses connections, resigned or
-restarted; it retries rejected pre-votes; of two simultaneous candidates, the one with the better log, then with the lower id,
-has priority; a voter that began on an empty directory votes by a stricter rule (`empty_voter`). Not done: dynamic voters.
+Invariants: the epoch and the high watermark never decrease. A replica casts one vote per epoch, which is durable before it is
+sent. It sends Vote requests as a candidate, and Fetch requests, only when its log is durable.
 
-The roles share one state, so they are sections of one class. `roles` has the transitions that are allowed.
+It corresponds to Kafka's ``KafkaRaftClient`` (KIP-595, with the pre-vote of KIP-996), and differs in these ways:
+- A leader that refuses connections, has resigned or has restarted counts as dead at once, not after the fetch timeout.
+- Rejected pre-votes are retried.
+- Of two replicas that ask for pre-votes at the same time, the one with the better log, then with the lower id, has priority.
+- A voter that started on an empty directory votes by a stricter rule (`empty_voter`).
+- The set of voters is static.
 """
 
 from dataclasses import replace
@@ -49,22 +52,22 @@ from tinykraft.raft.ports import LogView, Timing
 from tinykraft.raft.request_manager import Kind, RequestManager
 from tinykraft.raft.roles import Role, check
 
-# How long to wait at most before a vote is asked for when the leader is known to be gone, or this replica has just started.
+# The longest random delay before a pre-vote when the leader is known to be gone, or this replica has just started.
 JITTER_MS = 100
-# How often that is doubled at most for a candidate that loses one election after the other.
+# That delay doubles with each election that a candidate loses in a row, at most this many times.
 DOUBLINGS_MAX = 10
-# When a pre-vote that was refused is asked for again, and a reader that knows no leader asks the next voter.
+# The backoff before a rejected pre-vote is retried, and before a replica that knows no leader tries the next voter.
 ASK_AGAIN_MS = 50
 # For this long after its first pre-vote request, a prospective replica rejects candidates that rank behind it.
 RANK_MS = 150
 
 
 class RaftError(Exception):
-    """This replica and the leader contradict each other about what is committed; nothing here may be trusted."""
+    """This replica and the leader disagree about what is committed or who leads an epoch. The node must stop."""
 
 
 class RaftCore:
-    """See the module. A node that is none of the `voters` is an observer."""
+    """The Raft state machine of one replica. A node that is not among `voters` is an observer: it fetches, but never votes."""
 
     leader_state = QuorumLeader
 
@@ -79,7 +82,7 @@ class RaftCore:
         timing: Timing | None = None,
         committed: int = 0,
     ) -> None:
-        """`committed`: up to where the log is known to be, from its snapshot."""
+        """`stored` is the election state from disk. `committed` is the end offset of the newest snapshot, if there is one."""
         self.node_id = node_id
         self.voters = voters
         self.peers = tuple(voter for voter in voters if voter != node_id)
@@ -87,30 +90,30 @@ class RaftCore:
         self.timing = timing or Timing()
         self._randomness = randomness
         self.role = Role.UNATTACHED
-        # The leader from before a restart is not used: the replica looks for it again, and never leads the same epoch twice.
+        # The stored leader is not restored: the replica discovers it again, so it never leads the same epoch twice.
         epoch = max(stored.epoch, log.last_epoch)
         self.election = ElectionState(epoch, stored.voted_id if epoch == stored.epoch else NOBODY, NOBODY, stored.catching_up)
-        # The latest epoch whose leader this replica has known, also before a restart, and that leader.
+        # The latest epoch whose leader this replica has known, even before a restart, and that leader's id.
         self._known_leader = (stored.epoch, stored.leader_id)
         self.other_logs = OtherLogs(self.peers)
         self.high_watermark = committed
         self.leader: QuorumLeader | None = None
-        # Prospective, or a candidate: the votes, and when a prospective replica begins to ask.
+        # For a prospective replica or a candidate: the votes so far, and when the pre-vote requests may go out.
         self.tally = Tally(voters)
         self.vote_at = 0
-        # Since somebody led.
+        # Elections lost since a leader was last known; this sets the backoff.
         self._elections_lost = 0
-        # Follower: whether the leader ever answered, whether it is known to be gone, what it has committed, and whether the
-        # shell is busy with the log.
+        # For a follower: whether a fetch from the leader has succeeded, whether the leader is known to be gone, the leader's high
+        # watermark, and whether the driver is still applying the last response to the log.
         self._fetched = False
         self._gone = False
         self._leader_committed = 0
         self.busy = False
         self.successors: tuple[int, ...] = ()
         self.requests = RequestManager()
-        # When the role's time-out is over.
+        # When the current role's timeout (election or fetch) expires.
         self._deadline: int | None = None
-        # Nodes whose door is closed, until something is heard from them.
+        # Peers that the failure detector reported dead. Any message from a peer removes it.
         self._shut: dict[int, None] = {}
         self._at_once: list[Effect] = []
         self._after_persist: list[Effect] = []
@@ -122,30 +125,30 @@ class RaftCore:
 
     @property
     def leader_id(self) -> int:
-        """The leader of the epoch. The election state keeps a leader that resigned, since the epoch was its own."""
+        """The leader of the current epoch, or -1. It is -1 after resigning too, although the election state still names us."""
         return NOBODY if self.role is Role.RESIGNED else self.election.leader_id
 
     @property
     def is_voter(self) -> bool:
         return self.node_id in self.voters
 
-    # Every role: effects and time-outs.
+    # Every role: effects and timeouts.
 
     def start(self, now: int) -> None:
-        """Alone, a voter stands at once; with others, after a jitter: it harms nobody to ask whether one would be elected."""
+        """Start the election timer. A sole voter runs at once, others after a short jitter, since a pre-vote disrupts nobody."""
         self._deadline = None
         if self.is_voter:
             self._deadline = now + (self._randomness.randint(0, JITTER_MS) if self.peers else 0)
         self.on_deadline(now)
 
     def take_ready(self) -> Ready:
-        """What is to be done since the last call."""
+        """Return and clear the effects collected since the last call, with the election state if it has changed."""
         ready = Ready(self._at_once, self._after_persist, self.election if self._dirty else None)
         self._at_once, self._after_persist, self._dirty = [], [], False
         return ready
 
     def next_deadline(self) -> int | None:
-        """When `on_deadline` is due."""
+        """Return the time at which `on_deadline` must next be called, or None if nothing is scheduled."""
         times = [not_before for peer, kind, not_before in self._wishes() if not self.requests.is_open(peer, kind)]
         if self._deadline is not None:
             times.append(self._deadline)
@@ -157,7 +160,7 @@ class RaftCore:
         return min(times, default=None)
 
     def on_deadline(self, now: int) -> None:
-        """Whatever is due."""
+        """Handle whatever is due: the role's timeout, the leader's quorum check, expired fetches and request retries."""
         if self.leader is not None:
             quorum_ms = self._quorum_deadline()
             if quorum_ms is not None and quorum_ms <= now:
@@ -169,21 +172,23 @@ class RaftCore:
         self._poll(now)
 
     def _time_out(self, now: int) -> None:
+        """Handle the expiry of the election timeout or the fetch timeout."""
         if self.role is Role.RESIGNED:
             self._detach(self.epoch + 1, now)
         elif not self.is_voter:
+            # An observer cannot run for election. It forgets the leader and looks for one among the voters.
             self._set_election(ElectionState(self.epoch))
             self._detach(self.epoch, now)
         elif self.role is Role.PROSPECTIVE:
             self._lose(now)
         elif self.role is Role.CANDIDATE and not self.tally.granted_by(self.node_id):
-            # Its own vote is not durable yet, and nobody was asked: another epoch would have to be written as well.
+            # Its own vote is not durable yet, so no request has gone out. A new epoch would only add another slow write.
             self._deadline = now + self._election_timeout()
         else:
             self._stand(now)
 
     def persisted(self, epoch: int, end_offset: int, now: int) -> None:
-        """The election state of `epoch` and the log up to `end_offset` are durable."""
+        """Note that the election state of `epoch` and the log up to `end_offset` are durable."""
         if self.role is Role.CANDIDATE and epoch == self.epoch:
             self._record_vote(self.node_id, granted=True, now=now)
         if self.leader is not None and epoch == self.epoch:
@@ -194,7 +199,7 @@ class RaftCore:
         self._poll(now)
 
     def node_down(self, node_id: int, now: int) -> None:
-        """That node is dead as far as can be seen."""
+        """Handle the failure detector's report that a node is dead: stop waiting for it as a leader, or for its vote."""
         if node_id in self.peers:
             self._shut[node_id] = None
             self._leader_gone(node_id, now + self._randomness.randint(0, JITTER_MS))
@@ -214,6 +219,7 @@ class RaftCore:
     # Changing roles.
 
     def _become(self, role: Role, deadline: int | None) -> None:
+        """Enter `role`, with a timeout at `deadline`. Responses to requests of the previous role will no longer count."""
         check(self.role, role, voter=self.is_voter)
         self.role = role
         if self.leader is not None:
@@ -232,13 +238,13 @@ class RaftCore:
             self._dirty = True
 
     def _end_catching_up(self) -> None:
-        """This replica has every committed record, or takes part in the first election of a cluster, when there is none."""
+        """Lift the `empty_voter` rule: this replica has every committed record, or the cluster is new and has none."""
         if self.election.catching_up:
             self.election = replace(self.election, catching_up=False)
             self._dirty = True
 
     def _is_second_leader(self, epoch: int, leader_id: int) -> bool:
-        """Whether this replica has known another leader of that epoch."""
+        """Return whether this replica has already known a different leader of `epoch`, which Raft forbids."""
         known_epoch, known_id = self._known_leader
         return epoch == known_epoch and NOBODY not in (known_id, leader_id) and leader_id != known_id
 
@@ -247,7 +253,7 @@ class RaftCore:
         return self._randomness.randint(timeout, 2 * timeout)
 
     def _observe_leader(self, epoch: int, leader_id: int, now: int) -> None:
-        """A message tells of an epoch, and perhaps of its leader."""
+        """Adopt the epoch and leader that a message names, if the epoch is higher or the leader of ours was still unknown."""
         known = leader_id if leader_id in self.voters and leader_id != self.node_id else NOBODY
         if epoch < self.epoch or (epoch == self.epoch and (known == NOBODY or self.leader_id != NOBODY)):
             return
@@ -257,7 +263,7 @@ class RaftCore:
             self._follow(known, epoch, now)
 
     def _detach(self, epoch: int, now: int) -> None:
-        """An epoch whose leader is not known."""
+        """Become unattached in `epoch`, whose leader is not known."""
         if epoch > self.epoch:
             self._set_election(ElectionState(epoch))
         self._become(Role.UNATTACHED, now + self._election_timeout())
@@ -270,14 +276,14 @@ class RaftCore:
         self._leader_committed = 0
 
     def _stand(self, now: int, jitter_ms: int = 0) -> None:
-        """Ask whether a majority would vote for this replica (KIP-996)."""
+        """Become prospective: ask whether a majority would vote for this replica, without raising the epoch (KIP-996)."""
         gone = self._gone
         self._become(Role.PROSPECTIVE, None)
         self._gone = gone
         self._ask_anew(now, jitter_ms)
 
     def _run(self, now: int) -> None:
-        """Ask for votes in a new epoch; this replica's own counts when it is durable."""
+        """Become a candidate in the next epoch. Its vote for itself counts only once it is durable (`persisted`)."""
         self._set_election(ElectionState(self.epoch + 1, self.node_id))
         if self._log_end == EMPTY_LOG:
             self._end_catching_up()
@@ -294,17 +300,17 @@ class RaftCore:
         self._at_once.append(OpenEpoch(self.epoch, granting))
 
     def resign(self, now: int) -> None:
-        """Resign: the node stops, or has lost its majority. Notify the voters, the best candidate first."""
+        """Stop leading, because the node shuts down or has lost its majority. EndEpoch tells the voters who should succeed."""
         if self.leader is None:
             return
         self.successors = self.leader.successors()
         self._become(Role.RESIGNED, now + self._election_timeout())
         self._poll(now)
 
-    # A voter: giving votes, and hearing that an epoch begins or ends.
+    # A voter: granting votes, and learning that an epoch begins or ends.
 
     def observe_vote(self, token: int, vote: Vote, now: int) -> None:
-        """A vote is answered when it is durable; a refusal, and a pre-vote, at once."""
+        """Handle a Vote request. A granted vote is sent once it is durable; a rejection or a pre-vote response, at once."""
         error = self._vote_error(vote)
         if error is not ErrorCode.NONE:
             self._reply(token, VoteResponse(error, self.epoch, self.leader_id, False))
@@ -336,12 +342,17 @@ class RaftCore:
         if vote.epoch < 0 or vote.last_epoch < 0 or vote.last_offset < 0 or vote.last_epoch > vote.epoch:
             return ErrorCode.INVALID_REQUEST
         if not vote.pre_vote and vote.last_epoch == vote.epoch:
-            # A log that has records of an epoch had its leader already.
+            # The candidate's log has records of the epoch that it asks votes for, so that epoch has already had a leader.
             return ErrorCode.INVALID_REQUEST
         return ErrorCode.NONE
 
     def may_grant(self, vote: Vote, now: int) -> bool:
-        """Whether a vote in this replica's epoch is given, or a pre-vote."""
+        """Return whether to grant a vote or pre-vote in this replica's epoch. Only a leader always refuses.
+
+        A pre-vote binds nobody, so several may be granted. A follower refuses it while its leader seems alive, which keeps a
+        replica with a bad connection from deposing a healthy leader. A real vote goes to one candidate per epoch (again, if it
+        retries), and only while the epoch has no known leader. Both need a log that is at least as complete as ours.
+        """
         up_to_date = self._is_up_to_date(EpochEnd(vote.last_epoch, vote.last_offset))
         if self.role is Role.LEADER:
             return False
@@ -358,11 +369,11 @@ class RaftCore:
         return EpochEnd(self.log.last_epoch, self.log.end_offset)
 
     def _is_up_to_date(self, candidate: EpochEnd) -> bool:
-        """Whether a log that ends there has every committed record that this voter has ever acknowledged."""
+        """Return whether a log that ends at `candidate` has every committed record that this voter has ever acknowledged."""
         return candidate >= self._log_end and (not self.election.catching_up or self.other_logs.allow(candidate))
 
     def ranks_behind(self, vote: Vote, now: int) -> bool:
-        """Whether another that asks at the same time as this replica comes first."""
+        """Break the tie between simultaneous pre-votes: return False only if we are asking too, and outrank the sender."""
         if self.role is not Role.PROSPECTIVE or not self.vote_at <= now < self.vote_at + RANK_MS:
             return True
         own = (self.log.last_epoch, self.log.end_offset, -self.node_id)
@@ -370,11 +381,11 @@ class RaftCore:
 
     @property
     def would_change_leader(self) -> bool:
-        """Whether a follower has reason to believe that its leader is not there."""
+        """Whether a follower doubts its leader: the leader is known to be gone, or no fetch from it has succeeded yet."""
         return self._gone or not self._fetched
 
     def _stand_aside(self, now: int) -> None:
-        """A pre-vote was given: the other gets time to be elected."""
+        """Delay this replica's own election after granting a pre-vote, so that the other replica has time to win."""
         if self.role is Role.PROSPECTIVE:
             self._ask_anew(now, 0)
             self.vote_at = now + RANK_MS
@@ -382,6 +393,7 @@ class RaftCore:
             self._deadline = max(self._deadline, now + RANK_MS)
 
     def observe_begin_epoch(self, token: int, begin: BeginEpoch, now: int) -> None:
+        """Handle BeginQuorumEpoch, by which a leader announces itself: follow it."""
         error = self._begin_error(begin)
         if error is ErrorCode.NONE:
             self._shut.pop(begin.leader_id, None)
@@ -392,6 +404,7 @@ class RaftCore:
         self._poll(now)
 
     def observe_end_epoch(self, token: int, end: EndEpoch, now: int) -> None:
+        """Handle EndQuorumEpoch, by which a leader resigns: start an election, the later the lower we rank as its successor."""
         error = self._begin_error(end)
         if error is ErrorCode.NONE:
             self._observe_leader(end.epoch, end.leader_id, now)
@@ -401,7 +414,7 @@ class RaftCore:
         self._poll(now)
 
     def _begin_error(self, request: BeginEpoch | EndEpoch) -> ErrorCode:
-        """Of a request that only the leader of an epoch sends."""
+        """Validate a BeginEpoch or EndEpoch request, which only the leader of an epoch may send."""
         if request.leader_id not in self.voters:
             return ErrorCode.INCONSISTENT_VOTER_SET
         if request.epoch < self.epoch:
@@ -414,6 +427,7 @@ class RaftCore:
     # A prospective replica or a candidate: collecting votes.
 
     def _ask_anew(self, now: int, jitter_ms: int) -> None:
+        """Begin a new round of pre-votes after a random delay of up to `jitter_ms`. A sole voter wins it at once."""
         self._deadline = now + self._election_timeout()
         self.vote_at = now + (self._randomness.randint(0, jitter_ms) if jitter_ms else 0)
         self.requests.clear()
@@ -426,7 +440,7 @@ class RaftCore:
 
     def _on_vote_response(self, peer: int, response: VoteResponse, now: int) -> None:
         if self.role is Role.PROSPECTIVE and (response.leader_id, response.epoch) == (peer, self.epoch):
-            # It does lead, whatever its silence was, and can be reached: a fetch may have to wait for news.
+            # The peer itself says that it still leads, so it is alive. Count that as a fetch, since a real one may be parked.
             self._follow(peer, self.epoch, now)
             self._fetched = True
             return
@@ -443,9 +457,9 @@ class RaftCore:
             self._lose(now)
 
     def _lose(self, now: int) -> None:
-        """A candidate asks again; a prospective replica, too, while its leader is gone; else it goes back to that, or waits."""
+        """Handle a lost round. Retry as a candidate or while the leader is gone; otherwise follow the leader again, or wait."""
         if self.role is Role.CANDIDATE:
-            # Candidates that keep blocking each other wait longer each time, and for different times.
+            # Randomised exponential backoff separates candidates that keep splitting the vote.
             self._elections_lost += 1
             longest_ms = JITTER_MS << min(self._elections_lost - 1, DOUBLINGS_MAX)
             self._stand(now, min(longest_ms, self.timing.election_backoff_max_ms))
@@ -459,7 +473,12 @@ class RaftCore:
     # The leader: serving fetches, and committing.
 
     def observe_fetch(self, token: int, fetch: Fetch, now: int) -> None:
-        """A leader answers at once when it has news, and parks the fetch when it has none."""
+        """Handle a Fetch request, which both asks for records and acknowledges everything below its offset.
+
+        A replica that is not the leader responds with an error and the leader that it knows. If the fetcher's log has diverged or
+        is too far behind, the response says where to truncate or which snapshot to load, and the fetch acknowledges nothing.
+        Otherwise the fetch is parked until there are new records, the high watermark rises, or `max_wait_ms` has passed.
+        """
         error = self._fetch_error(fetch)
         leader = self.leader
         if leader is None or error is not ErrorCode.NONE:
@@ -483,7 +502,7 @@ class RaftCore:
         self._poll(now)
 
     def _fetch_error(self, fetch: Fetch) -> ErrorCode:
-        """Of a request that only a leader answers."""
+        """Validate a Fetch request, which only the leader of the request's epoch may serve."""
         if fetch.epoch != NO_EPOCH:
             if fetch.epoch < self.epoch:
                 return ErrorCode.FENCED_LEADER_EPOCH
@@ -496,16 +515,16 @@ class RaftCore:
         return ErrorCode.NONE
 
     def _fetch_response(self) -> FetchResponse:
-        """What a leader answers, without the records."""
+        """Build the leader's Fetch response. The driver adds the records."""
         return FetchResponse(ErrorCode.NONE, self.epoch, self.leader_id, self.told_high_watermark, self.log.start_offset)
 
     def observe_snapshot_fetch(self, replica_id: int, now: int) -> None:
-        """A replica reads a snapshot of this leader."""
+        """Count a FetchSnapshot request as a sign that the replica still follows this leader."""
         if self.leader is not None:
             self.leader.heard_of(replica_id, now)
 
     def observe_appended(self, now: int) -> None:
-        """The leader's log has grown."""
+        """Complete the parked fetches after the leader's log has grown."""
         self._respond_to_parked(now)
 
     def _respond_to_parked(self, now: int) -> None:
@@ -526,20 +545,20 @@ class RaftCore:
 
     @property
     def told_high_watermark(self) -> int:
-        """What a leader tells others: none until a record of its epoch is committed, because they may know a higher one.
+        """The high watermark that a leader reports: NOT_TOLD until a record of its own epoch is committed.
 
-        Apache Kafka ends a process whose high watermark would go back.
+        Until then a follower may know a higher one, and Apache Kafka ends a process whose high watermark would decrease.
         """
         has_committed = self.leader is not None and self.high_watermark > self.leader.epoch_start_offset
         return self.high_watermark if has_committed else NOT_TOLD
 
     def _quorum_deadline(self) -> int | None:
-        """When a leader without followers gives up."""
+        """Return when the leader must resign unless a majority fetches again (check quorum); None for a sole voter."""
         fetched_ms = self.leader.majority_fetched_ms() if self.leader is not None else None
         return None if fetched_ms is None else fetched_ms + self.timing.check_quorum_ms
 
     def _dismiss(self) -> None:
-        """No longer the leader: nothing waits for its records."""
+        """Drop the leader's state, and fail the parked fetches with NOT_LEADER_OR_FOLLOWER."""
         assert self.leader is not None
         tokens, self.leader = list(self.leader.parked), None
         for token in tokens:
@@ -548,13 +567,16 @@ class RaftCore:
     # A follower: copying the leader's log.
 
     def _on_fetch_response(self, peer: int, response: FetchResponse, now: int) -> LogChange | None:
+        """Handle a Fetch response. Return the change that the driver must make to the log, or None if there is none."""
         if self.role is not Role.FOLLOWER:
+            # We are looking for the leader and this voter did not know one: try the next.
             self.requests.next_peer += 1
             self.requests.pause(peer, now + ASK_AGAIN_MS)
             return None
         if response.error is not ErrorCode.NONE:
             self.requests.pause(peer, now + self.timing.retry_backoff_ms)
             if response.error is ErrorCode.NOT_LEADER_OR_FOLLOWER and response.epoch == self.epoch:
+                # The leader denies leading its own epoch, so it has resigned or restarted.
                 self._leader_gone(peer, now + self._randomness.randint(0, JITTER_MS))
             return None
         self._fetched, self._gone = True, False
@@ -577,7 +599,7 @@ class RaftCore:
         return None
 
     def log_changed(self, now: int, *, refused: bool = False) -> None:
-        """A follower's shell has done with the log what `observe_response` said; `refused`: it could not, so back off."""
+        """Resume fetching after the driver has applied a `LogChange`. If it could not (`refused`), back off first."""
         self.busy = False
         if self.role is Role.FOLLOWER:
             self._raise_high_watermark(min(self._leader_committed, self.log.end_offset))
@@ -586,16 +608,16 @@ class RaftCore:
         self._poll(now)
 
     def snapshot_loaded(self, end_offset: int) -> None:
-        """The log begins behind a snapshot of the leader: everything in that is committed."""
+        """Raise the high watermark to the end of a snapshot from the leader; a snapshot holds only committed records."""
         self._raise_high_watermark(end_offset)
 
     def observe_snapshot_progress(self, now: int) -> None:
-        """The leader sends pieces of its snapshot, so it is alive."""
+        """Restart the fetch timeout: a leader that sends chunks of its snapshot is alive."""
         if self.role is Role.FOLLOWER and self._deadline is not None:
             self._deadline = now + self.timing.fetch_timeout_ms
 
     def _leader_gone(self, node_id: int, stand_at: int) -> None:
-        """Wait no longer for a leader that resigned, restarted or died."""
+        """If `node_id` is our leader, note that it resigned, restarted or died, and shorten the fetch timeout to `stand_at`."""
         if node_id == self.leader_id and self.role in (Role.FOLLOWER, Role.PROSPECTIVE):
             self._gone = True
             if self.role is Role.FOLLOWER and self._deadline is not None:
@@ -604,7 +626,7 @@ class RaftCore:
     # Requests to peers, and their responses.
 
     def _poll(self, now: int) -> None:
-        """Ask everything that may be asked now."""
+        """Send each request that the role needs, unless it is already in flight or its backoff has not passed."""
         for peer, kind, not_before in self._wishes():
             if not_before <= now and not self.requests.is_open(peer, kind):
                 request = self._request(kind)
@@ -613,13 +635,14 @@ class RaftCore:
                 effects.append(Send(peer, request))
 
     def _wishes(self) -> list[tuple[int, Kind, int]]:
-        """Whom this replica would ask what, and from when on."""
+        """Return the requests that the current role needs, as (peer, request type, earliest time to send)."""
         pause = self.requests.not_before
         if self.role is Role.PROSPECTIVE:
             return [(peer, Vote, max(pause(peer), self.vote_at)) for peer in self.peers if not self.tally.granted_by(peer)]
         if self.role is Role.CANDIDATE:
             return [(peer, Vote, pause(peer)) for peer in self.peers if not self.tally.has_responded(peer)]
         if self.leader is not None:
+            # BeginEpoch goes to each voter that has not fetched yet, or not for a while.
             fetched, quiet_ms = self.leader.voters, self.timing.begin_epoch_ms
             return [
                 (peer, BeginEpoch, max(pause(peer), fetched[peer].last_fetch_ms + quiet_ms if fetched[peer].asked else 0))
@@ -633,7 +656,7 @@ class RaftCore:
         return [(peer, Fetch, pause(peer))]
 
     def _request(self, kind: Kind) -> Request:
-        """The question as it is now."""
+        """Build a request of this type from the current state."""
         log, timing = self.log, self.timing
         if kind is Vote:
             return Vote(self.node_id, self.epoch, log.last_epoch, log.end_offset, self.role is Role.PROSPECTIVE)
@@ -652,11 +675,14 @@ class RaftCore:
         )
 
     def _needs_persistence(self, kind: Kind) -> bool:
-        """A candidate's vote and a fetch tell what this replica has: it must have it for good."""
+        """Return whether the request must wait for the fsync. A Fetch or a candidate's Vote vouches for the sender's state."""
         return kind is Fetch or (kind is Vote and self.role is Role.CANDIDATE)
 
     def observe_response(self, peer: int, request: Request, answer: AnyResponse | None, now: int) -> LogChange | None:
-        """What became of a `Send`; None when it got no answer. What is returned is to be done to the log at once."""
+        """Handle the response to a `Send`, or None if the request failed. Return a log change to apply at once, if any.
+
+        Raises RaftError if the response names a second leader of an epoch, or asks to truncate committed records.
+        """
         change = None
         if answer is not None:
             if self._is_second_leader(answer.epoch, answer.leader_id):
@@ -666,7 +692,7 @@ class RaftCore:
                 )
             self._shut.pop(peer, None)
             self._observe_leader(answer.epoch, answer.leader_id, now)
-        # What was asked in another role or epoch says nothing more.
+        # If the request was sent in an earlier role or epoch, only the epoch and leader of its response count.
         if self.requests.close(peer, request, answered=answer is not None):
             if answer is None:
                 self._on_no_response(peer, request, now)

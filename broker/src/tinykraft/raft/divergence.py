@@ -1,6 +1,6 @@
-"""Where two logs diverge, found by the epoch of one's last record and the epochs of the other.
+"""Finds the offset at which a follower's log diverges from the leader's, by comparing leader epochs.
 
-Source: ``ReplicatedLog.validateOffsetAndEpoch``, ``truncateToEndOffset``, KIP-101, KIP-595.
+It corresponds to Kafka's ``ReplicatedLog.validateOffsetAndEpoch`` and ``truncateToEndOffset`` (KIP-101, KIP-595).
 """
 
 from tinykraft.log.leader_epochs import UNDEFINED_EPOCH, LeaderEpochs
@@ -8,7 +8,7 @@ from tinykraft.raft.messages import EpochEnd
 
 
 def _end_of(epochs: LeaderEpochs, end_offset: int, epoch: int) -> EpochEnd:
-    """The largest epoch of a log that is not above `epoch`, and where it ends; the end of the log when there is none."""
+    """Return the log's largest epoch that is not above `epoch`, with its end offset; or the log's own end if there is none."""
     known, end = epochs.end_offset(epoch, end_offset)
     return EpochEnd(max(epochs.latest, 0), end_offset) if known == UNDEFINED_EPOCH else EpochEnd(known, end)
 
@@ -16,10 +16,13 @@ def _end_of(epochs: LeaderEpochs, end_offset: int, epoch: int) -> EpochEnd:
 def compare(
     epochs: LeaderEpochs, start_offset: int, end_offset: int, snapshots: list[EpochEnd], other: EpochEnd
 ) -> tuple[EpochEnd | None, EpochEnd | None]:
-    """How another log, whose last record has that epoch and ends there, relates to this one.
+    """Compare a follower's log with the leader's, and return (diverging epoch, snapshot), of which at most one is set.
 
-    (where they part, None); (None, the newest snapshot) when the other can only begin with that; or (None, None): the other
-    is a beginning of this one. `snapshots` of this log, the oldest first.
+    `other` is the follower's last epoch and end offset. The other arguments describe the leader's log, with `snapshots` oldest
+    first. The result is:
+    - (None, newest snapshot) if the follower needs records that the leader has deleted, or differs before the log's start;
+    - (epoch and its end offset, None) if the leader lacks the follower's last epoch or has less of it: the follower truncates;
+    - (None, None) if the follower's log is a prefix of the leader's.
     """
     if snapshots:
         before_start = other.end_offset < start_offset or other.epoch < snapshots[0].epoch
@@ -32,7 +35,10 @@ def compare(
 
 
 def truncation_offset(epochs: LeaderEpochs, end_offset: int, leaders: EpochEnd) -> int:
-    """Where this log is to be cut when the leader's records of that epoch end there."""
+    """Return the offset to which a follower truncates, given the diverging epoch and its end offset on the leader (`leaders`).
+
+    If the follower lacks that epoch, it truncates to the end of its preceding one, and the next fetch compares again.
+    """
     own = _end_of(epochs, end_offset, leaders.epoch)
     if leaders.epoch in (0, own.epoch):
         return min(own.end_offset, leaders.end_offset)

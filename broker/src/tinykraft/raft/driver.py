@@ -1,8 +1,11 @@
-"""The shell around the Raft core: the metadata log on disk, its fsyncs, the connections to the other voters, the timer.
+"""Connects the Raft core to the outside: the metadata log on disk, fsyncs, the connections to the voters, and a timer.
 
-Invariants: one persist is in flight, and changes made meanwhile share the next; effects that need it are performed after it.
-Appends of one turn of the loop wake the followers once. Source: ``KafkaRaftClient``. Leaves out: requests of other nodes
-(`requests`), notifications of listeners (`publication`).
+After every event, `pump` performs the effects that `core.RaftCore` asks for and delivers newly committed records. At most one
+write to disk is in flight, and changes made meanwhile share the next one (group commit). Effects that depend on a write are held
+until it is durable. All appends of one turn of the event loop wake the followers once.
+
+This is the I/O half of Kafka's ``KafkaRaftClient``. `requests` receives the requests of other nodes, and `publication` notifies
+the listeners.
 """
 
 import errno
@@ -64,19 +67,19 @@ from tinykraft.raft.wire import Wire
 from tinykraft.storage.port import Buffer, Storage
 
 log = logging.getLogger("tinykraft.raft")
-# While the disk is full: when the election state is tried to be written again.
+# The backoff before a failed write of the election state or the log is retried, as on a full disk.
 PERSIST_RETRY_MS = 1000
-# What reading the log or a snapshot, or a listener that does not understand it, may end in.
+# What can be raised by reading the log or a snapshot, or by a listener that cannot decode a record.
 UNREADABLE = (KafkaError, codec.MalformedMessage, LookupError, DirectoryError, OSError)
-# Committed metadata that the disk fails to return is read again this often, with a pause before each, until the node gives up.
+# A failed read of committed metadata is retried this many times, with this backoff, before the node stops.
 READ_RETRIES_MAX = 30
 READ_RETRY_MS = 1000
-# How long a stopping leader lets the others take its word that it goes.
+# How long a stopping node keeps its connections open, so that its EndEpoch requests can arrive.
 FAREWELL_MS = 200
 
 
 class World(Protocol):
-    """The ports of a node."""
+    """The node's interfaces to the outside world, which the simulation replaces."""
 
     @property
     def clock(self) -> Clock: ...
@@ -92,14 +95,14 @@ class World(Protocol):
 
 
 def _election_at_start(store: ElectionStore, quorum_log: QuorumLog, *, alone: bool) -> ElectionState:
-    """The stored state. A voter that finds neither a state nor a log may have lost them with its disk (`empty_voter`)."""
+    """Read the stored election state. A voter with neither a state nor a log may have lost its disk (see `empty_voter`)."""
     stored = store.read()
     is_empty = stored == ElectionState() and not quorum_log.end_offset
     return replace(stored, catching_up=True) if is_empty and not alone else stored
 
 
 class RaftDriver(Requests):
-    """See the module. `voters`: where the controller listener of each is."""
+    """This node's replica of the metadata quorum. `voters` maps each voter's id to its controller listener's host and port."""
 
     def __init__(
         self,
@@ -119,7 +122,7 @@ class RaftDriver(Requests):
     ) -> None:
         """`on_peer_lost` gets the id of a node whose connection ended; `snapshot` returns the records of the committed state.
 
-        `on_fatal` gets the reason why this node must not follow the quorum. Without it, that is reported as a failure of the log.
+        `on_fatal` gets the reason why this node must leave the quorum. By default that is reported as a failure of the log.
         """
         settings = settings or QuorumSettings.of(config)
         quorum_log = QuorumLog(partition, SnapshotStore(world.storage, partition.directory))
@@ -143,7 +146,7 @@ class RaftDriver(Requests):
         self._on_fatal = on_fatal or (lambda reason: partition.fail(OSError(errno.EIO, reason)))
         self._history = CommittedHistory(world.storage, quorum_log)
         self._freshness = Freshness()
-        # Reads of committed metadata that failed in a row, and when the next is due.
+        # The number of consecutive failed reads of committed metadata, and when to retry.
         self._failed_reads = self._next_read_ms = 0
         self._publication = Publication(config.node_id, self.quorum_log)
         self._snapshotting = Snapshotting(
@@ -156,16 +159,16 @@ class RaftDriver(Requests):
         self._pumping = self._again = False
         self._grown = False
         self._misfits = Misfits(config.node_id, self.addresses)
-        # The current download; one that started before the last request to the leader is stale.
+        # A token that identifies the current snapshot download. A download that holds another token is stale.
         self._download_wanted: object = None
         self._timer: Timer | None = None
         self._timer_at_ms = -1
         self._stopped = False
 
-    # What the node and its controller see.
+    # The interface for the node and its controller.
 
     def register(self, listener: MetadataListener) -> None:
-        """Before `start`."""
+        """Subscribe to committed records and leader changes. Call this before `start`."""
         self._publication.register(listener)
 
     @property
@@ -174,7 +177,7 @@ class RaftDriver(Requests):
 
     @property
     def leader_id(self) -> int:
-        """-1 when it is not known."""
+        """The id of the quorum's leader, or -1 if it is not known."""
         return self.core.leader_id
 
     @property
@@ -190,11 +193,11 @@ class RaftDriver(Requests):
         return self.core.voters
 
     def is_up_to_date(self, for_ms: int = 0) -> bool:
-        """Whether the listeners have all committed metadata, and have had it without interruption for that long (`freshness`)."""
+        """Return whether the listeners have had all committed metadata, without interruption, for `for_ms` (see `freshness`)."""
         return not self.core.peers or self._freshness.has_lasted(for_ms, self.now)
 
     def start(self) -> None:
-        """Load the newest snapshot and take part. DirectoryError when the snapshot is damaged."""
+        """Load the newest snapshot and join the quorum. Raises DirectoryError if the snapshot is damaged."""
         snapshot = self.quorum_log.snapshots.latest
         if snapshot is not None:
             self._publication.load(snapshot)
@@ -202,10 +205,10 @@ class RaftDriver(Requests):
         self.pump()
 
     def append(self, values: Sequence[bytes], done: Done) -> int:
-        """Append records as one batch; returns its last offset. `done` is called at the commit, or with NOT_CONTROLLER.
+        """Append records as one batch and return its last offset. `done` is called at the commit, or with NOT_CONTROLLER.
 
-        KafkaError, with nothing appended, when this node does not lead, too much is pending, or the disk refuses. After a refusal
-        by the disk the node resigns if there are other voters: they may have room for the records that the cluster needs.
+        Raises KafkaError, with nothing appended, if this node does not lead, too many appends are pending, or the disk fails.
+        After a disk error the node resigns if there are other voters, since they may have room for the records.
         """
         if not self.is_leader or self._stopped:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
@@ -224,7 +227,7 @@ class RaftDriver(Requests):
         return info.last_offset
 
     def _give_up_leading(self, why: str) -> None:
-        """The disk of this node fails the quorum: let another one lead, unless there is none."""
+        """Resign after a disk error so that another voter can lead. A sole voter keeps leading."""
         if len(self.core.voters) > 1:
             log.error("node %d resigns as the leader of the quorum: %s", self.core.node_id, why)
             self.clock.call_soon(self._resign)
@@ -235,7 +238,7 @@ class RaftDriver(Requests):
             self.pump()
 
     def when_committed(self, done: Done) -> None:
-        """Call `done` when everything appended so far is committed: the answer to a read of it."""
+        """Call `done` once everything appended so far is committed, so that a read never reveals uncommitted state."""
         if not self.is_leader:
             done(ErrorCode.NOT_CONTROLLER)
         elif self._publication.delivered >= self.log.log_end_offset:
@@ -244,13 +247,13 @@ class RaftDriver(Requests):
             self._publication.wait(self.log.log_end_offset - 1, done)
 
     def node_down(self, node_id: int) -> None:
-        """That node does not open when one knocks: as a leader it is given up at once."""
+        """Tell the core that the failure detector found a node dead. If that node is the leader, an election starts at once."""
         if not self._stopped:
             self.core.node_down(node_id, self.now)
             self.pump()
 
     def stop(self) -> None:
-        """Resign, and notify the others; pending requests fail with NOT_CONTROLLER. The log does not change from now on."""
+        """Resign and notify the other voters. Pending requests fail with NOT_CONTROLLER, and the log no longer changes."""
         if self._stopped:
             return
         self.core.resign(self.now)
@@ -265,14 +268,14 @@ class RaftDriver(Requests):
             self._timer.cancel()
         self.clock.call_at(self.now + FAREWELL_MS, self.peers.close)
 
-    # The loop.
+    # Driving the core.
 
     @property
     def now(self) -> int:
         return self.clock.monotonic_ms()
 
     def _wake(self) -> None:
-        """The log has grown: see to it when this turn of the loop is over."""
+        """Schedule one `_on_grown` for all appends of this turn of the event loop."""
         if not self._grown:
             self._grown = True
             self.clock.call_soon(self._on_grown)
@@ -284,7 +287,7 @@ class RaftDriver(Requests):
             self.pump()
 
     def pump(self) -> None:
-        """Do what the core wants, until it wants nothing more for now."""
+        """Perform the core's effects and deliver committed records until nothing is left. A nested call only adds a round."""
         self._again = True
         if self._pumping or self._stopped:
             return
@@ -312,6 +315,7 @@ class RaftDriver(Requests):
                 self._perform(effect)
 
     def _publish(self) -> None:
+        """Give the listeners the committed records, then the leader, and only then complete the appends that waited for them."""
         if not self.is_leader:
             self._publication.refuse()
         if self.core.peers:
@@ -332,12 +336,12 @@ class RaftDriver(Requests):
         self._snapshotting.consider()
 
     def _confirm(self, high_watermark: int, at_ms: int) -> None:
-        """At that time the leader of the quorum had this high watermark."""
+        """Mark the metadata as fresh at `at_ms` if the listeners have reached the high watermark that the leader had then."""
         if high_watermark != NOT_TOLD and self._publication.delivered >= high_watermark:
             self._freshness.confirm(self.core.epoch, at_ms)
 
     def _cannot_deliver(self, error: Exception) -> None:
-        """Metadata that is damaged is the end at once. What the disk fails to read it may return later."""
+        """Handle a failure to deliver committed records. Damaged metadata stops the node at once; an I/O error is retried."""
         place = f"failed to read the metadata log from offset {self._publication.delivered}"
         self._failed_reads += 1
         if not isinstance(error, NotReadable) or self._failed_reads > READ_RETRIES_MAX:
@@ -350,13 +354,13 @@ class RaftDriver(Requests):
         self.clock.call_at(self._next_read_ms, self.pump)
 
     def _fail(self, error: OSError) -> None:
-        """The state can no longer be trusted: send and write nothing until the node has stopped."""
+        """Stop sending and writing, since the state can no longer be trusted, and report a log failure, which stops the node."""
         self._stopped = True
         self._snapshotting.stop()
         self.log.fail(error)
 
     def _leave_quorum(self, reason: str) -> None:
-        """Following the leader would damage this node's data: send and write nothing until the node has stopped."""
+        """Stop sending and writing, since following the leader would damage this node's data, and report that as fatal."""
         self._stopped = True
         self._snapshotting.stop()
         log.critical("%s", reason)
@@ -383,7 +387,7 @@ class RaftDriver(Requests):
     # Making things durable.
 
     def _persist(self) -> None:
-        """Begin to make everything of this moment durable, unless that is under way or there is nothing to do."""
+        """Write the election state, fsync the log, then perform the held effects. Does nothing while a write is in flight."""
         if self._persisting or not (self._held or self._unsaved is not None or not self.quorum_log.is_durable):
             return
         self._persisting = True
@@ -404,7 +408,7 @@ class RaftDriver(Requests):
 
         def flushed(error: OSError | None) -> None:
             if self._stopped or (error is not None and is_of_directory(error)):
-                return  # The log has told the node, and the node stops.
+                return  # The log has reported the failure, and the node is stopping.
             if error is not None:
                 self._not_saved(error, held, None)
             else:
@@ -423,7 +427,7 @@ class RaftDriver(Requests):
         self.pump()
 
     def _not_saved(self, error: OSError, held: list[Effect], election: ElectionState | None) -> None:
-        """A voter answers nothing that is not durable. A disk may have room later, a process descriptors; all else is the end."""
+        """Keep the effects held and retry if the error may pass (no disk space, no file descriptors); otherwise stop the node."""
         if is_of_directory(error):
             self._fail(error)
             return
@@ -438,7 +442,7 @@ class RaftDriver(Requests):
 
         self.clock.call_at(self.now + PERSIST_RETRY_MS, again)
 
-    # Doing.
+    # Performing effects.
 
     def _perform(self, effect: Effect) -> None:
         if isinstance(effect, Send):
@@ -449,7 +453,7 @@ class RaftDriver(Requests):
             self._reply(effect)
 
     def _reply(self, effect: Reply) -> None:
-        """Answer a request, a Fetch with records. A leader whose disk fails to read them lets another one lead."""
+        """Send a response, with records for a Fetch. A leader that cannot read them from disk resigns."""
         records: Sequence[Buffer] = ()
         if effect.read_from >= 0:
             try:
@@ -461,7 +465,7 @@ class RaftDriver(Requests):
         self.reply(effect.token, effect.answer, records)
 
     def _open_epoch(self, effect: OpenEpoch) -> None:
-        """The first record of an epoch names its leader. Without it nothing of the epoch can be committed: resign."""
+        """Append the LeaderChange record that opens an epoch. Nothing can be committed without it, so resign if that fails."""
         message = LeaderChangeMessage(
             leader_id=self.core.node_id,
             voters=[Voter(voter_id=voter) for voter in self.core.voters],
@@ -479,7 +483,7 @@ class RaftDriver(Requests):
             self._wake()
 
     def _send(self, peer: int, request: Request) -> None:
-        """The first fetch from a leader waits until that leader's log has been compared with this one."""
+        """Send a request. The first fetch from a leader waits until `history` has compared that leader's log with ours."""
         sent_ms = self.now
         if isinstance(request, Fetch) and peer == self.core.leader_id and (probing := self._history.probe_before(request)):
             probe, own = probing
@@ -510,7 +514,7 @@ class RaftDriver(Requests):
             return None
         self._misfits.observe_response(peer, response.error)
         if response.error is ErrorCode.INCONSISTENT_VOTER_SET:
-            # Its epoch and its leader are those of another quorum, so they neither replace nor contradict this node's.
+            # The response's epoch and leader belong to another quorum, so they neither replace nor contradict this node's.
             return None
         if response.epoch == self.core.epoch:
             leads = self.core.role in (Role.LEADER, Role.RESIGNED)
@@ -518,7 +522,7 @@ class RaftDriver(Requests):
         return response
 
     def _probed(self, peer: int, fetch: Fetch, own: BatchHeader, response: AnyResponse | None) -> None:
-        """Send the fetch that has waited. The core takes a probe that failed for a failure of that fetch."""
+        """Check the response to the history probe, then send the fetch that waited. A failed probe counts as a failed fetch."""
         if not isinstance(response, FetchResponse) or response.error is not ErrorCode.NONE:
             self._on_response(peer, fetch, response, self.now)
             return
@@ -536,7 +540,7 @@ class RaftDriver(Requests):
             self._change_log(change)
         self.pump()
         if isinstance(response, FetchResponse) and (peer, response.epoch) == (self.core.leader_id, self.core.epoch):
-            # The response may have been under way for long, so it proves only how things stood when the request was sent.
+            # The response may have been delayed, so it only proves freshness as of the time when the request was sent.
             self._confirm(response.high_watermark, sent_ms)
 
     def _change_log(self, change: LogChange) -> None:
@@ -559,6 +563,7 @@ class RaftDriver(Requests):
         self.core.log_changed(self.now, refused=refused)
 
     def _download(self, load: LoadSnapshot) -> None:
+        """Fetch the leader's snapshot, restart the log at its end, and give it to the listeners."""
         core = self.core
         wanted = self._download_wanted = object()
 

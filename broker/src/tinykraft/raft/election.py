@@ -1,10 +1,10 @@
-"""Counting the votes of one election, and ranking logs. Source: ``EpochElection``."""
+"""Counts the votes of one election or one round of pre-votes. It corresponds to Kafka's ``EpochElection``."""
 
 from collections.abc import Container
 
 
 class Tally:
-    """The answers of the voters to one question of one candidate."""
+    """The voters' responses to one round of Vote requests."""
 
     def __init__(self, voters: tuple[int, ...]) -> None:
         self._voters = voters
@@ -15,7 +15,7 @@ class Tally:
         return len(self._voters) // 2 + 1
 
     def record(self, voter: int, *, granted: bool) -> None:
-        """The latest answer counts, but what was granted stays granted."""
+        """Record a voter's response. A rejection can later become a grant, but a grant is never withdrawn."""
         if voter in self._voters:
             self._votes[voter] = granted or self._votes.get(voter, False)
 
@@ -34,6 +34,6 @@ class Tally:
         return len(self.granting) >= self.majority
 
     def lost(self, silent: Container[int] = ()) -> bool:
-        """Whether a majority has become impossible; no vote is expected from `silent` voters."""
+        """Return whether a majority has become impossible. `silent` voters are presumed dead, so no vote is expected of them."""
         open_voters = [voter for voter in self._voters if voter not in self._votes and voter not in silent]
         return len(self.granting) + len(open_voters) < self.majority

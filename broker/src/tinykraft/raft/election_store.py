@@ -1,6 +1,7 @@
-"""`quorum-state`: the epoch of this voter, its vote, and the leader. Kafka's file (``QuorumStateData`` 0).
+"""Reads and writes the file `quorum-state`, which holds this voter's epoch, its vote and the leader.
 
-It is durable before a vote is sent or an epoch begins; otherwise a voter that restarts could vote twice.
+The format is version 0 of Kafka's ``QuorumStateData``. The file must be durable before a vote is sent or an epoch begins;
+otherwise a voter that restarts could vote twice in one epoch.
 """
 
 import json
@@ -17,12 +18,12 @@ CATCHING_UP = "catchingUp"
 
 
 class ElectionStateError(Exception):
-    """The file cannot be read; the message names it and says what to do."""
+    """The `quorum-state` file is damaged. The message names it and says what to do."""
 
 
 @dataclass(frozen=True)
 class ElectionState:
-    """Hard state of a voter. `catching_up`: it began on an empty directory, and may lack records that it once acknowledged."""
+    """A voter's durable state. `catching_up` means that it started on an empty directory and may lack acknowledged records."""
 
     epoch: int = 0
     voted_id: int = NOBODY
@@ -31,7 +32,7 @@ class ElectionState:
 
 
 class ElectionStore:
-    """The file in the directory of the metadata partition."""
+    """The `quorum-state` file in the directory of the metadata partition."""
 
     def __init__(self, storage: Storage, directory: str, voters: tuple[int, ...]) -> None:
         self._storage = storage
@@ -39,7 +40,7 @@ class ElectionStore:
         self._voters = voters
 
     def read(self) -> ElectionState:
-        """The stored state; the initial one when there is no file."""
+        """Return the stored state, or the initial one if there is no file. Raises ElectionStateError if it is damaged."""
         if not self._storage.exists(self._path):
             return ElectionState()
         try:
@@ -51,7 +52,7 @@ class ElectionStore:
             ) from error
 
     def write_soon(self, state: ElectionState, done: Callable[[OSError | None], None]) -> None:
-        """`done` is called when it is durable, or with the error; a full disk is an error, too. One write at a time."""
+        """Replace the file, then call `done` with None or the error (such as a full disk). Only one write may be in flight."""
         replace_soon(self._storage, self._path, self._render(state), done, lane=Lane.QUORUM)
 
     def _render(self, state: ElectionState) -> bytes:

@@ -1,9 +1,9 @@
-"""Which candidates a voter may elect while it has not caught up after starting on an empty directory.
+"""Restricts whom a voter may elect after it has started on an empty directory, until it has caught up.
 
-Raft's majority is safe because one of its voters has every committed record and refuses candidates that lack it. A voter whose
-disk was replaced has forgotten what it acknowledged, and it cannot tell that from being new. So until it has copied the committed
-log from a leader, it also compares a candidate with the logs of the other voters, which it learns from their requests for votes.
-Apache Kafka's static quorum has no such rule (docs/adr/0070).
+Raft is safe because every majority includes a voter that has all committed records and rejects candidates that lack them. A voter
+whose disk was replaced has forgotten what it acknowledged, and cannot tell that from being new. So until it has copied the
+committed log from a leader, it also compares a candidate with the logs of the other voters, which it learns from their Vote
+requests. Apache Kafka's static quorum has no such rule (docs/adr/0070).
 """
 
 from tinykraft.raft.messages import EpochEnd
@@ -12,7 +12,7 @@ EMPTY_LOG = EpochEnd(0, 0)
 
 
 class OtherLogs:
-    """Where the logs of the other voters end, as far as they have said since this process started."""
+    """The last epoch and end offset of each other voter's log, from the Vote requests received since this process started."""
 
     def __init__(self, peers: tuple[int, ...]) -> None:
         self._peers = peers
@@ -23,7 +23,7 @@ class OtherLogs:
 
     @property
     def unknown(self) -> list[int]:
-        """The voters that have not said where their logs end."""
+        """The voters whose log end is not known yet."""
         return [peer for peer in self._peers if peer not in self._ends]
 
     @property
@@ -31,9 +31,9 @@ class OtherLogs:
         return any(end != EMPTY_LOG for end in self._ends.values())
 
     def allow(self, candidate: EpochEnd) -> bool:
-        """Whether a candidate whose log ends there may be elected.
+        """Return whether a candidate whose log ends at `candidate` may be elected.
 
-        It may if no voter has a better log. A new cluster need not wait for all voters: there every known log is empty.
+        It may if every voter's log is known and none is better. A new cluster, where all known logs are empty, need not wait.
         """
         if self.unknown:
             return candidate == EMPTY_LOG and not self.have_records

@@ -1,7 +1,7 @@
-"""For how long the metadata of this node has been up to date.
+"""Tracks for how long this node's metadata has been up to date.
 
-A node that is cut off from the quorum keeps its last metadata and goes on replicating partitions. Whatever is only safe while
-an ISR is complete, such as removing tombstones and transaction markers, must ask here before it trusts that ISR.
+A node that is cut off from the quorum keeps its last metadata and goes on replicating partitions. Work that is only safe while an
+ISR is complete, such as removing tombstones and transaction markers, must check here before it trusts that ISR.
 """
 
 # Metadata that the quorum has not confirmed for this long is stale. An idle follower gets a confirmation twice a second.
@@ -9,16 +9,16 @@ STALE_AFTER_MS = 2000
 
 
 class Freshness:
-    """See the module. Times are monotonic milliseconds."""
+    """The current period in which the quorum has kept confirming this node's metadata. Times are monotonic milliseconds."""
 
     def __init__(self) -> None:
         self._epoch: int | None = None
         self._since_ms = self._confirmed_ms = 0
 
     def confirm(self, epoch: int, at_ms: int) -> None:
-        """This node has applied everything that the leader of `epoch` had committed at that time.
+        """Note that this node has applied everything that the leader of `epoch` had committed at `at_ms`.
 
-        A new leader restarts the period too. It gives every broker a new session, so a dead one stays in the ISRs for longer.
+        A gap restarts the period. So does a new leader: it renews every broker's session, so a dead one stays longer in the ISRs.
         """
         if epoch != self._epoch or at_ms - self._confirmed_ms > STALE_AFTER_MS:
             self._epoch, self._since_ms = epoch, at_ms

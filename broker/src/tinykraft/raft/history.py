@@ -1,10 +1,10 @@
-"""Notices a leader whose log contradicts the metadata that this node knows to be committed (docs/adr/0070).
+"""Detects a leader whose log contradicts the metadata that this node knows to be committed (docs/adr/0070).
 
 Raft rules that out, unless voters have lost their disks or were restored from a backup. Then a leader can lack committed records,
 or have other records with the same offsets and epochs. Following it would drop topics, so the node stops instead.
 
 The high watermark is kept across restarts in the file `committed-offset`, which Apache Kafka ignores. The file is not fsynced:
-an older value, or none, only makes the checks cover less.
+with an older value, or none, the checks merely cover less.
 """
 
 import contextlib
@@ -32,7 +32,7 @@ ADVICE = (
 
 
 class CommittedHistory:
-    """See the module. `end_offset`: the log is known to be committed up to there."""
+    """Checks a leader's responses against this node's log, which is known to be committed up to `end_offset`."""
 
     def __init__(self, storage: Storage, quorum_log: QuorumLog) -> None:
         self._storage = storage
@@ -48,19 +48,19 @@ class CommittedHistory:
         return max((offset for offset, checksum in entries if checksum == _checksum(offset)), default=0)
 
     def advance(self, high_watermark: int) -> None:
-        """Note what is committed, as far as it is durable here: a power cut can bring back records that were truncated."""
+        """Record the high watermark, but only up to the fsynced offset: a power cut can bring back truncated records."""
         offset = min(high_watermark, self._log.log.persisted_end_offset)
         if offset <= self.end_offset:
             return
         self.end_offset = offset
-        # The quorum must go on without room or descriptors for this file, and the log itself reports a failed disk.
+        # Ignore errors: the quorum must work without space or descriptors for this file, and the log reports a failed disk.
         with contextlib.suppress(OSError), contextlib.closing(self._storage.open(self._path)) as file:
             if file.size >= FILE_BYTES_MAX or file.size % ENTRY.size:
                 file.truncate(0)
             file.append([ENTRY.pack(offset, _checksum(offset))])
 
     def check_change(self, leader_id: int, change: LogChange) -> None:
-        """RaftError if the leader's response would remove committed records from this node."""
+        """Raise RaftError if the change that the leader asks for would remove committed records from this node."""
         if isinstance(change, Truncate) and change.offset < self.end_offset:
             raise RaftError(
                 f"node {leader_id} asks to truncate the metadata log to offset {change.offset}, "
@@ -73,9 +73,9 @@ class CommittedHistory:
             )
 
     def probe_before(self, fetch: Fetch) -> tuple[Fetch, BatchHeader] | None:
-        """A fetch of the last committed batch, and this node's copy of it; None if there is nothing to compare in this epoch.
+        """Return a Fetch for the last committed batch, and the header of our copy; None if no comparison is needed or possible.
 
-        An ordinary fetch compares only offsets and epochs, and two histories can have the same ones.
+        An ordinary fetch compares only offsets and epochs, which two histories can share. The header also has the batch's CRC.
         """
         if self.end_offset <= self._log.start_offset:
             self._compared_epoch = fetch.epoch
@@ -88,7 +88,7 @@ class CommittedHistory:
         return Fetch(fetch.replica_id, fetch.epoch, own.base_offset, own.partition_leader_epoch, max_bytes=own.size), own
 
     def check_probe(self, leader_id: int, epoch: int, own: BatchHeader, answer: FetchResponse) -> None:
-        """RaftError if the leader has another batch there. One that has only a snapshot of that offset cannot be compared."""
+        """Raise RaftError if the leader's batch differs from `own`. A leader that has only a snapshot of that offset passes."""
         theirs = next((header for header, _ in iter_batches(answer.records)), None)
         if answer.diverging is not None or (theirs is not None and theirs != own):
             raise RaftError(

@@ -18,7 +18,7 @@ from tinykraft.storage.port import Buffer, Storage
 
 
 class UnsupportedQuorum(DirectoryError):
-    """The message says where the dynamic quorum was found, and what to do."""
+    """The metadata belongs to a dynamic quorum. The message says where that was found, and what to do."""
 
     def __init__(self, where: str, level: int) -> None:
         super().__init__(
@@ -29,7 +29,7 @@ class UnsupportedQuorum(DirectoryError):
 
 
 def check_batches(batches: Buffer, where: str) -> None:
-    """UnsupportedQuorum if one of these batches raises kraft.version above 0."""
+    """Raise UnsupportedQuorum if one of these batches sets `kraft.version` above 0. `where` names them in the message."""
     for header, batch in iter_batches(batches):
         if not header.is_control or not crc_is_right(batch, header):
             continue
@@ -41,9 +41,9 @@ def check_batches(batches: Buffer, where: str) -> None:
 
 
 def check_file(storage: Storage, path: str, where: str, *, header_only: bool = False) -> None:
-    """As `check_batches`, for a segment or a snapshot. `header_only`: a snapshot has the level before its first metadata record.
+    """Raise UnsupportedQuorum if a segment or snapshot sets `kraft.version` above 0. Damage is left to the file's loader.
 
-    Damage is left to those who load the file: they repair or report it.
+    `header_only` stops at the first metadata record, which is enough for a snapshot.
     """
     with contextlib.suppress(CorruptBatch):
         for batch in read_batches(storage, path):

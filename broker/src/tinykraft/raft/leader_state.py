@@ -1,7 +1,8 @@
-"""What a leader knows of the other replicas: their persisted offsets, and when they last fetched. Source: ``LeaderState``.
+"""Holds the quorum leader's view of the replicas (persisted offset, last fetch) and computes the high watermark from it.
 
-Invariant: the high watermark is the largest offset that a majority of voters has persisted, and a leader moves it only past
-the start of its own epoch (Raft 5.4.2). The leader counts its own persisted log only, like that of the others.
+The high watermark is the largest offset that a majority of voters has persisted; the leader's own log counts only as far as it is
+fsynced. A leader moves it only past the start of its own epoch, because a record of an older epoch can still be overwritten even
+when a majority has it (Raft paper, section 5.4.2). This corresponds to Kafka's ``LeaderState``.
 """
 
 from dataclasses import dataclass
@@ -9,19 +10,19 @@ from dataclasses import dataclass
 from tinykraft.raft.messages import Fetch
 
 UNKNOWN = -1
-# An observer is forgotten after this time without a fetch, and this many are remembered at most.
+# An observer is forgotten after this time without a fetch, and at most this many observers are tracked.
 OBSERVER_SESSION_MS = 300_000
 OBSERVERS_MAX = 1000
 
 
 @dataclass(slots=True)
 class Progress:
-    """One replica. Times are monotonic milliseconds, `UNKNOWN` when it never asked."""
+    """The replication progress of one replica. Times are monotonic milliseconds; a field is `UNKNOWN` until the first fetch."""
 
     end_offset: int = UNKNOWN
     last_fetch_ms: int = UNKNOWN
     last_caught_up_ms: int = UNKNOWN
-    # The leader's log end at the last fetch: a replica that has reached it by the next one was caught up then.
+    # The leader's log end offset at the previous fetch. A replica that has now reached it was caught up as of that fetch.
     leader_end_offset: int = UNKNOWN
 
     @property
@@ -40,14 +41,14 @@ class Progress:
 
 @dataclass(frozen=True, slots=True)
 class Parked:
-    """A fetch that waits until there is news for it."""
+    """A long-polling fetch that waits for new records, a higher high watermark, or its deadline."""
 
     fetch: Fetch
     deadline_ms: int
 
 
 class QuorumLeader:
-    """One term of office."""
+    """The state that a leader keeps during one epoch. `parked` holds the waiting fetches by request token."""
 
     def __init__(self, node_id: int, voters: tuple[int, ...], epoch_start_offset: int, now: int) -> None:
         self.node_id = node_id
@@ -59,18 +60,18 @@ class QuorumLeader:
         self.parked: dict[int, Parked] = {}
 
     def heard_of(self, replica_id: int, now: int) -> None:
-        """A voter asked for something else than the log: it is alive."""
+        """Note that a voter is alive and follows this leader, without changing its acknowledged offset."""
         progress = self.voters.get(replica_id)
         if progress is not None:
             progress.last_fetch_ms = now
 
     def forget_log_of(self, replica_id: int) -> None:
-        """A voter has an empty log. What it acknowledged before its disk was replaced no longer counts towards a commit."""
+        """Forget a voter's offset because its log is empty: what it acknowledged on a replaced disk must not count any more."""
         if replica_id in self.voters:
             self.voters[replica_id].end_offset = UNKNOWN
 
     def observe_fetch(self, replica_id: int, offset: int, leader_end_offset: int, now: int) -> None:
-        """A replica has persisted the log up to `offset`, which agrees with this leader's."""
+        """Note that a replica has persisted the log up to `offset`. The caller has checked that its log has not diverged."""
         progress = self.voters.get(replica_id)
         if progress is None and replica_id >= 0:
             self._forget_observers(now)
@@ -86,17 +87,17 @@ class QuorumLeader:
             del self.observers[next(iter(self.observers))]
 
     def observe_persisted(self, end_offset: int) -> None:
-        """The leader's own disk."""
+        """Note that the leader's own log is fsynced up to `end_offset`."""
         own = self.voters[self.node_id]
         own.end_offset = max(own.end_offset, end_offset)
 
     def committed(self, high_watermark: int) -> int:
-        """The high watermark as it may be now."""
+        """Return the offset that a majority has persisted if it is in this epoch and above `high_watermark`; else the latter."""
         by_majority = sorted((progress.end_offset for progress in self.voters.values()), reverse=True)[self.majority - 1]
         return max(high_watermark, by_majority) if by_majority > self.epoch_start_offset else high_watermark
 
     def majority_fetched_ms(self) -> int | None:
-        """When a majority, this leader included, was last known to follow; None when it is a majority alone."""
+        """Return the latest time since which a majority, counting this leader, has fetched; None for a sole voter."""
         others = self.majority - 1
         if not others:
             return None
@@ -104,6 +105,6 @@ class QuorumLeader:
         return sorted(times, reverse=True)[others - 1]
 
     def successors(self) -> tuple[int, ...]:
-        """The other voters, the one with the longest log first."""
+        """Return the other voters, the one with the longest log first."""
         others = [voter for voter in sorted(self.voters) if voter != self.node_id]
         return tuple(sorted(others, key=lambda voter: -self.voters[voter].end_offset))

@@ -1,6 +1,7 @@
-"""The messages between the replicas of the quorum, and the effects that the core requests from its shell.
+"""Defines the messages between the replicas of the quorum, and the effects that the core asks its driver to perform.
 
-Kafka's requests are made of these in `wire`. Errors are `ErrorCode`s; leader -1 is nobody; an end is the offset after the last.
+`wire` converts the messages to and from Kafka's protocol. A leader id of -1 means that no leader is known, and an end offset is
+the offset after the last record.
 """
 
 from dataclasses import dataclass
@@ -12,12 +13,12 @@ from tinykraft.raft.election_store import ElectionState
 
 NO_EPOCH = -1
 NO_LIMIT = 2**63 - 1
-# A high watermark that its leader does not say.
+# The high watermark in a response whose sender does not report one.
 NOT_TOLD = -1
 
 
 class EpochEnd(NamedTuple):
-    """An epoch and where it ends; a snapshot is named by the end of what it contains and the epoch of its last record."""
+    """An epoch and an end offset, ordered as Raft ranks logs. It identifies the end of a log, of an epoch or of a snapshot."""
 
     epoch: int
     end_offset: int
@@ -25,7 +26,7 @@ class EpochEnd(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """A candidate asks for a vote, or, with `pre_vote`, whether it would get one. Its log ends at `last_offset`."""
+    """A request for a vote or, with `pre_vote`, for whether one would be granted. `last_offset` is the log end offset."""
 
     candidate_id: int
     epoch: int
@@ -44,7 +45,7 @@ class VoteResponse:
 
 @dataclass(frozen=True, slots=True)
 class BeginEpoch:
-    """A leader says that it leads."""
+    """The request by which a leader announces its epoch to a voter (BeginQuorumEpoch)."""
 
     leader_id: int
     epoch: int
@@ -52,7 +53,7 @@ class BeginEpoch:
 
 @dataclass(frozen=True, slots=True)
 class EndEpoch:
-    """A leader gives up; the first of `successors` may stand at once."""
+    """The request by which a leader resigns (EndQuorumEpoch). The first of `successors` may start an election at once."""
 
     leader_id: int
     epoch: int
@@ -61,7 +62,7 @@ class EndEpoch:
 
 @dataclass(frozen=True, slots=True)
 class EpochResponse:
-    """What is answered to BeginEpoch and EndEpoch."""
+    """The response to BeginEpoch and EndEpoch."""
 
     error: ErrorCode
     epoch: int
@@ -70,7 +71,7 @@ class EpochResponse:
 
 @dataclass(frozen=True, slots=True)
 class Fetch:
-    """A replica asks for what follows `offset`, which is also what it has persisted. -1 is a reader that is no replica."""
+    """A request for the records from `offset` on, which acknowledges all before it. A client has `replica_id` -1."""
 
     replica_id: int
     epoch: int
@@ -83,7 +84,7 @@ class Fetch:
 
 @dataclass(frozen=True, slots=True)
 class FetchResponse:
-    """Batches from the offset asked for; or where the logs part; or the snapshot to begin with."""
+    """The response to a Fetch. It has records, or the epoch at which the logs diverge, or the snapshot to load first."""
 
     error: ErrorCode
     epoch: int
@@ -92,7 +93,7 @@ class FetchResponse:
     log_start_offset: int = -1
     diverging: EpochEnd | None = None
     snapshot: EpochEnd | None = None
-    # The shell of the leader puts them in, before the answer goes out.
+    # Set in a received response. The core of a leader leaves it empty, and its driver adds the records when sending.
     records: bytes | bytearray | memoryview = b""
 
 
@@ -100,12 +101,12 @@ Request = Vote | BeginEpoch | EndEpoch | Fetch
 AnyResponse = VoteResponse | EpochResponse | FetchResponse
 
 
-# What the core wants done.
+# Effects: what the core asks its driver to do.
 
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Ask another replica."""
+    """Send a request to another replica."""
 
     peer: int
     request: Request
@@ -113,7 +114,7 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """Answer the request that came in under this token. `read_from`: put in what the log has from there."""
+    """Respond to the request with this token. If `read_from` is not -1, add up to `max_bytes` of records from that offset."""
 
     token: int
     answer: AnyResponse
@@ -123,7 +124,7 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class OpenEpoch:
-    """This replica leads: append the record that opens its epoch."""
+    """Append the LeaderChange record that opens this replica's epoch as the leader."""
 
     epoch: int
     granting_voters: tuple[int, ...]
@@ -134,7 +135,7 @@ Effect = Send | Reply | OpenEpoch
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """What is to be done: `at_once`; and, when `election` and everything in the log now are durable, `after_persist`."""
+    """Effects to perform: `at_once` now, and `after_persist` once `election` (if set) and the current log are durable."""
 
     at_once: list[Effect]
     after_persist: list[Effect]
@@ -145,7 +146,7 @@ class Ready:
         return not self.at_once and not self.after_persist and self.election is None
 
 
-# What a follower's shell has to do with its log, before it calls `log_changed`.
+# Changes that a follower's driver applies to the log before it calls `log_changed`.
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
-"""Logs once why a quorum does not form: a misconfigured node, with the setting to change, or a vote that is withheld.
+"""Logs, once each, the reasons why a quorum does not form: a misconfigured node, or a vote that this node withholds.
 
-Takes no part in decisions of the quorum: `raft.requests` and `raft.core` reject requests of such nodes.
+This is diagnostics only. `raft.requests` and `raft.core` are what reject the requests of misconfigured nodes.
 """
 
 import logging
@@ -9,35 +9,35 @@ from collections.abc import Mapping, Sequence
 from tinykraft_wire.protocol.errors import ErrorCode
 
 log = logging.getLogger("tinykraft.raft")
-# What two nodes that do not belong together tell each other, and what is to be changed.
+# The errors with which misconfigured nodes reject each other, and the setting to correct for each.
 ADVICE = {
     ErrorCode.INCONSISTENT_CLUSTER_ID: "it belongs to another cluster; give all nodes the same CLUSTER_ID, or name another node "
     "in controller.quorum.voters",
     ErrorCode.INCONSISTENT_VOTER_SET: "its controller.quorum.voters does not name this node; make it the same on all nodes",
     ErrorCode.INVALID_VOTER_KEY: "it has another node.id; correct the address in controller.quorum.voters",
 }
-# How long others may follow this node though it does not lead: when it has died they give it up within a fetch time-out.
+# Peers give up a dead leader within a fetch timeout. If they name this node as leader for this long, its id is a duplicate.
 TAKEN_FOR_LEADER_MS = 10_000
-# By then every running voter without a leader has asked for votes.
+# The delay before a withheld vote is logged. By then every running voter without a leader has asked for votes.
 WITHHELD_VOTE_MS = 3_000
 
 
 class Misfits:
-    """See the module. `addresses`: of the other voters, host and port."""
+    """Detects and logs configuration problems of the quorum. `addresses` has the host and port of each voter."""
 
     def __init__(self, node_id: int, addresses: Mapping[int, tuple[str, int]]) -> None:
         self._node_id = node_id
         self._addresses = addresses
         self._refusals: dict[int, ErrorCode] = {}
-        # Since when a peer considers this node the leader, and whether that was logged.
+        # Since when a peer wrongly names this node as the leader, and whether that was logged.
         self._taken_since_ms: int | None = None
         self._said = False
-        # Since when this node withholds its vote, and the voters that it last said it waits for.
+        # Since when this node has withheld its vote, and the voters that the last warning named.
         self._withheld_since_ms: int | None = None
         self._awaited: Sequence[int] = ()
 
     def withholds_vote(self, awaited: Sequence[int], now_ms: int) -> None:
-        """There is no leader, and this node cannot vote before it has heard from these voters (`empty_voter`)."""
+        """Warn that there is no leader, and that this node cannot vote until it hears from `awaited` (see `empty_voter`)."""
         if self._withheld_since_ms is None:
             self._withheld_since_ms = now_ms
         if awaited and awaited != self._awaited and now_ms - self._withheld_since_ms >= WITHHELD_VOTE_MS:
@@ -50,7 +50,7 @@ class Misfits:
             )
 
     def observe_response(self, peer: int, code: ErrorCode) -> None:
-        """A peer's answer has this error, or none."""
+        """Log advice if the error code of a peer's response shows a misconfiguration that was not logged yet."""
         advice = ADVICE.get(code)
         if advice is None:
             self._refusals.pop(peer, None)
@@ -59,7 +59,7 @@ class Misfits:
             log.error("node %d at %s:%d responded with %s: %s", peer, *self._addresses[peer], code.name, advice)
 
     def told_of_leader(self, peer: int, leader_id: int, *, leads: bool, now_ms: int) -> None:
-        """A peer's answer names the leader of this node's epoch; `leads`: this node does, or did until just now."""
+        """Detect a duplicate `node.id`: peers keep naming this node as the leader though it neither `leads` nor just resigned."""
         if leads or leader_id != self._node_id:
             self._taken_since_ms, self._said = None, False
             return

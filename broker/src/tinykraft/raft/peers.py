@@ -1,4 +1,4 @@
-"""The connections to the other voters' controller listeners, one each, opened for the first request."""
+"""Holds one connection to the controller listener of each other voter, which is opened by the first request."""
 
 from collections.abc import Callable, Mapping
 
@@ -9,12 +9,12 @@ from tinykraft.client import UNSECURED, ClientConnection, LinkSecurity
 from tinykraft.clock.port import Clock
 from tinykraft.network.port import Network
 
-# The pause before an unreachable voter is tried again: the network may have recovered.
+# The timeout for connecting. After it a new attempt is made, since the network may have recovered.
 CONNECT_MS = 1000
 
 
 class Peers:
-    """See the module. `on_lost` gets the id of a node whose connection ended or failed."""
+    """The connections to the other voters. `on_lost` is called with the id of a node whose connection ended or failed."""
 
     def __init__(
         self,
@@ -43,7 +43,7 @@ class Peers:
         self._closed = False
 
     def ask(self, peer: int, request: Request, timeout_ms: int, on_done: Callable[[Outcome], None]) -> None:
-        """`on_done` gets the answer or a `RequestFailed`, once; at once when this end is closed."""
+        """Send a request. `on_done` is called once, with the response or a `RequestFailed`; after `close` it fails at once."""
         if self._closed:
             on_done(RequestFailed("this node has stopped"))
         else:

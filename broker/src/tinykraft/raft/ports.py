@@ -1,4 +1,4 @@
-"""The ports of the Raft core: a log to read, and the time-outs."""
+"""Defines what the Raft core is given from outside: a read-only view of the log, and the timeouts."""
 
 from dataclasses import dataclass
 from typing import Protocol
@@ -7,7 +7,7 @@ from tinykraft.raft.messages import EpochEnd
 
 
 class LogView(Protocol):
-    """What the core reads of the log."""
+    """The read-only view of the metadata log that the core needs. `quorum_log.QuorumLog` implements it."""
 
     @property
     def end_offset(self) -> int: ...
@@ -17,21 +17,21 @@ class LogView(Protocol):
 
     @property
     def last_epoch(self) -> int:
-        """The epoch of the last record, of the snapshot when there is none behind it, 0 when there is nothing."""
+        """The epoch of the last record; that of the snapshot if no record follows it; 0 if there is neither."""
 
     def compare(self, offset: int, last_epoch: int) -> tuple[EpochEnd | None, EpochEnd | None]:
-        """How a log that ends at `offset` with a record of `last_epoch` relates to this one.
+        """Compare this log with a follower's, which ends at `offset` with a record of `last_epoch`.
 
-        (where they part, None); (None, the snapshot to begin with); or (None, None): it is a beginning of this one.
+        Return (diverging epoch, None), or (None, snapshot to load), or (None, None) if the follower's log is a prefix of this.
         """
 
     def truncation_offset(self, end: EpochEnd) -> int:
-        """Where this log is to be cut when the leader's records of that epoch end there."""
+        """Return the offset to which this log must be truncated, given the diverging epoch and its end on the leader."""
 
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """Kafka's `controller.quorum.*`, in milliseconds."""
+    """The quorum's timeouts in milliseconds, from Kafka's `controller.quorum.*` settings, and the size of a fetch."""
 
     election_timeout_ms: int = 1000
     fetch_timeout_ms: int = 2000

@@ -1,7 +1,8 @@
-"""Delivers committed records to the listeners of the quorum, once and in order, and announces the leader.
+"""Delivers committed records to the quorum's listeners, once and in order, and tells them who the leader is.
 
-Invariant: the leader's own listeners learn that it leads only after all records before its epoch; requests that wait for an
-offset are answered after the listeners have it. Source: ``KafkaRaftClient.ListenerContext``.
+A leader's own listeners learn that it leads only after they have all records of earlier epochs, so a controller never becomes
+active with incomplete state. A request that waits for an offset completes only after the listeners have that offset. This
+corresponds to Kafka's ``KafkaRaftClient.ListenerContext``.
 """
 
 import logging
@@ -20,30 +21,30 @@ from tinykraft.storage.port import Buffer
 
 log = logging.getLogger("tinykraft.raft")
 READ_BYTES = 1 << 20
-# Decisions that wait for their commit; more are refused.
+# The most appends that may wait for their commit; further ones are refused.
 PENDING_MAX = 100_000
 Done = Callable[[ErrorCode], None]
 
 
 class NotReadable(KafkaError):
-    """The disk does not return what is committed. It may do so later, and the listeners have nothing of it."""
+    """An I/O error prevented reading committed records. No listener has seen any of them, so the read can be retried."""
 
 
 class MetadataListener(Protocol):
     """A subscriber of the metadata log."""
 
     def handle_commit(self, values: Sequence[bytes], last_offset: int) -> None:
-        """The records of one batch are committed."""
+        """Apply the record values of one committed batch."""
 
     def handle_snapshot(self, batches: Iterator[Sequence[bytes]], last_offset: int, last_epoch: int) -> None:
-        """Everything up to `last_offset`, instead of what was heard before."""
+        """Replace all state with a snapshot, which covers the log up to and including `last_offset`."""
 
     def handle_leader_change(self, leader_id: int, epoch: int) -> None:
-        """A new leader, -1 for none."""
+        """Note the quorum's new leader; `leader_id` is -1 if there is none."""
 
 
 class Publication:
-    """See the module."""
+    """The listeners of the metadata log, how far they have been served, and the callbacks that wait for a commit."""
 
     def __init__(self, node_id: int, log: QuorumLog) -> None:
         self._node_id = node_id
@@ -51,7 +52,7 @@ class Publication:
         self._listeners: list[MetadataListener] = []
         self._pending: deque[tuple[int, Done]] = deque()
         self._told = (NOBODY, -1)
-        # What the listeners have; how much that was, and of when (wall time).
+        # The next offset to deliver, the bytes delivered so far, and the largest timestamp among them (wall time).
         self.delivered = 0
         self.delivered_bytes = 0
         self.last_timestamp = NO_TIMESTAMP
@@ -60,13 +61,13 @@ class Publication:
         self._listeners.append(listener)
 
     def load(self, snapshot: EpochEnd) -> None:
-        """Begin with a snapshot of this node's."""
+        """Give the listeners a snapshot from this node's disk, and continue delivering from its end."""
         for listener in self._listeners:
             listener.handle_snapshot(self._log.snapshots.values(snapshot), snapshot.end_offset - 1, snapshot.epoch)
         self.delivered = snapshot.end_offset
 
     def deliver(self, high_watermark: int) -> None:
-        """Everything that is committed and was not given yet. After any error but NotReadable a listener may lack something."""
+        """Deliver all new records below `high_watermark`. After any error but NotReadable, a listener may have missed some."""
         while self.delivered < high_watermark:
             before = self.delivered
             for buffer in self._read(before, high_watermark):
@@ -90,11 +91,12 @@ class Publication:
             raise
 
     def announce(self, leader_id: int, epoch: int, epoch_start_offset: int) -> None:
-        """Tell who leads, when that is news. `epoch_start_offset` counts for this node's own office alone."""
+        """Tell the listeners of a changed leader. If it is this node, wait until they have reached `epoch_start_offset`."""
         own = leader_id == self._node_id
         if (leader_id, epoch) == self._told or (own and self.delivered < epoch_start_offset):
             return
         if own and self._told[0] == self._node_id:
+            # Re-elected without a change in between: the controller must still see its previous epoch end.
             self._tell(NOBODY, epoch)
         self._tell(leader_id, epoch)
 
@@ -112,16 +114,16 @@ class Publication:
         return len(self._pending) >= PENDING_MAX
 
     def wait(self, offset: int, done: Done) -> None:
-        """Call when the record at `offset` was delivered. Offsets come in order."""
+        """Call `done` once the record at `offset` has been delivered. Calls must come in the order of their offsets."""
         self._pending.append((offset, done))
 
     def complete_delivered(self) -> None:
-        """Those whose offsets are delivered."""
+        """Complete the waiting requests whose offsets have been delivered."""
         while self._pending and self._pending[0][0] < self.delivered:
             self._pending.popleft()[1](ErrorCode.NONE)
 
     def refuse(self) -> None:
-        """This node resigned: whether their records get committed is unknown."""
+        """Fail all waiting requests with NOT_CONTROLLER. This node no longer leads; their records may or may not be committed."""
         pending, self._pending = self._pending, deque()
         for _, done in pending:
             done(ErrorCode.NOT_CONTROLLER)

@@ -1,7 +1,8 @@
-"""The metadata log as the quorum sees it: a partition's log, and the snapshots it begins behind. Source: ``KafkaRaftLog``.
+"""Combines a partition's log with its snapshots into the metadata log that the quorum replicates (Kafka's ``KafkaRaftLog``).
 
-Invariants: a snapshot holds everything that the log no longer has; no snapshot ends before the log begins. A leader compares the
-epoch of a follower at the log's start with that of the oldest snapshot: an older one would make it send a snapshot repeatedly.
+Invariants: a snapshot holds everything that was deleted from the log, and no snapshot ends before the log's start offset. The
+second matters because a leader compares the epoch of a follower at the start offset with that of its oldest snapshot; with an
+older snapshot it would send the follower a snapshot again and again.
 """
 
 from tinykraft.log.partition_log import PartitionLog
@@ -14,7 +15,7 @@ NOTHING = EpochEnd(0, 0)
 
 
 class QuorumLog:
-    """See the module. Opening it brings log and snapshots together."""
+    """The metadata log and its snapshots. Opening reconciles the two, and raises DirectoryError if they leave a gap."""
 
     def __init__(self, log: PartitionLog, snapshots: SnapshotStore) -> None:
         self.log = log
@@ -31,7 +32,7 @@ class QuorumLog:
         self._drop_old_snapshots()
 
     def _agrees(self, snapshot: EpochEnd) -> bool:
-        """Whether the log, where it holds what the snapshot ends with, has it from the same leader."""
+        """Return False if the log has the snapshot's last offset, but from another epoch than the snapshot."""
         last = snapshot.end_offset - 1
         return not self.log.log_start_offset <= last < self.log.log_end_offset or self.log.epochs.epoch_at(last) == snapshot.epoch
 
@@ -71,7 +72,7 @@ class QuorumLog:
             self.log.truncate_to(offset)
 
     def begin_behind(self, snapshot: EpochEnd) -> None:
-        """The log is obsolete: restart it where the snapshot ends."""
+        """Discard the whole log, and restart it at the snapshot's end offset."""
         self.log.truncate_fully(snapshot.end_offset, snapshot.epoch)
         self._drop_old_snapshots()
 
@@ -80,9 +81,9 @@ class QuorumLog:
             self.snapshots.remove(one)
 
     def clean(self, now_ms: int, retention_bytes: int, retention_ms: int) -> None:
-        """Drop the oldest snapshots, and the log up to the next one, while all is too large or they are too old.
+        """Delete the oldest snapshot, and the log up to the next one, while the total is too large or that snapshot too old.
 
-        The newest snapshot stays. `now_ms` is wall time; -1 is no bound.
+        The newest snapshot always stays. `now_ms` is wall time, and a retention of -1 means no limit.
         """
         while len(self.snapshots.ids) > 1:
             oldest, following = self.snapshots.ids[:2]

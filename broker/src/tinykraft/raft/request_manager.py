@@ -1,23 +1,23 @@
-"""The requests of a replica to its peers, and their retries: one request of a kind per peer at a time, with a pause after each.
+"""Tracks a replica's requests to its peers: at most one of each type per peer is in flight, with a backoff between them.
 
-Source: ``RequestManager``.
+It corresponds to Kafka's ``RequestManager``.
 """
 
 from tinykraft.raft.messages import BeginEpoch, EndEpoch, Fetch, Request, Vote
 
-# The pause doubles with every request without a response, at most this many times.
+# The backoff doubles with each failed request, at most this many times.
 DOUBLINGS_MAX = 10
 Kind = type[Vote] | type[BeginEpoch] | type[EndEpoch] | type[Fetch]
 
 
 class RequestManager:
-    """The questions of one role in one epoch. Times are monotonic milliseconds."""
+    """The in-flight requests and the backoffs of one role in one epoch. Times are monotonic milliseconds."""
 
     def __init__(self) -> None:
         self._open: dict[tuple[int, type], Request] = {}
         self._not_before: dict[int, int] = {}
         self._failures: dict[int, int] = {}
-        # The next peer to ask for the leader.
+        # The round-robin position among the voters, for a replica that is looking for the leader.
         self.next_peer = 0
 
     def clear(self) -> None:
@@ -32,7 +32,7 @@ class RequestManager:
         return (peer, kind) in self._open
 
     def close(self, peer: int, request: Request, *, answered: bool) -> bool:
-        """The question is over; False when nobody waits for what became of it."""
+        """Mark a request as finished. Return False if it was no longer tracked, so that its outcome is to be ignored."""
         if self._open.get((peer, type(request))) is not request:
             return False
         del self._open[peer, type(request)]
@@ -40,12 +40,12 @@ class RequestManager:
         return True
 
     def pause(self, peer: int, until_ms: int) -> None:
-        """Ask this peer nothing more until then."""
+        """Send this peer no request before `until_ms`."""
         self._not_before[peer] = until_ms
 
     def not_before(self, peer: int) -> int:
         return self._not_before.get(peer, 0)
 
     def back_off(self, peer: int, now: int, first_ms: int, longest_ms: int) -> None:
-        """No answer: pause, and longer each time."""
+        """Pause after a failed request, for `first_ms` doubled for each consecutive failure, and at most for `longest_ms`."""
         self.pause(peer, now + min(first_ms << self._failures.get(peer, 0), longest_ms))

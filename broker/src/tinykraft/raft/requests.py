@@ -1,7 +1,8 @@
-"""Requests of other nodes to this replica of the quorum: what the handlers of the controller listener call.
+"""Receives the quorum requests of other nodes from the controller listener, and passes them to the Raft core.
 
-Every `handle_*` responds by `context.respond`, at once or later. A request from another cluster is rejected
-(INCONSISTENT_CLUSTER_ID), and so is one for another voter (INVALID_VOTER_KEY) or from a non-voter (INCONSISTENT_VOTER_SET).
+Every `handle_*` method responds through `context.respond`, at once or later. A request is rejected if it comes from another
+cluster (INCONSISTENT_CLUSTER_ID), is meant for another voter (INVALID_VOTER_KEY), or is one that only voters may send and comes
+from a non-voter (INCONSISTENT_VOTER_SET).
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -40,14 +41,14 @@ class QuorumRequestContext(Protocol):
     def api_version(self) -> int: ...
 
     def respond(self, response: Response, /) -> None:
-        """Called once."""
+        """Send the response. This is called once for each request."""
 
     def is_peer(self, node_id: int, /) -> None:
-        """That node is at the other end."""
+        """Note that the connection belongs to this node of the cluster."""
 
 
 class Requests:
-    """See the module. `on_observed` is called when the core has seen a request, and so may have effects to perform."""
+    """The request handlers of `RaftDriver`. `on_observed` is called after the core has seen a request, to perform its effects."""
 
     def __init__(
         self,
@@ -70,10 +71,10 @@ class Requests:
         self.addresses = dict(addresses)
         self._on_observed = on_observed
         self._tokens = 0
-        # Requests that were not answered yet.
+        # The requests that await a response, by the token under which the core knows them.
         self._asked: dict[int, tuple[Any, QuorumRequestContext]] = {}
 
-    # The quorum's own.
+    # Requests between the replicas of the quorum.
 
     def handle_vote(self, request: VoteRequest, context: QuorumRequestContext) -> None:
         self._take(request, context)
@@ -88,6 +89,7 @@ class Requests:
         self._take(request, context)
 
     def _take(self, request: Any, context: QuorumRequestContext) -> None:
+        """Convert a request to the core's message and pass it on with a token, which the core's `Reply` will carry."""
         try:
             if self.wire.is_foreign(request):
                 raise KafkaError(ErrorCode.INCONSISTENT_CLUSTER_ID)
@@ -114,12 +116,12 @@ class Requests:
         self._on_observed()
 
     def reply(self, token: int, answer: AnyResponse, records: Sequence[Buffer]) -> None:
-        """The core has answered."""
+        """Send the core's response to the request with this token."""
         request, context = self._asked.pop(token)
         context.respond(self.wire.response(request, context.api_version, answer, records))
 
     def refuse(self, token: int, code: ErrorCode) -> None:
-        """Answer with an error of the whole request."""
+        """Fail the request with this token, with a top-level error code."""
         request, context = self._asked.pop(token)
         context.respond(wire.refusal(request, code))
 
@@ -130,7 +132,7 @@ class Requests:
         context.respond(snapshot_transfer.give(request, self.core, self.quorum_log, self.clock.monotonic_ms()))
 
     def handle_update_raft_voter(self, request: UpdateRaftVoterRequest, context: QuorumRequestContext) -> None:
-        """The voters are those of the settings: there is nothing to note, but Apache Kafka's ask until they have an answer."""
+        """Acknowledge the request and change nothing: the voters are static, but Apache Kafka's retry until they succeed."""
         code = ErrorCode.NONE if self.core.leader is not None else ErrorCode.NOT_LEADER_OR_FOLLOWER
         if self.wire.is_foreign(request):
             code = ErrorCode.INCONSISTENT_CLUSTER_ID
@@ -138,12 +140,12 @@ class Requests:
         leader = CurrentLeader(leader_id=self.core.leader_id, leader_epoch=self.core.epoch, host=host, port=port)
         context.respond(UpdateRaftVoterResponse(error_code=code, current_leader=leader))
 
-    # For tools.
+    # Requests of admin tools.
 
     def handle_describe_quorum(
         self, request: quorum.DescribeQuorumRequest, context: QuorumRequestContext, *, relay: bool
     ) -> None:
-        """How far every replica is, which the leader alone knows; `relay`: ask it, when this node does not lead."""
+        """Report every replica's progress. Only the leader knows it, so with `relay` another node forwards the request there."""
         leader_id = self.core.leader_id
         if relay and self.core.leader is None and leader_id in self.core.peers:
             self.peers.ask(leader_id, request, self.settings.request_timeout_ms, lambda outcome: self._relay(outcome, context))
@@ -182,7 +184,7 @@ class Requests:
         return data
 
     def _replica(self, replica_id: int, progress: Progress) -> quorum.ReplicaState:
-        """Times are wall time on the wire, -1 for never; the leader itself is always there."""
+        """Describe one replica. Monotonic times become wall times, -1 means never, and the leader is always caught up."""
         monotonic, wall = self.clock.monotonic_ms(), self.clock.wall_ms()
 
         def at(known_ms: int) -> int:
@@ -197,7 +199,7 @@ class Requests:
         )
 
     def _nodes(self) -> list[quorum.Node]:
-        """The voters' controller listeners."""
+        """List the voters' controller listeners."""
         name = self.settings.listener_name
         return [
             quorum.Node(node_id=node_id, listeners=[quorum.Listener(name=name, host=host, port=port)])
@@ -206,7 +208,7 @@ class Requests:
 
 
 def _asker(asked: Request) -> int:
-    """Which node asks."""
+    """Return the id of the node that sent the request."""
     if isinstance(asked, Vote):
         return asked.candidate_id
     return asked.replica_id if isinstance(asked, Fetch) else asked.leader_id

@@ -1,13 +1,13 @@
-"""The roles of a replica of the quorum and their transitions, as data. Source: ``QuorumState``, KIP-595, KIP-996.
+"""Lists the roles of a quorum replica and the allowed transitions, as Kafka's ``QuorumState`` does (KIP-595, KIP-996).
 
-An observer, which has no vote, is only ever unattached or a follower.
+An observer has no vote, so it is only ever unattached or a follower.
 """
 
 from enum import StrEnum
 
 
 class Role(StrEnum):
-    """What a replica is in its epoch."""
+    """The role of a replica in its current epoch."""
 
     UNATTACHED = "unattached"
     PROSPECTIVE = "prospective"
@@ -17,9 +17,12 @@ class Role(StrEnum):
     RESIGNED = "resigned"
 
 
-# Unattached: a higher epoch, or a vote given. Prospective: the election or fetch time-out is over, or an election is lost.
-# Candidate: a majority would vote for this replica. Leader: a majority did. Follower: the leader is known.
-# Resigned: the leader stops, or no majority fetches from it.
+# A replica becomes:
+# - unattached when it learns of a higher epoch without a leader, or grants a vote;
+# - prospective (asking for pre-votes) when its election or fetch timeout expires, or it loses an election;
+# - a candidate when a majority grants its pre-vote, and the leader when a majority grants its vote;
+# - a follower when it learns who leads;
+# - resigned when it leads and shuts down, or no majority fetches from it.
 TRANSITIONS: dict[Role, frozenset[Role]] = {
     Role.UNATTACHED: frozenset({Role.UNATTACHED, Role.PROSPECTIVE, Role.FOLLOWER}),
     Role.PROSPECTIVE: frozenset({Role.UNATTACHED, Role.CANDIDATE, Role.FOLLOWER}),
@@ -32,6 +35,6 @@ OBSERVER_ROLES = frozenset({Role.UNATTACHED, Role.FOLLOWER})
 
 
 def check(before: Role, after: Role, *, voter: bool = True) -> None:
-    """AssertionError when a replica in role `before` cannot become `after`."""
+    """Raise AssertionError if a replica in role `before` may not enter role `after`."""
     assert after in TRANSITIONS[before], f"a voter cannot go from {before} to {after}"
     assert voter or after in OBSERVER_ROLES, f"an observer cannot be {after}"

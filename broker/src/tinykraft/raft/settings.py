@@ -1,4 +1,4 @@
-"""The settings of the quorum, from those of the broker."""
+"""Extracts the quorum's settings from the broker's configuration."""
 
 from dataclasses import dataclass, field
 
@@ -8,7 +8,7 @@ from tinykraft.raft.ports import Timing
 
 @dataclass(frozen=True)
 class QuorumSettings:
-    """Kafka's `controller.quorum.*` and `metadata.*`, with its defaults. Milliseconds and bytes."""
+    """Kafka's `controller.quorum.*` and `metadata.*` settings, with its defaults, in milliseconds and bytes."""
 
     timing: Timing = field(default_factory=Timing)
     request_timeout_ms: int = 2000
@@ -26,7 +26,7 @@ class QuorumSettings:
                 config.value("controller.quorum.election.timeout.ms"),
                 fetch_timeout_ms,
                 config.value("controller.quorum.retry.backoff.ms"),
-                # A leader that has no news has to be heard nevertheless.
+                # An idle leader must respond well within the follower's fetch timeout.
                 min(Timing().fetch_wait_ms, fetch_timeout_ms // 4),
                 election_backoff_max_ms=config.value("controller.quorum.election.backoff.max.ms"),
             ),

@@ -1,6 +1,6 @@
-"""Snapshots over the network: a leader sends pieces (FetchSnapshot), a follower fetches a whole one.
+"""Transfers a snapshot to a follower that is too far behind: `give` serves FetchSnapshot, and `Download` is its client.
 
-Source: KIP-630, ``KafkaRaftClient.handleFetchSnapshotRequest``, ``handleFetchSnapshotResponse``.
+It corresponds to Kafka's ``KafkaRaftClient.handleFetchSnapshotRequest`` and ``handleFetchSnapshotResponse`` (KIP-630).
 """
 
 import logging
@@ -34,7 +34,7 @@ PIECE_BYTES = 8 << 20
 
 
 def give(request: FetchSnapshotRequest, core: RaftCore, quorum_log: QuorumLog, now: int) -> Response:
-    """A piece of a snapshot, when this node leads."""
+    """Build the response to FetchSnapshot: one chunk of the snapshot file, or an error, such as when this node does not lead."""
     if len(request.topics) != 1 or len(request.topics[0].partitions) != 1:
         return FetchSnapshotResponse(error_code=ErrorCode.INVALID_REQUEST)
     topic, asked = request.topics[0], request.topics[0].partitions[0]
@@ -75,7 +75,10 @@ def _check_leader(core: RaftCore, epoch: int) -> None:
 
 
 class Download:
-    """Fetches one snapshot from the leader of an epoch. `done(whole)` is called once, unless the leader changes."""
+    """Fetches one snapshot from the leader, chunk by chunk, into a temporary file.
+
+    `done(disk error or None, whether it is complete)` is called once, unless `is_wanted` has become false meanwhile.
+    """
 
     def __init__(
         self,
@@ -137,6 +140,7 @@ class Download:
 
     @staticmethod
     def _piece(outcome: Outcome, position: int) -> Any:
+        """Return the partition data of a response. Raises KafkaError if the request failed or the chunk is not at `position`."""
         if isinstance(outcome, RequestFailed):
             raise KafkaError(ErrorCode.NETWORK_EXCEPTION, str(outcome))
         assert isinstance(outcome, FetchSnapshotResponse)

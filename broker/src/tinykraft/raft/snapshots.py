@@ -1,9 +1,9 @@
-"""Snapshots of the metadata in Kafka's checkpoint format: `<offset, 20 digits>-<epoch, 10 digits>.checkpoint`.
+"""Stores snapshots of the metadata in Kafka's checkpoint format, as `<offset, 20 digits>-<epoch, 10 digits>.checkpoint`.
 
-A file holds batches with offsets of its own: a control record SnapshotHeader, the records of the image, SnapshotFooter. Its name
-says which offset the image ends before, and the epoch of its last record. It is written as `…-<number>.checkpoint.part`, fsynced,
-and renamed, so a file with its final name is complete; each attempt to write a snapshot has its own file.
-Source: KIP-630, ``RecordsSnapshotWriter``, ``FileRawSnapshotWriter``.
+The name has the snapshot's end offset (exclusive) and the epoch of its last record. The file holds record batches, numbered from
+0: a SnapshotHeader control record, the records of the metadata image, and a SnapshotFooter. Each attempt writes its own file,
+`…-<number>.checkpoint.part`, which is fsynced and then renamed, so a file with its final name is complete. This corresponds to
+Kafka's ``RecordsSnapshotWriter`` and ``FileRawSnapshotWriter`` (KIP-630).
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -26,7 +26,7 @@ READ_BYTES = 1 << 20
 
 
 class SnapshotStore:
-    """The snapshots in the directory of the metadata log. `ids`: the oldest first."""
+    """The snapshots in the metadata log's directory; `ids` lists them oldest first. Opening it deletes unfinished files."""
 
     def __init__(self, storage: Storage, directory: str) -> None:
         self._storage = storage
@@ -52,18 +52,18 @@ class SnapshotStore:
         return self._storage.size(self.path(snapshot))
 
     def made_ms(self, snapshot: EpochEnd) -> int:
-        """When it was written, wall time."""
+        """Return the wall time at which the snapshot was written."""
         return self._storage.modified_ms(self.path(snapshot))
 
     # Writing.
 
     def begin(self, snapshot: EpochEnd) -> File:
-        """The empty file to write into."""
+        """Create the temporary file for a new snapshot. Pass it to `finish` or `abandon` afterwards."""
         self._begun += 1
         return self._storage.open(f"{self.path(snapshot).removesuffix(SUFFIX)}-{self._begun}{SUFFIX}{PART}")
 
     def finish(self, snapshot: EpochEnd, file: File, done: Callable[[OSError | None], None]) -> None:
-        """Make a written file the snapshot, durably."""
+        """Fsync the temporary file and rename it to the snapshot's name, then call `done` with None or the error."""
         path = self.path(snapshot)
 
         def renamed(error: OSError | None) -> None:
@@ -75,7 +75,7 @@ class SnapshotStore:
         put_in_place(self._storage, file, path, renamed, lane=Lane.QUORUM)
 
     def abandon(self, snapshot: EpochEnd, file: File) -> None:
-        """It will not be finished."""
+        """Close and delete the temporary file of a snapshot that will not be finished."""
         file.close()
         if self._storage.exists(file.path):
             self._storage.remove(file.path)
@@ -87,7 +87,7 @@ class SnapshotStore:
     # Reading.
 
     def read(self, snapshot: EpochEnd, position: int, max_bytes: int) -> bytes:
-        """A piece of the file, as FetchSnapshot gives it."""
+        """Return up to `max_bytes` of the snapshot file from `position`, for FetchSnapshot."""
         file = self._storage.open(self.path(snapshot))
         try:
             return file.pread(max_bytes, position)
@@ -95,12 +95,12 @@ class SnapshotStore:
             file.close()
 
     def values(self, snapshot: EpochEnd) -> Iterator[list[bytes]]:
-        """The values of the records, a list for each batch. DirectoryError names a damaged file."""
+        """Yield the record values, one list per batch. Raises DirectoryError if the file is damaged."""
         return read_values(self._storage, self.path(snapshot))
 
 
 def read_values(storage: Storage, path: str) -> Iterator[list[bytes]]:
-    """As `SnapshotStore.values`, of any file in this format."""
+    """Yield the record values of a snapshot file, one list per data batch. Raises DirectoryError if the file is damaged."""
     file = storage.open(path)
     try:
         for batch in _batches(file):
@@ -117,7 +117,7 @@ def read_values(storage: Storage, path: str) -> Iterator[list[bytes]]:
 
 
 def read_batches(storage: Storage, path: str) -> Iterator[memoryview]:
-    """The batches of a snapshot or a log segment, unchecked. CorruptBatch where the file has no whole batch."""
+    """Yield the batches of a snapshot or log segment without checking CRCs. Raises CorruptBatch at an incomplete batch."""
     file = storage.open(path)
     try:
         yield from _batches(file)
@@ -140,7 +140,7 @@ def _batches(file: File) -> Iterator[memoryview]:
 
 
 class SnapshotWriter:
-    """The content of a snapshot, a batch at a time. Times are wall milliseconds."""
+    """Writes a snapshot file: the header at once, a batch for each `append`, and the footer at `finish`. Times are wall times."""
 
     def __init__(self, file: File, snapshot: EpochEnd, last_contained_ms: int, now_ms: int) -> None:
         self._file = file
@@ -150,7 +150,7 @@ class SnapshotWriter:
         self._control(ControlType.SNAPSHOT_HEADER, SnapshotHeaderRecord(last_contained_log_timestamp=last_contained_ms))
 
     def append(self, values: Sequence[bytes]) -> None:
-        """Some records, as one batch."""
+        """Write these record values as one batch."""
         records = [Record(0, self._now_ms, None, value) for value in values]
         self._write(build_batch(records, base_offset=self._next_offset, leader_epoch=self._epoch), len(values))
 

@@ -1,7 +1,7 @@
-"""Writes a snapshot when enough records have been delivered, and deletes the log and snapshots that it replaces.
+"""Writes a snapshot when enough metadata has been committed or enough time has passed, then applies retention to the log.
 
-The owner of the image supplies the records a list at a time, and they are written in slices.
-Source: ``SnapshotGenerator``, ``KafkaRaftLog.maybeClean``.
+The snapshot is written one batch at a time, in time slices, so that the event loop stays responsive. This corresponds to Kafka's
+``SnapshotGenerator`` and ``KafkaRaftLog.maybeClean``.
 """
 
 import logging
@@ -23,7 +23,7 @@ Records = Callable[[], Iterator[Sequence[bytes]]]
 
 
 class Snapshotting:
-    """See the module. `records` gives the committed image's, as of the moment of the call; without it none are made."""
+    """Decides when to write a snapshot. `records` yields the committed image as of its call; if it is None, none is written."""
 
     def __init__(
         self,
@@ -43,20 +43,20 @@ class Snapshotting:
         self._records = records
         self._on_failure = on_failure
         self._bytes_then = 0
-        # Since when there is news that no snapshot has, monotonic.
+        # The monotonic time since which there have been records that no snapshot covers.
         self._changed_since_ms: int | None = None
         self._writing = False
         self._stopped = False
 
     def next_deadline(self) -> int | None:
-        """When news is old enough for a snapshot; monotonic."""
+        """Return the monotonic time at which a snapshot is due because of its interval, or None."""
         interval_ms = self._settings.snapshot_interval_ms
         if self._changed_since_ms is None or self._records is None or self._writing or not interval_ms:
             return None
         return self._changed_since_ms + interval_ms
 
     def consider(self) -> None:
-        """Something was delivered, or time has passed."""
+        """Start a snapshot if one is due by size or by time. Call this after records were delivered, and at the deadline."""
         delivered = self._publication.delivered
         if self._records is None or self._writing or self._stopped or delivered <= self._log.newest.end_offset:
             return
@@ -110,18 +110,18 @@ class Snapshotting:
             self.clean()
 
     def clean(self) -> None:
-        """Drop snapshots and log that are not needed."""
+        """Delete the snapshots and log segments that are beyond the retention limits."""
         settings = self._settings
         try:
             self._log.clean(self._clock.wall_ms(), settings.retention_bytes, settings.retention_ms)
         except OSError as error:
             self._refused(error)
         except KafkaError as error:
-            # The log has reported it, and keeps what it could not drop.
+            # The log has reported the error, and keeps the segments that it could not delete.
             log.warning("failed to delete old metadata, will retry: %s", error)
 
     def _refused(self, error: OSError) -> None:
-        """On a full disk the next occasion will do; most other errors are the end of the directory."""
+        """Report an error that fails the log directory. After any other, such as a full disk, the next snapshot tries again."""
         if is_of_directory(error):
             self._on_failure(error)
         else:

@@ -1,6 +1,6 @@
-"""The core's messages as Kafka's requests and answers, and back. Everything is about partition 0 of `__cluster_metadata`.
+"""Converts between the core's messages and Kafka's requests and responses, all about partition 0 of `__cluster_metadata`.
 
-Malformed: `KafkaError` with the code to answer. Source: ``RaftUtil``, and the schemas of the requests.
+A malformed message raises KafkaError with the code to respond with. This corresponds to Kafka's ``RaftUtil``.
 """
 
 import uuid
@@ -31,12 +31,12 @@ from tinykraft.storage.port import Buffer
 TOPIC_ID = uuid.UUID(int=1)
 NO_REPLICA = -1
 TOPIC_IDS_SINCE, REPLICA_STATES_SINCE = 13, 15
-# Fetches before this version cannot say where logs part; answers before those cannot say where the leader is.
+# The first versions in which a Fetch can report divergence, and in which Fetch and other responses have the leader's endpoint.
 FETCH_VERSION_MIN, FETCH_ENDPOINTS_SINCE, ENDPOINTS_SINCE = 12, 16, 1
 
 
 class Wire:
-    """One node's end. `addresses`: host and port of every voter's controller listener."""
+    """Converts the quorum messages of one node. `addresses` has the host and port of every voter's controller listener."""
 
     def __init__(self, cluster_id: str, node_id: int, addresses: Mapping[int, tuple[str, int]], listener: str) -> None:
         self.cluster_id = cluster_id
@@ -44,10 +44,10 @@ class Wire:
         self._addresses = addresses
         self._listener = listener
 
-    # Asking.
+    # Outgoing requests, and their responses.
 
     def request(self, peer: int, asked: Request) -> KafkaRequest:
-        """What is sent to a voter."""
+        """Build the Kafka request that carries the core's message to `peer`."""
         if isinstance(asked, Vote):
             ballot = vote.PartitionData(
                 partition_index=0,
@@ -109,7 +109,7 @@ class Wire:
         )
 
     def response_of(self, response: Any) -> AnyResponse:
-        """What a voter said. KafkaError when it refused the whole request, or said nothing of the partition."""
+        """Convert a voter's response. Raises KafkaError if it has a top-level error, or is not about exactly one partition."""
         if response.error_code != ErrorCode.NONE:
             raise KafkaError(error_of(response.error_code))
         if isinstance(response, fetch.FetchResponse):
@@ -133,10 +133,10 @@ class Wire:
             return VoteResponse(error, data.leader_epoch, data.leader_id, data.vote_granted)
         return EpochResponse(error, data.leader_epoch, data.leader_id)
 
-    # Being asked.
+    # Incoming requests.
 
     def asked_by(self, request: Any, api_version: int) -> Request:
-        """The request of another node; KafkaError with the code for the response."""
+        """Convert another node's request to the core's message. Raises KafkaError with the code for the response."""
         if isinstance(request, fetch.FetchRequest):
             return self._fetch_of(request, api_version)
         data = _partition(request)
@@ -175,13 +175,13 @@ class Wire:
             raise KafkaError(ErrorCode.INVALID_VOTER_KEY)
 
     def is_foreign(self, request: Any) -> bool:
-        """Whether it comes from another cluster."""
+        """Return whether the request names another cluster id."""
         return request.cluster_id is not None and request.cluster_id != self.cluster_id
 
-    # Answering.
+    # Outgoing responses.
 
     def response(self, request: Any, api_version: int, answer: AnyResponse, records: Sequence[Buffer] = ()) -> KafkaResponse:
-        """The response, as far as the version has its fields; `records` of a fetch, not joined."""
+        """Build the Kafka response with the fields that `api_version` has. A fetch's `records` are passed on without copying."""
         if isinstance(answer, FetchResponse):
             return self._fetch_response(api_version, answer, records)
         fields = {
@@ -221,7 +221,7 @@ class Wire:
         return fetch.FetchResponse(responses=[topic], node_endpoints=endpoints)
 
     def _endpoints(self, messages: Any, leader_id: int) -> list[Any]:
-        """Where the leader is."""
+        """Return the leader's endpoint as a list of one, or an empty list if the leader is unknown."""
         if leader_id not in self._addresses:
             return []
         host, port = self._addresses[leader_id]
@@ -243,7 +243,7 @@ class Wire:
 
 
 def refusal(request: Any, code: ErrorCode) -> KafkaResponse:
-    """The answer that refuses a request as a whole."""
+    """Build the response that fails the whole request with `code`."""
     if isinstance(request, fetch.FetchRequest):
         return fetch.FetchResponse(error_code=code)
     if isinstance(request, vote.VoteRequest):
@@ -262,7 +262,7 @@ def _only(items: Sequence[Any]) -> Any:
 
 
 def _partition(request: Any) -> Any:
-    """The one partition that a request of the quorum is about."""
+    """Return the only partition of a quorum request. Raises KafkaError unless it is the metadata partition."""
     topic = _only(request.topics)
     data = _only(topic.partitions)
     if topic.topic_name != METADATA_TOPIC or data.partition_index != 0:

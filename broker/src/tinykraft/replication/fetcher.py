@@ -1,11 +1,14 @@
-"""Fetches from one leader for all partitions that follow it here: one request in flight, in an incremental fetch session.
+"""Copies records from one leader for all partitions that this node follows there, in an incremental fetch session (KIP-227).
 
-Invariants: a partition fetches from its log end offset, with the epoch of its last record, so that the leader can find where the
-logs diverge; a response is used only if the partition still follows in the leader epoch of the request; records that the leader
-lacks are truncated before an append. After an error a partition pauses before its next fetch. A fetch offset
-acknowledges what is before it, so a partition is left out while flush.messages asks for an fsync.
-Source: ``AbstractFetcherThread``, ``ReplicaFetcherThread``, ``FetchSessionHandler``.
-Not done: fetching from followers, throttles.
+One Fetch is in flight at a time. Each partition fetches from its log end offset and sends the epoch of its last record, so the
+leader can tell where the logs diverge; records that the leader lacks are truncated before anything is appended. A response is
+used only if the partition still follows in the leader epoch of the request.
+
+A partition is left out of the requests while it backs off after an error, and while flush.messages requires an fsync, because a
+fetch offset acknowledges everything before it.
+
+This corresponds to Kafka's ``AbstractFetcherThread``, ``ReplicaFetcherThread`` and ``FetchSessionHandler``. Fetching from
+followers and replication throttles are not supported.
 """
 
 import logging
@@ -34,7 +37,7 @@ log = logging.getLogger("tinykraft.replication")
 VERSION = 17
 NO_SESSION, INITIAL_EPOCH = 0, 0
 EPOCH_MAX = 2**31 - 1
-# The first pause of a partition when its leader or this node lacks the latest metadata: doubled each time.
+# The first backoff after an error in `SKEW`, which means that the leader or this node has stale metadata. It doubles each time.
 SKEW_REST_MS = 10
 SKEW = (
     ErrorCode.UNKNOWN_LEADER_EPOCH,
@@ -42,19 +45,19 @@ SKEW = (
     ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.UNKNOWN_TOPIC_ID,
 )
-# Beyond the time the leader may hold a fetch.
+# The request timeout is the time for which the leader may hold the fetch, plus this.
 REQUEST_SLACK_MS = 30_000
-# A fetch that waits at the leader cannot be called back when an fsync ends. So the next one is held back this long for the
-# fsyncs, unless other partitions are busy, and while they last the leader may keep it no longer than this.
+# A fetch that waits at the leader cannot be recalled when an fsync ends. So the next fetch is delayed this long for running
+# fsyncs, unless other partitions have traffic; and while fsyncs are running, this is also its maximum wait.
 FLUSH_WAIT_MS = 5
 Key = tuple[UUID, int]
-# (fetch offset, last fetched epoch, log start offset, leader epoch): as last sent to the leader.
+# (fetch offset, last fetched epoch, log start offset, leader epoch), as last sent to the leader.
 FetchPosition = tuple[int, int, int, int]
 
 
 @dataclass(frozen=True)
 class FetchLimits:
-    """replica.fetch.*: the bounds of one request."""
+    """The `replica.fetch.*` settings, which bound one request."""
 
     partition_max_bytes: int
     response_max_bytes: int
@@ -64,7 +67,7 @@ class FetchLimits:
 
 
 class ReplicaFetcher:
-    """See the module."""
+    """The fetch loop for one leader. `own_epoch` returns this broker's current broker epoch."""
 
     def __init__(
         self,
@@ -83,18 +86,18 @@ class ReplicaFetcher:
         self._limits = limits
         self._own_epoch = own_epoch
         self._partitions: dict[Key, Partition] = {}
-        # Partitions that rest after an error, until when.
+        # The partitions that are backing off after an error, and until when.
         self._resting: dict[Key, int] = {}
-        # How long those rest next time whose pause is doubled each time.
+        # The next backoff of each partition whose backoff is exponential.
         self._skew_ms: dict[Key, int] = {}
-        # Partitions that wait for an fsync, and what ends the time for which the next fetch waits with them.
+        # The partitions that wait for an fsync, and the timer that limits how long the next fetch waits for them.
         self._flushing: set[Key] = set()
         self._hold: Timer | None = None
-        # Hears of a partition whose log may have grown.
+        # Called with each partition whose log may have grown.
         self.on_fetched: Callable[[Partition], None] = lambda partition: None
-        # May shorten the wait that a request asks for.
+        # Maps the configured maximum wait to the one to request, which may be shorter.
         self.wait_ms: Callable[[int], int] = lambda configured_ms: configured_ms
-        # Changes for the next request: partitions with a new position, and partitions to forget.
+        # What the next request must tell the session: partitions that may have a new position, and partitions to forget.
         self._changed: dict[Key, None] = {}
         self._dropped: dict[Key, None] = {}
         self._session_id, self._session_epoch = NO_SESSION, INITIAL_EPOCH
@@ -106,10 +109,10 @@ class ReplicaFetcher:
     def __len__(self) -> int:
         return len(self._partitions)
 
-    # Which partitions.
+    # Which partitions are fetched.
 
     def follow(self, partitions: Iterable[Partition]) -> None:
-        """Fetch for these as well; harmless for those that are fetched for already."""
+        """Add partitions to the fetch loop. Those that are already in it are left as they are."""
         for partition in partitions:
             key = (partition.topic_id, partition.index)
             if key not in self._partitions:
@@ -127,7 +130,7 @@ class ReplicaFetcher:
             self._drop(key)
 
     def flushed(self, partition: Partition) -> None:
-        """Fetch for a partition again if it was waiting for an fsync that is no longer due."""
+        """Resume fetching a partition that was waiting for an fsync, if none is due any more."""
         key = (partition.topic_id, partition.index)
         if key in self._flushing and not partition.is_flush_due:
             self._flushing.remove(key)
@@ -143,14 +146,14 @@ class ReplicaFetcher:
             self._drop(key)
 
     def _rest_while_rebuilding(self, keys: Iterable[Key]) -> None:
-        """A partition that rebuilds its producer state cannot append, and must not join the ISR by a fetch."""
+        """Back off partitions that are rebuilding their producer state: they cannot append, and must not join the ISR."""
         for key in list(keys):
             partition = self._partitions[key]
             if partition.log.is_rebuilding_producers and key not in self._resting and key not in self._flushing:
                 self._rest(key, partition, "its producer state is being rebuilt", self._doubled_backoff_ms(key))
 
     def _drop(self, key: Key) -> None:
-        """Nothing is asked of this partition for now."""
+        """Leave a partition out of the requests for now, and have the leader's session forget it."""
         self._changed.pop(key, None)
         if key in self._told:
             self._dropped[key] = None
@@ -162,13 +165,14 @@ class ReplicaFetcher:
             self._timer.cancel()
         self._connection.close()
 
-    # Asking.
+    # Requests.
 
     def _schedule(self, delay_ms: int = 0) -> None:
         if self._timer is None and not self._under_way and not self._closed:
             self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._send)
 
     def _send(self) -> None:
+        """Send the next Fetch. If every partition is backing off or waiting for an fsync, wait for the first instead."""
         for timer in (self._timer, self._hold):
             if timer is not None:
                 timer.cancel()
@@ -196,7 +200,7 @@ class ReplicaFetcher:
             self._changed[key] = None
 
     def _request(self) -> FetchRequest:
-        """In a session only what changed is said."""
+        """Build the next Fetch. Without a session it lists all partitions; in a session, only the changed and forgotten ones."""
         if self._session_id == NO_SESSION:
             self._told, self._dropped = {}, {}
             self._changed = {key: None for key in self._partitions if key not in self._resting and key not in self._flushing}
@@ -235,9 +239,10 @@ class ReplicaFetcher:
             forgotten_topics_data=list(forgotten.values()),
         )
 
-    # Answers.
+    # Responses.
 
     def _on_response(self, outcome: Outcome) -> None:
+        """Apply a Fetch response and send the next request. A failure ends the session, so the next one is a full fetch."""
         self._under_way = False
         if self._closed:
             return
@@ -260,6 +265,7 @@ class ReplicaFetcher:
                     to_flush |= partition.is_flush_due
                     busy |= not partition.is_flush_due
         if to_flush and not busy:
+            # Every partition that got records must be fsynced before it acknowledges them: give the fsyncs a moment.
             self._leave_out_unflushed(self._changed)
             self._hold = self._clock.call_at(self._clock.monotonic_ms() + FLUSH_WAIT_MS, self._send)
         else:
@@ -269,6 +275,7 @@ class ReplicaFetcher:
         self._session_id, self._session_epoch = NO_SESSION, INITIAL_EPOCH
 
     def _go_on_in(self, session_id: int) -> None:
+        """Adopt the session that the leader's response names, and advance its epoch."""
         if session_id == NO_SESSION:
             self._lose_session()
         elif session_id != self._session_id:
@@ -277,7 +284,7 @@ class ReplicaFetcher:
             self._session_epoch = 1 if self._session_epoch == EPOCH_MAX else self._session_epoch + 1
 
     def _take(self, topic_id: UUID, data: PartitionData) -> None:
-        """One partition's part of an answer."""
+        """Apply one partition's part of a response: back off after an error, truncate if the log diverged, or else append."""
         key = (topic_id, data.partition_index)
         partition, request = self._partitions.get(key), self._told.get(key)
         if partition is None or request is None or key in self._resting or key in self._flushing:
@@ -285,6 +292,7 @@ class ReplicaFetcher:
         self._changed[key] = None
         offset, _, _, epoch = request
         if partition.is_leader or partition.leader_epoch != epoch or partition.log.log_end_offset != offset:
+            # The response is stale: the partition's role, leader epoch or log changed while the request was in flight.
             return
         code = error_of(data.error_code)
         try:
@@ -302,7 +310,7 @@ class ReplicaFetcher:
                     partition.log.log_end_offset,
                 )
                 if partition.log.log_end_offset <= data.log_start_offset:
-                    # The leader has nothing left to compare the rest with, so that may be wrong as well.
+                    # The leader has no older records to compare the rest of our log with, so that may have diverged too.
                     partition.restart_at(data.log_start_offset)
             else:
                 assert not isinstance(data.records, list | tuple)
@@ -313,16 +321,17 @@ class ReplicaFetcher:
         self.on_fetched(partition)
 
     def _backoff_ms(self, key: Key, code: ErrorCode) -> int:
-        """The next one's is twice as long when only one side has heard of a new leader yet, and never longer than the usual."""
+        """Return the backoff after an error: exponential if the cause is stale metadata, otherwise the configured one."""
         return self._doubled_backoff_ms(key) if code in SKEW else self._limits.backoff_ms
 
     def _doubled_backoff_ms(self, key: Key) -> int:
-        """Exponential backoff, for a cause that usually ends within milliseconds."""
+        """Return the next exponential backoff, at most the configured one, for a cause that usually ends within milliseconds."""
         rest_ms = min(self._skew_ms.get(key, SKEW_REST_MS), self._limits.backoff_ms)
         self._skew_ms[key] = rest_ms * 2
         return rest_ms
 
     def _rest(self, key: Key, partition: Partition, why: str, rest_ms: int | None = None) -> None:
+        """Leave a partition out of the requests for `rest_ms`, by default the configured backoff."""
         if key not in self._partitions:
             return  # It was taken offline.
         log.debug("%s pauses fetching from its leader %d: %s", partition, self.leader_id, why)
@@ -330,7 +339,10 @@ class ReplicaFetcher:
         self._drop(key)
 
     def _out_of_range(self, partition: Partition, data: PartitionData) -> None:
-        """The leader's log begins behind ours, or ends before it (``AbstractFetcherThread.fetchOffsetAndTruncate``)."""
+        """Restart the log at the leader's start offset if that is past our end, or else back off.
+
+        This corresponds to Kafka's ``AbstractFetcherThread.fetchOffsetAndTruncate``.
+        """
         if data.log_start_offset > partition.log.log_end_offset:
             partition.restart_at(data.log_start_offset)
             log.warning(

@@ -1,4 +1,4 @@
-"""The fetchers of this node: one for each leader that it follows and can reach. Source: ``ReplicaFetcherManager``."""
+"""Maintains one `ReplicaFetcher` for each leader that this node follows, as Kafka's ``ReplicaFetcherManager`` does."""
 
 from collections.abc import Callable, Iterable
 
@@ -11,9 +11,10 @@ MakeFetcher = Callable[[int, str, int], ReplicaFetcher]
 
 
 class Fetchers:
-    """See the module. `make_fetcher(leader, host, port)` opens nothing yet; `on_fetched` hears of a log that may have grown.
+    """The fetchers of this node, by leader id. A leader whose address is not known has none.
 
-    `wait_ms` makes of replica.fetch.wait.max.ms what the next request asks for.
+    `make_fetcher(leader, host, port)` creates one without connecting. `on_fetched` is called with each partition whose log may
+    have grown. `wait_ms` maps replica.fetch.wait.max.ms to the maximum wait of the next request.
     """
 
     def __init__(
@@ -31,7 +32,7 @@ class Fetchers:
         self._addresses: dict[int, tuple[str, int]] = {}
 
     def update(self, partitions: Iterable[Partition], image: MetadataImage) -> None:
-        """Put each followed partition with its leader's fetcher. Close those that are not needed, or whose leader has moved."""
+        """Give each followed partition to its leader's fetcher. Close fetchers that are unused or whose leader has moved."""
         wanted: dict[int, list[Partition]] = {}
         for partition in partitions:
             if not partition.is_leader and partition.image is not None and partition.image.leader >= 0:

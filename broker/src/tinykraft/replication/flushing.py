@@ -1,9 +1,11 @@
-"""flush.messages and flush.ms: when a partition is fsynced for them, and who goes on afterwards (docs/adr/0040).
+"""Schedules the fsyncs that flush.messages and flush.ms require, and reports when they are done (docs/adr/0040).
 
-Group commit: a partition has one such fsync in flight, which begins at the end of a turn of the loop and covers all that was
-appended by then. Leaves out: what may be acknowledged (`Partition.flushed_offset`), the fsync itself (`log.durability`),
-how long a leader waits for more appends (`gathering`).
-Source: ``UnifiedLog.append`` and ``LogManager.flushDirtyLogs``, which fsync once for each append, on the thread of the request.
+This is group commit: a partition has at most one fsync for flush.messages in flight, which begins at the end of a turn of the
+event loop and covers everything appended by then. Kafka's ``UnifiedLog.append`` instead fsyncs once for each append, on the
+request's thread; flush.ms corresponds to ``LogManager.flushDirtyLogs``.
+
+`Partition.flushed_offset` says what may be acknowledged, `log.durability` performs the fsync, and `group_commit` decides how long
+a leader lingers for more appends.
 """
 
 from collections.abc import Callable
@@ -11,26 +13,26 @@ from collections.abc import Callable
 from tinykraft.clock.port import Clock
 from tinykraft.replication.partition import NEVER, Partition
 
-# The pause after an fsync that could not begin, as for lack of descriptors. One that fails is the end of the directory.
+# The backoff after an fsync that could not start, as for lack of file descriptors. One that fails takes the directory offline.
 RETRY_MS = 100
-# A timer of flush.ms is never set further ahead: the event loop has no timers for centuries.
+# A flush.ms timer is never set further ahead than this, because the event loop cannot schedule centuries ahead.
 TIMER_MAX_MS = 24 * 60 * 60_000
 
 
 class Flusher:
-    """See the module. `on_flushed` hears of a partition whose `flushed_offset` may have grown."""
+    """Starts fsyncs when they are due. `on_flushed` is called with a partition whose `flushed_offset` may have grown."""
 
     def __init__(self, clock: Clock, on_flushed: Callable[[Partition], None]) -> None:
         self._clock = clock
         self._on_flushed = on_flushed
         self._under_way: set[Partition] = set()
-        # When flush.ms has passed for the oldest record that no fsync has covered (monotonic).
+        # The monotonic time at which flush.ms expires for each partition's oldest record that is not fsynced.
         self._due_ms: dict[Partition, int] = {}
 
     def check(self, partition: Partition) -> None:
-        """Its log has grown, or it has other settings: fsync it when they say so."""
+        """Start an fsync, or set a timer for one, if the settings require it. Call this after an append or a config change."""
         if partition.is_flush_due:
-            # What is held back is checked again when it is released (`gathering`).
+            # Appends that are held back for a group commit are checked again when they are released.
             if partition.held_from > partition.log.persisted_end_offset:
                 self._flush_soon(partition)
         elif partition.limits.flush_ms != NEVER and partition.log.persisted_end_offset < partition.log.log_end_offset:
@@ -51,6 +53,7 @@ class Flusher:
             self._clock.call_soon(lambda: self._flush(partition, lambda: self._under_way.discard(partition)))
 
     def _flush(self, partition: Partition, ended: Callable[[], None]) -> None:
+        """Fsync the partition, retrying after errors. `ended` is called when it has succeeded or the log is closed."""
         durability = partition.log.durability
 
         def finished(error: OSError | None) -> None:

@@ -1,13 +1,14 @@
-"""The partitions with changes that a follower has not received yet, so that the cost of a fetch depends on changes only.
+"""Tracks which partitions have changes for a follower, so that the cost of a fetch depends only on what has changed.
 
-Quiet until marked: a partition that is not in `unread` is quiet for this follower. It is in the ISR, has everything, and knows
-the high watermark and the start of the log. `changed` ends that, and `Partition.served` alone begins it, after a fetch that read
-nothing. A quiet follower counts as caught up at each of its fetches, though none of them looks at the partition.
+A partition that is not in `unread` is *quiet* for this follower: the follower is in the ISR, has every record, and knows the high
+watermark and the log start offset. Fetches skip a quiet partition, yet each one counts as proof that the follower is caught up.
+Only `Partition.served` makes a partition quiet, after a fetch that read nothing, and `changed` ends that.
 
-Several sessions may claim one follower: those of its earlier connections, or of another process. None ends another. A partition
-is quiet in at most one of them, the one that it tells of changes (`Partition.sessions`); all others look at it in every fetch.
-Should a change be missed nevertheless, `recheck` finds it, and the follower counts as lagging until then.
-Leaves out: the requests themselves (`server.fetch_readers`), the ISR (`leader_state`).
+Several sessions may claim the same follower: those of its earlier connections, or of another process with its id. They do not end
+each other. A partition notifies only one of them (`Partition.sessions`) and can be quiet only there; the others read it in every
+fetch. If a change is ever missed, `recheck` finds it, and until then the follower counts as lagging.
+
+`server.fetch_readers` handles the requests themselves, and `leader_state` the ISR.
 """
 
 from collections.abc import Callable, Iterable
@@ -15,24 +16,24 @@ from typing import NamedTuple
 
 from tinykraft_wire.protocol.types import UUID
 
-# How a fetch names a partition: topic id, topic name, number. The id is zero for clients that speak names, the name empty for
-# those that speak ids.
+# How a fetch names a partition: (topic id, topic name, index). A request that uses names has a zero id, and one that uses ids has
+# an empty name.
 PartitionKey = tuple[UUID, str, int]
 LONG_AGO_MS = -(2**62)
-# How often quiet partitions are looked at without a reason, and how many at a time: a few milliseconds of work.
+# How often quiet partitions are read as a precaution, and how many at a time (a few milliseconds of work).
 RECHECK_MS = 5000
 RECHECK_PARTITIONS = 500
 
 
 class PartitionKeys(NamedTuple):
-    """Both ways to name one partition."""
+    """The two keys of one partition: by topic id and by topic name."""
 
     by_id: PartitionKey
     by_name: PartitionKey
 
 
 class FollowerSession:
-    """See the module. `fetched_ms`: when this follower last fetched (monotonic)."""
+    """The leader's side of one follower's fetch session. `fetched_ms` is the monotonic time of its last fetch."""
 
     __slots__ = (
         "__weakref__",
@@ -51,19 +52,19 @@ class FollowerSession:
         self._by_id = by_id
         self.unread: dict[PartitionKey, None] = {}
         self.fetched_ms = LONG_AGO_MS
-        # When the next partitions are rechecked, and those that have not had their turn in this round.
+        # When the next recheck is due, and the partitions that this round of rechecks has not reached yet.
         self._recheck_ms: int | None = None
         self._unchecked: list[PartitionKey] = []
-        # Of the fetch that waits: let it look again, or answer it with what there is.
+        # The callbacks of the waiting fetch: one makes it read again, the other completes it with what it has.
         self._try_complete: Callable[[], None] | None = None
         self._complete: Callable[[], None] | None = None
 
     def asked(self, keys: Iterable[PartitionKey]) -> None:
-        """A fetch names these partitions: it may ask for something else than before."""
+        """Mark the partitions that a fetch lists as unread, since it may ask for another offset than before."""
         self.unread |= dict.fromkeys(keys)
 
     def recheck(self, keys: Iterable[PartitionKey], now_ms: int) -> None:
-        """Now and then, let a fetch look at the next few of `keys`, which are all partitions of the session."""
+        """Every `RECHECK_MS`, mark the next few of `keys`, which are all partitions of the session, as unread."""
         if self._recheck_ms is None:
             self._recheck_ms = now_ms + RECHECK_MS
         elif now_ms >= self._recheck_ms:
@@ -73,14 +74,14 @@ class FollowerSession:
             del self._unchecked[-RECHECK_PARTITIONS:]
 
     def changed(self, keys: PartitionKeys) -> None:
-        """The partition has a change for the follower."""
+        """Mark a partition as having a change that the follower must be sent."""
         self.unread[keys.by_id if self._by_id else keys.by_name] = None
 
     def caught_up(self, keys: PartitionKeys) -> None:
-        """The partition is quiet for the follower."""
+        """Mark a partition as quiet, so that fetches skip it."""
         self.unread.pop(keys.by_id if self._by_id else keys.by_name, None)
 
-    # The fetch that waits.
+    # The fetch that is waiting for records (long polling).
 
     @property
     def is_waiting(self) -> bool:
@@ -93,11 +94,11 @@ class FollowerSession:
         self._try_complete = self._complete = None
 
     def wake(self) -> None:
-        """There may be enough to answer."""
+        """Make the waiting fetch, if any, read again, since there may now be enough for a response."""
         if self._try_complete is not None:
             self._try_complete()
 
     def hurry(self) -> Callable[[], None] | None:
-        """What answers the fetch that waits, so that the follower asks again; None when there is none, or it was hurried."""
+        """Take the callback that completes the waiting fetch early. Return None if none waits, or it was already taken."""
         response, self._complete = self._complete, None
         return response

@@ -1,8 +1,8 @@
-"""Lets the producers of a partition with flush.messages=1 share one round of fsyncs and fetches (docs/adr/0040).
+"""Makes a leader linger, so that producers of a partition with flush.messages=1 share one round of fsyncs and fetches.
 
-Producers that wait for each acknowledgement fall into two groups: one waits while the other is written, and each pays for a
-round. So a leader holds appends back, from its fsync and from its followers, until it has as many as waited together before.
-A lone producer is never held. Bounds: `LINGER_MS` and `LINGER_BYTES`.
+Producers that wait for each acknowledgement tend to split into two groups: one waits while the other is written, and each group
+pays for a round. So the leader holds appends back, from its fsync and from its followers, until it has as many as recently waited
+at the same time, or a time or size limit is reached. A lone producer is never delayed (docs/adr/0040).
 """
 
 from collections.abc import Callable
@@ -11,15 +11,15 @@ from dataclasses import dataclass
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.replication.partition import NEVER, Partition
 
-# About one round on a fast disk, and the time that its producers need to come back.
+# The longest linger: about one round on a fast disk, plus the time that its producers need to send again.
 LINGER_MS = 3
-# So much is worth a round of its own.
+# This many bytes are worth a round of their own, and end the linger.
 LINGER_BYTES = 64 * 1024
 
 
 @dataclass(slots=True)
 class _Group:
-    """The appends that are held back."""
+    """The appends of one partition that are held back. They are released when `count` reaches `wanted`."""
 
     timer: Timer
     wanted: int
@@ -28,7 +28,7 @@ class _Group:
 
 
 class GroupCommit:
-    """See the module. `on_released` hears of a partition whose appends may go on."""
+    """Holds appends back for a group commit. `on_released` is called with a partition whose appends may now proceed."""
 
     def __init__(self, clock: Clock, on_released: Callable[[Partition], None]) -> None:
         self._clock = clock
@@ -36,7 +36,8 @@ class GroupCommit:
         self._groups: dict[Partition, _Group] = {}
 
     def appended(self, partition: Partition, first_offset: int, size: int) -> None:
-        """A batch was appended as leader. Its request does not wait yet."""
+        """Add a batch that the leader has just appended to the held group, and release the group if it is complete."""
+        # The number of concurrent requests. This batch's own is not among the waiters yet.
         waiting = len(partition.produces) + len(partition.flushes) + 1
         group = self._groups.get(partition)
         if group is None:

@@ -1,7 +1,7 @@
-"""The logs of the partitions on this node: opens them, with retries after errors of the disk, and deletes them.
+"""Opens and deletes the logs of the partitions on this node, and remembers those that failed to open.
 
-Requests for a partition that a full disk has no space for, or whose files cannot be read, fail with KAFKA_STORAGE_ERROR until it
-can be opened (docs/adr/0017). Many partitions are deleted in slices, so that heartbeats continue.
+If the disk is full or a partition's files cannot be read, requests for it fail with KAFKA_STORAGE_ERROR until a retry opens it
+(docs/adr/0017). Many partitions are deleted in time slices, so that heartbeats continue.
 """
 
 import logging
@@ -15,25 +15,25 @@ from tinykraft.log.partition_log import PartitionLog
 from tinykraft.metadata.image import TopicImage
 
 log = logging.getLogger("tinykraft.replication")
-# Opening a partition again whose files could not be read takes at most this part of the time.
+# After a failed attempt to open a log, wait this many times as long as it took, so that retries cannot occupy the broker.
 REOPENING_SHARE = 50
 Key = tuple[str, int]
 
 
 class Hosting:
-    """See the module."""
+    """Wraps the `LogManager` with a backoff for failed opens and with time-sliced deletion."""
 
     def __init__(self, logs: LogManager, slices: Slices) -> None:
         self._logs = logs
         self._slices = slices
         self._clock = slices.clock
-        # Partitions that the disk has no room for, or fails to read; and when to try again at the earliest.
+        # The partitions that failed to open, and the earliest time for the next attempt.
         self.refused: dict[Key, int] = {}
-        # Deleted partitions whose files are still in their place, with their file.delete.delay.ms.
+        # Deleted partitions whose directories have not been removed yet, with their file.delete.delay.ms.
         self._deleted: dict[Key, int] = {}
 
     def open(self, topic: TopicImage, index: int, config: TopicConfig) -> PartitionLog | None:
-        """The log of a partition; None when there is no room for it now, or the log directory has failed."""
+        """Open or create a partition's log. Return None if that fails, or the backoff after a failure has not passed."""
         key = (topic.name, index)
         began_ms = self._clock.monotonic_ms()
         if began_ms < self.refused.get(key, 0):
@@ -54,7 +54,7 @@ class Hosting:
         return opened
 
     def delete(self, key: Key, delay_ms: int) -> None:
-        """Remove the files of a partition of a deleted topic: from its place in this turn or a later one, and then for good."""
+        """Delete a partition's log, now or in a later time slice. Its files are unlinked `delay_ms` after that."""
         self.refused.pop(key, None)
         self._deleted[key] = delay_ms
         if self._slices.take_step():
@@ -71,6 +71,6 @@ class Hosting:
         self._logs.delete(*key, self._deleted.pop(key))
 
     def finish(self) -> None:
-        """The node stops: the next start must not find partitions of deleted topics."""
+        """Complete all pending deletions at shutdown, so that the next start finds no partitions of deleted topics."""
         for key in list(self._deleted):
             self._remove(key)

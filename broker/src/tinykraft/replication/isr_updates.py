@@ -1,8 +1,8 @@
-"""Requests ISR changes from the controller: many partitions in one AlterPartition, one request in flight.
+"""Sends a leader's ISR changes to the controller, batched into one AlterPartition request at a time.
 
-Invariants: a partition has one proposal at a time (`PartitionLeader.pending_isr`), withdrawn only when the controller has
-finally rejected it; one without a known outcome stays pending, and its members count, until new metadata arrives.
-Source: ``AlterPartitionManager``, ``Partition.handleAlterPartitionError``.
+A partition has at most one proposal (`PartitionLeader.pending_isr`), which is withdrawn only if the controller has definitely
+rejected it. If the outcome is unknown it stays pending, and its members count for the high watermark, until new metadata arrives.
+This corresponds to Kafka's ``AlterPartitionManager`` and ``Partition.handleAlterPartitionError``.
 """
 
 import logging
@@ -30,7 +30,8 @@ from tinykraft.replication.partition import Partition
 log = logging.getLogger("tinykraft.replication")
 VERSION = 3
 RETRY_MS = 50
-# Refused for good: the committed ISR holds again. Everything else that is not retried waits for the metadata.
+# After an error in WITHDRAWN the proposal was definitely not applied, so the committed ISR holds again. After one in ABANDONED it
+# stays pending until new metadata arrives. Any other error is retried.
 WITHDRAWN = frozenset({ErrorCode.OPERATION_NOT_ATTEMPTED, ErrorCode.INELIGIBLE_REPLICA, ErrorCode.INVALID_REQUEST})
 ABANDONED = frozenset(
     {
@@ -45,14 +46,17 @@ Key = tuple[UUID, int]
 
 
 class ControllerChannel(Protocol):
-    """The active controller, wherever it is."""
+    """The connection to the active controller, on this node or another."""
 
     def submit(self, request: Request, version: int, on_done: Callable[[Any], None]) -> None:
-        """`on_done(response)` exactly once; an error of the whole request stands in its `error_code`."""
+        """Send a request and call `on_done(response)` exactly once. A failure of the whole request is in its `error_code`."""
 
 
 class IsrUpdates:
-    """See the module. `own_epoch()`: under which epoch this node is registered; `on_settled` hears of every ISR that changed."""
+    """The queue of ISR proposals.
+
+    `own_epoch` returns this broker's broker epoch. `on_settled` is called with a partition whose proposal took effect or failed.
+    """
 
     def __init__(
         self,
@@ -72,7 +76,7 @@ class IsrUpdates:
         self._scheduled = False
 
     def propose(self, partition: Partition, isr: tuple[int, ...]) -> None:
-        """Propose this ISR; sent at the end of the turn, together with others."""
+        """Make `isr` the partition's pending ISR. It is sent with other proposals after this turn of the event loop."""
         assert partition.leader is not None
         partition.leader.pending_isr = isr
         log.info("%s requests the ISR %s instead of %s", partition, list(isr), list(partition.leader.isr))
@@ -131,7 +135,7 @@ class IsrUpdates:
         self._schedule(RETRY_MS if again else 0)
 
     def _settle(self, partition: Partition, response: ResponsePartitionData) -> bool:
-        """Apply the response; False when the proposal must be sent again."""
+        """Apply one partition's response. Return False if the proposal must be sent again."""
         leader = partition.leader
         assert leader is not None
         code = error_of(response.error_code)

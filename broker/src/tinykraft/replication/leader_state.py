@@ -1,9 +1,9 @@
-"""The state of a partition's followers at its leader, and the ISR that results. Pure: no log, no clock, no network.
+"""Tracks the followers of a partition at its leader, and computes the high watermark and ISR changes. It does no I/O.
 
-Invariants: one ISR change is in flight at a time, and until the controller has decided, the *maximal* ISR determines the high
-watermark, so that no record is committed that a possible member of the ISR lacks; the partition epoch never goes back; a replica
-joins the ISR only if it has everything up to the high watermark, is unfenced, and fetches with its registered broker epoch.
-Source: ``Partition``, ``Replica`` (KIP-497, KIP-841, KIP-903).
+One ISR change is in flight at a time. Until the controller has decided it, the high watermark follows the *maximal* ISR, the
+union of the old and the proposed one, so that no record is committed that a possible member lacks. A replica joins the ISR only
+if it has everything up to the high watermark, is unfenced, and fetches with its registered broker epoch. The partition epoch
+never decreases. This corresponds to Kafka's ``Partition`` and ``Replica`` (KIP-497, KIP-841, KIP-903).
 """
 
 from collections.abc import Callable
@@ -18,20 +18,24 @@ NO_BROKER_EPOCH = -1
 
 @dataclass(slots=True)
 class Follower:
-    """One other replica as its fetches show it. Times are monotonic milliseconds."""
+    """What the leader knows of one follower from its fetches. Times are monotonic milliseconds."""
 
     log_end_offset: int = UNKNOWN_OFFSET
     log_start_offset: int = UNKNOWN_OFFSET
     broker_epoch: int = NO_BROKER_EPOCH
-    # When it last had all the leader had; and what the leader had at its last fetch.
+    # When it last had the leader's whole log, when it last fetched, and the leader's log end offset at that fetch.
     caught_up_ms: int = LONG_AGO_MS
     fetched_ms: int = LONG_AGO_MS
     leader_end_at_fetch: int = -1
-    # Set while it is quiet: then each of its fetches says that it had all the leader had.
+    # Set while the partition is quiet in this session (see `follower_session`): each of its fetches proves it caught up.
     quiet: FollowerSession | None = None
 
     def observe_fetch(self, offset: int, start_offset: int, broker_epoch: int, leader_end: int, now_ms: int) -> None:
-        """It asks for what begins at `offset`, so it has everything before."""
+        """Record a fetch from `offset`, which acknowledges everything before it.
+
+        A follower at the leader's end is caught up now. Under constant traffic it may never be there, so one that has reached the
+        end as of its previous fetch counts as caught up at the time of that fetch.
+        """
         self.end_quiet()
         if offset >= leader_end:
             self.caught_up_ms = max(self.caught_up_ms, now_ms)
@@ -41,22 +45,22 @@ class Follower:
         self.leader_end_at_fetch, self.fetched_ms = leader_end, now_ms
 
     def end_quiet(self) -> None:
-        """From now on it has to show by itself that it keeps up."""
+        """Stop counting the session's fetches as proof of being caught up, after crediting the last one."""
         if self.quiet is not None:
             self.caught_up_ms = self.fetched_ms = max(self.fetched_ms, self.quiet.fetched_ms)
             self.quiet = None
 
     def is_sender(self, broker_epoch: int, registered_epoch: int) -> bool:
-        """Whether a fetch with `broker_epoch` comes from the registered life of this replica, and so shows what it has.
+        """Return whether a fetch with `broker_epoch` comes from this replica's registered incarnation, and so may count.
 
-        Fetches before version 15 have no epoch. They count, as in Kafka, unless this life is known to send its epoch.
+        Fetches before version 15 have no epoch. They count, as in Kafka, unless this incarnation is known to send its epoch.
         """
         if registered_epoch in (broker_epoch, NO_BROKER_EPOCH):
             return True
         return broker_epoch == NO_BROKER_EPOCH and self.broker_epoch != registered_epoch
 
     def lag_ms(self, leader_end: int, now_ms: int) -> int:
-        """For how long it has not had everything."""
+        """Return the time since the follower last had the leader's whole log; 0 if it has it now."""
         if self.log_end_offset == leader_end:
             return 0
         return now_ms - (self.caught_up_ms if self.quiet is None else max(self.caught_up_ms, self.quiet.fetched_ms))
@@ -67,19 +71,19 @@ class Follower:
 
 @dataclass(slots=True)
 class PartitionLeader:
-    """See the module. `eligible(broker id, broker epoch)`: whether the metadata lets this replica into an ISR."""
+    """A leader's state during one leader epoch. `eligible(broker id, broker epoch)` says whether a replica may be in an ISR."""
 
     node_id: int
     image: PartitionImage
-    # Where the leader's epoch begins, and since when this node leads.
+    # The first offset of this leader epoch, and the time since which this node leads.
     epoch_start_offset: int
     elected_ms: int
     lag_max_ms: int
     eligible: Callable[[int, int], bool]
     followers: dict[int, Follower] = field(default_factory=dict)
-    # The ISR that the controller was asked for, until it is decided on.
+    # The ISR that was proposed to the controller and is not decided yet.
     pending_isr: tuple[int, ...] | None = None
-    # Apache Kafka's controller refuses an ISR without its leader, and would refuse the next one as well.
+    # False once the controller has refused an ISR as invalid, as Apache Kafka's always does for one without its leader.
     may_hand_over: bool = True
 
     @classmethod
@@ -93,7 +97,7 @@ class PartitionLeader:
         *,
         now_ms: int,
     ) -> "PartitionLeader":
-        """At the start of an epoch those in the ISR are given time to show themselves."""
+        """Create the state for a new leader epoch. ISR members count as caught up now, which gives them time to fetch."""
         state = cls(node_id, image, epoch_start_offset, now_ms, lag_max_ms, eligible)
         for replica in image.replicas:
             if replica != node_id:
@@ -102,7 +106,7 @@ class PartitionLeader:
 
     @property
     def isr(self) -> tuple[int, ...]:
-        """As the controller committed it."""
+        """The ISR as the controller has committed it."""
         return self.image.isr
 
     @property
@@ -113,14 +117,18 @@ class PartitionLeader:
         return (*self.image.isr, *(replica for replica in self.pending_isr if replica not in self.image.isr))
 
     def is_under_minimum(self, min_insync_replicas: int) -> bool:
-        """A partition with fewer replicas than the minimum needs all of them."""
+        """Return whether the ISR is below the minimum. A partition with fewer replicas than that needs all of them."""
         in_sync = len(self.image.isr)
         return in_sync < min_insync_replicas and in_sync < len(self.image.replicas)
 
     # The high watermark.
 
     def next_high_watermark(self, current: int, leader_end: int, min_insync_replicas: int, now_ms: int) -> int:
-        """The largest offset that everybody in the maximal ISR has; under the minimum it does not move (KIP-966)."""
+        """Return the offset that all of the maximal ISR has reached, but never less than `current`.
+
+        It also waits for eligible followers that are caught up but not yet in the ISR, which could otherwise never reach it.
+        Below min.insync.replicas it stands still, so that replicas which leave then have all committed records (KIP-966).
+        """
         if self.is_under_minimum(min_insync_replicas):
             return current
         smallest = leader_end
@@ -135,24 +143,25 @@ class PartitionLeader:
         return follower.is_caught_up(leader_end, now_ms, self.lag_max_ms) and self.eligible(replica, follower.broker_epoch)
 
     def low_watermark(self, leader_start: int) -> int:
-        """The smallest offset that a live replica has; -1 while one has not said where it begins."""
+        """Return the smallest log start offset among the live replicas, or -1 while one has not reported its own."""
         alive = [follower for replica, follower in self.followers.items() if self.eligible(replica, NO_BROKER_EPOCH)]
         return min((leader_start, *(follower.log_start_offset for follower in alive)))
 
     # The ISR.
 
     def expanded_isr(self, replica: int, high_watermark: int) -> tuple[int, ...] | None:
-        """The ISR to ask for after a fetch of `replica`; None when nothing is to be asked."""
+        """Return the ISR to propose if `replica`, which has just fetched, may join it now; otherwise None."""
         follower = self.followers.get(replica)
         if self.pending_isr is not None or follower is None or replica in self.image.isr:
             return None
+        # A new leader's high watermark can be stale, so the follower must also have all records of earlier epochs.
         has_enough = follower.log_end_offset >= max(high_watermark, self.epoch_start_offset)
         if not has_enough or not self.eligible(replica, follower.broker_epoch):
             return None
         return (*self.image.isr, replica)
 
     def shrunk_isr(self, leader_end: int, now_ms: int) -> tuple[int, ...] | None:
-        """The ISR without followers that lag for replica.lag.time.max.ms; None when all have kept up."""
+        """Return the ISR without followers that lag more than replica.lag.time.max.ms; None if none do or a change is pending."""
         if self.pending_isr is not None:
             return None
         kept = tuple(
@@ -164,13 +173,13 @@ class PartitionLeader:
         return kept if kept != self.image.isr else None
 
     def isr_without_leader(self) -> tuple[int, ...] | None:
-        """The ISR to ask for when another member is to lead; None when there is no other, or nothing is to be asked."""
+        """Return the ISR to propose in order to hand over leadership, or None if that is not possible now."""
         if self.pending_isr is not None or not self.may_hand_over:
             return None
         return tuple(replica for replica in self.image.isr if replica != self.node_id) or None
 
     def settle(self, image: PartitionImage) -> bool:
-        """Apply a newer state from the controller, which ends a pending proposal; False for an older one."""
+        """Adopt a newer partition state from the controller, which ends a pending proposal. Return False if it is not newer."""
         if image.partition_epoch <= self.image.partition_epoch:
             return False
         for replica in image.replicas:
@@ -182,5 +191,5 @@ class PartitionLeader:
         return True
 
     def withdraw(self) -> None:
-        """What was asked for was refused for good: the committed ISR holds."""
+        """Drop the pending proposal, which the controller has definitely rejected."""
         self.pending_isr = None

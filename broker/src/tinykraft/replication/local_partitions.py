@@ -1,7 +1,7 @@
-"""The partitions that have a replica on this node: opens and deletes them as the metadata says, and gives each its role.
+"""Applies metadata changes to the partitions with a replica on this node: opens or deletes them, and gives each its role.
 
-Many new partitions are opened in slices, so that heartbeats continue. Leaves out: what a role means (`partition`), the files
-(`hosting`), requests (`manager`). Source: ``ReplicaManager.applyDelta``.
+Many new partitions are opened in time slices, so that heartbeats continue. This corresponds to Kafka's
+``ReplicaManager.applyDelta``. `partition` implements the roles, `hosting` opens the logs, and `manager` serves the requests.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -23,7 +23,7 @@ from tinykraft.replication.purgatory import Purgatory
 
 
 class LocalPartitions:
-    """See the module."""
+    """The open partitions of this node. `on_configured` is called with one that was opened or whose `limits` have changed."""
 
     def __init__(
         self,
@@ -50,7 +50,7 @@ class LocalPartitions:
         self.topic_configs: dict[str, TopicConfig] = {}
         self.image = MetadataImage()
         self._dynamic: Mapping[str, str] = {}
-        # New partitions whose turn has not come yet.
+        # New partitions that wait for a time slice to be opened in.
         self._later: dict[Key, None] = {}
         self._begun = False
         self._stopped = False
@@ -65,9 +65,10 @@ class LocalPartitions:
     # Metadata.
 
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Follow a new image: logs for new partitions, none for deleted or moved ones, roles and settings for all.
+        """Apply a new image: open new partitions, delete removed or reassigned ones, and update roles and settings.
 
-        The first one is all that was agreed on before this node started: what else is on its disk is set aside.
+        The first image has all that was committed before this node started, so logs on disk that it lacks are set aside as
+        strays.
         """
         if self._begun:
             self._follow(before, after)
@@ -128,7 +129,7 @@ class LocalPartitions:
         return Limits(config.min_insync_replicas, self._config.replica_lag_time_max_ms, config.flush_messages, config.flush_ms)
 
     def _may_open(self, topic: str) -> bool:
-        """Whether this turn has time for it. Nothing waits at the start, and no coordinator for its partition."""
+        """Return whether to open a partition now: if the time slice allows, and always at startup or for an internal topic."""
         return self._slices.take_step() or not self._begun or topic in INTERNAL
 
     def _open_later(self, keys: Iterable[Key]) -> None:
@@ -138,7 +139,7 @@ class LocalPartitions:
             self._slices.add(self._open_rest())
 
     def _open_rest(self) -> Iterator[None]:
-        """The partitions whose turn had not come yet."""
+        """Open the postponed partitions, one for each step."""
         while self._later:
             name, index = key = next(iter(self._later))
             del self._later[key]
@@ -149,7 +150,7 @@ class LocalPartitions:
             yield
 
     def _open(self, topic: TopicImage, index: int, config: TopicConfig) -> Partition | None:
-        """None when its log cannot be opened now."""
+        """Open a partition's log and create its `Partition`. Return None if the log cannot be opened now."""
         key = (topic.name, index)
         opened = self._hosting.open(topic, index, config)
         if opened is None:
@@ -168,6 +169,7 @@ class LocalPartitions:
         return partition
 
     def _change_role(self, partition: Partition, state: PartitionImage) -> None:
+        """Make the partition a leader or a follower, and wake the requests that the change concerns."""
         before = partition.image
         epoch_changed = before is None or before.leader_epoch != state.leader_epoch
         if state.leader == self._config.node_id:
@@ -197,13 +199,13 @@ class LocalPartitions:
         if partition is not None:
             self._fetchers.remove(partition)
             partition.close()
-            # Not now: a woken request may need partitions of the new image that this node has not opened yet.
+            # This wakes them only later: a request may need partitions of the new image that this node has not opened yet.
             self._purgatory.leader_changed(partition)
         if partition is not None or key in self._hosting.refused:
             self._hosting.delete(key, delay_ms)
 
     def _is_eligible(self, broker_id: int, broker_epoch: int) -> bool:
-        """Whether the metadata lets a replica into an ISR (KIP-841, KIP-903); -1: it does not say its epoch."""
+        """Return whether the metadata allows a replica in an ISR (KIP-841, KIP-903). A `broker_epoch` of -1 matches any."""
         known = self.image.brokers.get(broker_id)
         if known is None or known.fenced or known.in_controlled_shutdown:
             return False
@@ -212,7 +214,7 @@ class LocalPartitions:
     # Partitions that are not open.
 
     def take_offline(self, key: Key) -> None:
-        """What is known of a follower's log does not fit with its files: open it again, as soon as that is possible."""
+        """Close a follower's partition whose in-memory state no longer matches its files. The next retry reopens it."""
         partition = self.partitions.pop(key)
         self._fetchers.remove(partition)
         partition.close()
@@ -220,7 +222,7 @@ class LocalPartitions:
         self._hosting.refused[key] = 0
 
     def why_missing(self, topic: str, index: int) -> KafkaError:
-        """The error for a request that names a partition which is not in `partitions`."""
+        """Return the error for a request that names a partition which is not open on this node."""
         if (topic, index) in self._hosting.refused:
             return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"failed to open {topic}-{index}")
         known = self.image.topics.get(topic)
@@ -228,7 +230,7 @@ class LocalPartitions:
         return KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER if elsewhere else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def checkpoint_high_watermarks(self) -> None:
-        """Partitions that could not be opened keep their entries, and are tried again."""
+        """Write the high watermarks to disk. Partitions that failed to open keep their entries, and are retried now."""
         refused = self._hosting.refused
         if refused and not self._stopped:
             self._open_later(refused)
@@ -237,5 +239,5 @@ class LocalPartitions:
 
 
 def dynamic_broker_settings(image: MetadataImage, node_id: int) -> Mapping[str, str]:
-    """Broker settings changed at run time: those of all brokers, and over them those of this one."""
+    """Return the dynamic broker settings: the cluster-wide ones, overridden by those of this node."""
     return {**image.config(BROKER_RESOURCE, ""), **image.config(BROKER_RESOURCE, str(node_id))}

@@ -1,4 +1,7 @@
-"""What this node tells the controller of partitions without a leader, to elect the most complete log (docs/adr/0041)."""
+"""Collects the log ends of partitions without a leader, which this broker reports in its heartbeats to the controller.
+
+With them, an unclean election can choose the most complete log (`controller.recovery`, docs/adr/0041).
+"""
 
 from collections.abc import Iterable
 
@@ -14,7 +17,7 @@ def log_ends(partitions: Iterable[Partition]) -> list[ReplicaLogEnd]:
 
 def _end_of(partition: Partition) -> ReplicaLogEnd:
     log = partition.log
-    # Not the latest epoch of the log: one in which this node led and wrote nothing says nothing of its records.
+    # Use the epoch of the last record. The log's latest epoch may be one in which this node led but wrote nothing.
     last_epoch = log.epochs.epoch_at(log.log_end_offset - 1) if log.log_start_offset < log.log_end_offset else NO_EPOCH
     return ReplicaLogEnd(
         topic_id=partition.topic_id,
@@ -26,7 +29,7 @@ def _end_of(partition: Partition) -> ReplicaLogEnd:
 
 
 def has_lost_a_leader(before: MetadataImage, after: MetadataImage) -> bool:
-    """Whether a partition has changed and is without a leader: there may be something new to report."""
+    """Return whether some partition has changed and has no leader, so that there may be a new log end to report."""
     for name, topic in after.topics.items():
         old = before.topics.get(name)
         if old is not None and old is not topic:

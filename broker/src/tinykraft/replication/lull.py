@@ -1,32 +1,33 @@
-"""Lets fetches wait long only while nothing happens on this broker: `tinykraft start --short-waits` (ADR 0060).
+"""Shortens the wait of fetches unless this broker is idle. `tinykraft start --short-waits` turns it on (docs/adr/0060).
 
-A client has one Fetch under way to each broker, and until its answer cannot ask that broker for a further partition or another
-offset. So a long `fetch.wait.max.ms` saves CPU time, but delays reading after a new leader, a rebalance or a seek. Each of
-those comes with a change of metadata or an append, if only to `__consumer_offsets`. Apache Kafka has nothing like this.
+A client has one Fetch in flight to each broker, and cannot ask that broker for another partition or offset until the response. So
+a long `fetch.wait.max.ms` saves CPU time, but delays reading after a leader change, a rebalance or a seek. Each of those comes
+with a metadata change or an append, if only to `__consumer_offsets`, which is the signal used here. Apache Kafka has no
+equivalent.
 """
 
 from collections.abc import Callable
 
 from tinykraft.clock.port import Clock
 
-# The default of consumers and followers.
+# The default maximum wait of consumers and followers.
 SHORT_WAIT_MS = 500
-# Longer than clients need to learn of a change.
+# The broker counts as idle this long after the last activity, which is longer than clients need to learn of a change.
 QUIET_AFTER_MS = 10_000
 
 
 class Lull:
-    """See the module. Unless `is_on`, every fetch waits as long as it asks."""
+    """Tracks whether the broker is idle, and limits fetch waits accordingly. Unless `is_on`, fetches wait as long as they ask."""
 
     def __init__(self, clock: Clock) -> None:
         self.is_on = False
         self._clock = clock
         self._quiet_from_ms = 0
-        # What answers each fetch that waits long.
+        # The callbacks that complete the fetches with a long wait.
         self._waiting: dict[Callable[[], None], None] = {}
 
     def disturb(self) -> None:
-        """Something has happened: long waits end, and the next ones are short."""
+        """Note an append or a metadata change: complete the long waits, and keep new ones short for a while."""
         if not self.is_on:
             return
         self._quiet_from_ms = self._clock.monotonic_ms() + QUIET_AFTER_MS
@@ -40,11 +41,11 @@ class Lull:
         return self.is_on and self._clock.monotonic_ms() >= self._quiet_from_ms
 
     def wait_ms(self, asked_ms: int) -> int:
-        """How long a fetch waits that begins now."""
+        """Return how long a fetch that asks for `asked_ms` and begins now may wait."""
         return min(asked_ms, SHORT_WAIT_MS) if self.is_on and not self.is_quiet else asked_ms
 
     def join(self, asked_ms: int, finish: Callable[[], None]) -> int:
-        """As `wait_ms`. If that is long, a disturbance calls `finish`, unless `leave` came first."""
+        """Return the fetch's wait. If it is long, the next `disturb` calls `finish`, unless `leave` was called before."""
         wait_ms = self.wait_ms(asked_ms)
         if self.is_on and wait_ms > SHORT_WAIT_MS:
             self._waiting[finish] = None

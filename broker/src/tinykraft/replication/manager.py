@@ -1,9 +1,9 @@
-"""What requests do with the partitions on this node: find one, append to it, wait for its replicas, serve its followers.
+"""The entry point of requests to this node's partitions: look one up, append to it, wait for its replicas, serve followers.
 
-Its parts know nothing of it: `local_partitions` follows the metadata, `fetchers` copy from other leaders, `purgatory` wakes the
-requests that wait, `isr_updates` asks the controller. Leaves out: the roles of a partition (`partition`), who belongs in the ISR
-(`leader_state`). A partition that this node leads and cannot read goes to another leader (docs/adr/0017).
-Source: ``ReplicaManager``.
+The manager connects parts that do not know it: `local_partitions` applies the metadata, `fetchers` copy from other leaders,
+`purgatory` wakes waiting requests, `flushing` schedules fsyncs, and `isr_updates` talks to the controller. `partition` implements
+the roles, and `leader_state` decides who belongs in the ISR. If this node cannot read a partition that it leads, it hands
+leadership to another replica (docs/adr/0017). This corresponds to Kafka's ``ReplicaManager``.
 """
 
 import uuid
@@ -36,12 +36,15 @@ from tinykraft.replication.purgatory import Purgatory
 from tinykraft.replication.waiting import OnResponse
 from tinykraft.storage.port import Buffer
 
-# A deadline that does not come.
+# A deadline that is never reached.
 NEVER_MS = 2**62
 
 
 class ReplicaManager:
-    """See the module. `apply` is subscribed to the metadata publisher; `make_fetcher(leader, host, port)` opens nothing yet."""
+    """Manages the replicas on this node. Subscribe `apply` to the metadata publisher.
+
+    `own_epoch` returns this broker's broker epoch, and `make_fetcher(leader, host, port)` creates a fetcher without connecting.
+    """
 
     def __init__(
         self,
@@ -74,7 +77,7 @@ class ReplicaManager:
             figures=self.metrics,
             on_configured=self._configured,
         )
-        # To read only: `LocalPartitions` keeps both current.
+        # Read-only here: `LocalPartitions` keeps both up to date.
         self.partitions = self._local.partitions
         self.topic_configs = self._local.topic_configs
         logs.on_unreadable, logs.on_torn = self._hand_over, self._local.take_offline
@@ -84,7 +87,7 @@ class ReplicaManager:
         self._schedule_lag_check()
 
     def stop(self) -> None:
-        """Stop fetching and answer all waiting requests."""
+        """Stop fetching, and fail the Produce and DeleteRecords requests that are waiting."""
         self._purgatory.stop()
         if self._lag_timer is not None:
             self._lag_timer.cancel()
@@ -95,7 +98,7 @@ class ReplicaManager:
             partition.deletions.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def preload(self, image: MetadataImage) -> Iterator[None]:
-        """Before the first `apply`: recover this node's logs in steps, which after a crash can take minutes."""
+        """Recover this node's logs step by step, before the first `apply`. After a crash this can take minutes."""
         node_id, dynamic = self._config.node_id, dynamic_broker_settings(image, self._config.node_id)
 
         def wanted() -> Iterator[tuple[Key, uuid.UUID, TopicConfig]]:
@@ -108,7 +111,7 @@ class ReplicaManager:
         return self._logs.preload(wanted(), cluster_has_transactions=TRANSACTION_STATE in image.topics)
 
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Follow a new image: logs for new partitions, none for deleted topics, roles and settings for all."""
+        """Apply a new metadata image: open new partitions, delete removed ones, and update roles and settings."""
         self.lull.disturb()
         self._local.apply(before, after)
 
@@ -118,7 +121,11 @@ class ReplicaManager:
         return self._local.image.names_by_id.get(topic_id)
 
     def find(self, topic: str, index: int) -> Partition:
-        """KafkaError: UNKNOWN_TOPIC_OR_PARTITION when there is no such partition, NOT_LEADER_OR_FOLLOWER when it is elsewhere."""
+        """Return an open partition of this node.
+
+        Raises KafkaError: UNKNOWN_TOPIC_OR_PARTITION if it does not exist, NOT_LEADER_OR_FOLLOWER if it is not open here, or
+        KAFKA_STORAGE_ERROR if it failed to open.
+        """
         partition = self.partitions.get((topic, index))
         if partition is None:
             raise self._local.why_missing(topic, index)
@@ -129,9 +136,9 @@ class ReplicaManager:
     def start_verification(
         self, partition: Partition, producer_id: int, epoch: int, sequence: int, *, supports_epoch_bump: bool
     ) -> VerificationGuard:
-        """The guard that a write in a transaction brings to its append. Unless it is `ONGOING`, ask the coordinator before.
+        """Return the guard to pass to a transactional append. Unless it is `ONGOING`, verify with the coordinator first.
 
-        KafkaError when this node does not lead, or the epoch is stale.
+        Raises KafkaError if this node does not lead, or the producer epoch is stale.
         """
         partition.leading()
         return partition.log.producers.start_verification(
@@ -141,17 +148,17 @@ class ReplicaManager:
     def append(
         self, partition: Partition, batch: Buffer, required_acks: int, guard: VerificationGuard | None = None
     ) -> AppendInfo:
-        """Append for a client. KafkaError when it is refused. Whether it is committed, `when_committed` says."""
+        """Append a client's batch, or raise KafkaError. Use `when_committed` to wait for its replication."""
         info = partition.append(batch, required_acks, self._clock.monotonic_ms(), self._clock.wall_ms(), guard)
         return self._appended(partition, info, len(batch))
 
     def append_own(self, partition: Partition, batch: Buffer, guard: VerificationGuard | None = None) -> AppendInfo:
-        """Append what this node made itself, to be acknowledged by all."""
+        """Append a batch that this broker has built, as with acks=all. Raises KafkaError if it is refused."""
         info = partition.append_own(batch, ALL_REPLICAS, self._clock.monotonic_ms(), self._clock.wall_ms(), guard)
         return self._appended(partition, info, len(batch))
 
     def append_marker(self, partition: Partition, marker: TxnMarker) -> AppendInfo:
-        """End a producer's transaction, to be acknowledged by all. KafkaError when it is refused."""
+        """Append the marker that ends a producer's transaction, as with acks=all. Raises KafkaError if it is refused."""
         info = partition.append_marker(marker, self._clock.monotonic_ms(), self._clock.wall_ms())
         return self._appended(partition, info, MARKER_BYTES)
 
@@ -165,7 +172,7 @@ class ReplicaManager:
         return info
 
     def _pass_on(self, partition: Partition) -> None:
-        """What was appended goes to the followers, and to the disk if that is due."""
+        """Wake the followers' fetches for the appended records, and start an fsync if one is due."""
         self._purgatory.appended(partition)
         self._flusher.check(partition)
 
@@ -174,19 +181,19 @@ class ReplicaManager:
         self.lull.disturb()
 
     def when_flushed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnResponse) -> None:
-        """`answer(NONE)` when this node has fsynced the records, if flush.messages asks for that; else at once."""
+        """Call back with NONE once this node has done any fsync that flush.messages requires, or with an error."""
         if partition.flushed_offset > info.last_offset:
             answer(ErrorCode.NONE)
         else:
             self._purgatory.wait(partition, partition.flushes, info.last_offset + 1, timeout_ms, answer)
 
     def _configured(self, partition: Partition) -> None:
-        """It was opened or has other settings: an fsync may be due now, or no longer."""
+        """Check a partition that was opened or reconfigured: an fsync may now be due, or no longer."""
         self._flusher.check(partition)
         self._flushed(partition)
 
     def _flushed(self, partition: Partition) -> None:
-        """What waited for an fsync goes on."""
+        """Resume what waited for an fsync: a leader's acks=1 requests and high watermark, or a follower's fetch."""
         if partition.is_leader:
             partition.flushes.advance(partition.flushed_offset, ErrorCode.NONE)
             if partition.advance(self._clock.monotonic_ms()):
@@ -195,7 +202,7 @@ class ReplicaManager:
             self._fetchers.flushed(partition)
 
     def when_committed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnResponse) -> None:
-        """`answer(NONE)` when the records are below the high watermark: at once, or when the followers have them."""
+        """Call back with NONE once the high watermark has passed the records (acks=all), or with an error such as a timeout."""
         end_offset = info.last_offset + 1
         if partition.high_watermark >= end_offset:
             answer(ErrorCode.NONE)
@@ -203,19 +210,19 @@ class ReplicaManager:
         self._purgatory.wait(partition, partition.produces, end_offset, timeout_ms, answer)
 
     def on_commit(self, partition: Partition, end_offset: int, committed: Callable[[], None]) -> None:
-        """Call `committed` when everything below `end_offset` is; never when this node stops to lead before."""
+        """Call `committed` once the high watermark reaches `end_offset`. It is never called if this node stops leading first."""
         if partition.high_watermark >= end_offset:
             committed()
         else:
             partition.commits.add(end_offset, NEVER_MS, lambda code: committed() if code is ErrorCode.NONE else None)
 
     def delete_before(self, partition: Partition, offset: int) -> None:
-        """Let the log of a partition that this node leads begin at `offset`. Followers do the same when they hear of it."""
+        """Raise the log start offset of a partition that this node leads. Followers learn it from their next fetch."""
         partition.log.advance_start(offset)
         partition.mark()
 
     def when_deleted(self, partition: Partition, timeout_ms: int, answer: OnResponse) -> None:
-        """`answer(NONE)` when every live replica begins where this one does now, or later."""
+        """Call back with NONE once every live replica has reached the current log start offset, or with an error."""
         self._purgatory.wait(partition, partition.deletions, partition.log.log_start_offset, timeout_ms, answer)
         partition.complete_deletions()
 
@@ -224,7 +231,11 @@ class ReplicaManager:
     def read_as_follower(
         self, partition: Partition, fetch: FollowerFetch, leader_epoch: int, max_bytes: int, *, at_least_one: bool
     ) -> Batches | DivergingEpoch | None:
-        """The records that a follower lacks, or where its log diverges. KafkaError."""
+        """Return the records that a follower lacks, or the epoch at which its log diverges, or None if there is nothing new.
+
+        Raises KafkaError if this node does not lead in `leader_epoch`, the sender is not a current replica, or the offset is out
+        of range.
+        """
         leader = partition.leading(leader_epoch, for_follower=True)
         if fetch.replica_id not in leader.followers:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {fetch.replica_id} is not a replica of {partition}")
@@ -238,7 +249,10 @@ class ReplicaManager:
         return known.epoch if known is not None else NO_BROKER_EPOCH
 
     def observe_follower(self, partition: Partition, fetch: FollowerFetch, session: FollowerSession | None = None) -> None:
-        """A fetch was served: the follower has all before its offset. Its log agrees with this one up to there."""
+        """Count a follower's fetch as an acknowledgement: advance the high watermark, and propose it for the ISR if it is due.
+
+        Call this only for a fetch that was served, which shows that the follower's log has not diverged.
+        """
         leader = partition.leader
         follower = leader.followers.get(fetch.replica_id) if leader is not None else None
         if leader is None or follower is None:
@@ -257,7 +271,7 @@ class ReplicaManager:
             self._isr_updates.propose(partition, isr)
 
     def follower_waits(self, session: FollowerSession, look: Callable[[], None], answer: Callable[[], None]) -> None:
-        """Until `follower_left`: call `look` when there may be records, `answer` when the follower should ask again."""
+        """Park a follower's fetch until `follower_left`. The first callback makes it read again, the second ends its wait."""
         session.wait(look, answer)
         self._purgatory.follower_waits(session)
 
@@ -265,7 +279,7 @@ class ReplicaManager:
         session.leave()
         self._purgatory.follower_left(session)
 
-    # Changes of an ISR that no fetch causes.
+    # ISR changes that no fetch causes.
 
     def _schedule_lag_check(self) -> None:
         interval_ms = max(1, self._config.replica_lag_time_max_ms // 2)
@@ -282,7 +296,7 @@ class ReplicaManager:
         self._schedule_lag_check()
 
     def _hand_over(self, key: Key) -> None:
-        """The disk fails to read: let another member of the ISR lead. Alone, this node serves what can be read."""
+        """Ask that another ISR member lead, because this disk fails to read. With no other, this node serves what it can."""
         partition = self.partitions.get(key)
         if partition is not None and partition.leader is not None:
             isr = partition.leader.isr_without_leader()
@@ -290,11 +304,11 @@ class ReplicaManager:
                 self._isr_updates.propose(partition, isr)
 
     def _settled(self, partition: Partition) -> None:
-        """An ISR changed."""
+        """Recompute the high watermark and wake waiting requests after an ISR proposal was decided."""
         partition.advance(self._clock.monotonic_ms())
         self._purgatory.progressed(partition)
 
-    # Upkeep.
+    # Periodic maintenance.
 
     def checkpoint_high_watermarks(self) -> None:
         self._local.checkpoint_high_watermarks()
@@ -311,6 +325,6 @@ class ReplicaManager:
         return partition.high_watermark if partition is not None else 0
 
     def is_under_replicated(self, key: Key) -> bool:
-        """Whether a replica is outside the ISR; also when this node does not know."""
+        """Return whether a replica is outside the ISR. It is True as well if this node does not know."""
         partition = self.partitions.get(key)
         return partition is None or partition.image is None or len(partition.image.isr) < len(partition.image.replicas)

@@ -1,4 +1,4 @@
-"""What has happened to the partitions of a node since it started, as plain counters. Source: ``BrokerTopicStats``."""
+"""Counts the traffic, ISR changes and elections of this node's partitions since its start, like Kafka's ``BrokerTopicStats``."""
 
 from dataclasses import dataclass
 
@@ -8,7 +8,7 @@ from tinykraft.metadata.image import PartitionImage
 
 @dataclass(slots=True)
 class PartitionMetrics:
-    """Of all partitions together. Bytes are those of record batches."""
+    """Counters summed over all partitions. Sizes are those of whole record batches."""
 
     bytes_in: int = 0
     messages_in: int = 0
@@ -19,7 +19,7 @@ class PartitionMetrics:
     elections: int = 0
 
     def appended(self, info: AppendInfo, size: int) -> None:
-        """This node leads, and has appended a batch."""
+        """Count a batch that this node has appended as the leader, unless it was a duplicate."""
         if not info.duplicate:
             self.bytes_in += size
             self.messages_in += info.last_offset - info.first_offset + 1
@@ -31,7 +31,7 @@ class PartitionMetrics:
             self.bytes_out += size
 
     def led(self, before: PartitionImage, after: PartitionImage) -> None:
-        """The state of a partition has changed that this node leads now."""
+        """Count the election or ISR change between two states of a partition that this node now leads."""
         self.elections += before.leader != after.leader
         self.isr_shrinks += len(after.isr) < len(before.isr)
         self.isr_expands += len(after.isr) > len(before.isr)

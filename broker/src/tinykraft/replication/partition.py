@@ -1,9 +1,11 @@
-"""One partition on this node: its role, what consumers may read, and the requests that wait for it.
+"""One partition's replica on this node: its role as leader or follower, its high watermark, and the requests that wait for it.
 
-Invariants: high watermark <= log end offset, and it never goes back while a replica lives; a role holds for one leader
-epoch, and requests of another one are refused; waiters are woken at most once per turn of the loop (`purgatory`).
-Leaves out: how the ISR follows from the followers' fetches (`leader_state`), how a follower gets its records (`fetcher`).
-Source: ``Partition``, ``UnifiedLog``.
+The high watermark never exceeds the log end offset, and decreases only if the log is truncated below it. A role holds for one
+leader epoch, and requests that name another epoch are refused. This corresponds to Kafka's
+``Partition`` and parts of ``UnifiedLog``.
+
+`leader_state` derives the ISR from the followers' fetches, `fetcher` gets a follower its records, and `purgatory` wakes waiting
+fetches, at most once per turn of the event loop.
 """
 
 import uuid
@@ -41,7 +43,7 @@ class DivergingEpoch(NamedTuple):
 
 @dataclass(slots=True)
 class FollowerFetch:
-    """What a follower asks of its leader."""
+    """One partition's part of a follower's Fetch request."""
 
     replica_id: int
     broker_epoch: int
@@ -52,7 +54,7 @@ class FollowerFetch:
 
 @dataclass(slots=True)
 class Limits:
-    """Settings a partition obeys: of its topic, and of the node."""
+    """The topic and broker settings that a partition obeys."""
 
     min_insync_replicas: int
     lag_max_ms: int
@@ -61,7 +63,7 @@ class Limits:
 
 
 class Partition:
-    """See the module. `eligible(broker id, broker epoch)`: whether a replica may be in an ISR, as the metadata says."""
+    """One replica. `eligible(broker id, broker epoch)` says whether the metadata allows a replica in an ISR."""
 
     def __init__(
         self,
@@ -84,27 +86,28 @@ class Partition:
         self.image: PartitionImage | None = None
         self.leader: PartitionLeader | None = None
         self.high_watermark = min(high_watermark, log.log_end_offset)
-        # How many committed records this node lacks, by the last answer of the leader that it follows.
+        # For a follower: how many committed records it lacks, according to the leader's last response.
         self.lag = 0
         self._node_id = node_id
         self._eligible = eligible
+        # Produce requests with acks=all, which wait for the high watermark.
         self.produces = ProduceWaiters()
-        # Those with acks=1, while flush.messages makes them wait for an fsync.
+        # Produce requests with acks=1, which wait for an fsync if flush.messages requires one.
         self.flushes = ProduceWaiters()
-        # For `gathering`: how many of these requests waited together lately, and where the appends begin that are held back.
+        # For group commit: how many Produce requests recently waited at once, and the first offset that is held back.
         self.writers = 0
         self.held_from = NEVER
-        # What this node does itself when its own appends are committed; before their answers.
+        # This broker's own callbacks for committed appends. They run before the responses to Produce.
         self.commits = ProduceWaiters()
-        # DeleteRecords requests, by where the log began then: until the live replicas begin there as well.
+        # DeleteRecords requests, which wait until all live replicas have reached their log start offset.
         self.deletions = ProduceWaiters()
-        # Called once when consumers can read more.
+        # The callbacks of waiting consumer fetches. Each is called once, when there is more to read.
         self.consumers: dict[Waiter, None] = {}
-        # By node id of a follower: the session of its last fetch that counted in this epoch.
+        # For each follower's node id, the session of its last fetch that counted in this leader epoch.
         self.sessions: dict[int, FollowerSession] = {}
 
     def mark(self) -> None:
-        """Something has changed that followers must learn. Until they show that they have, their fetches prove nothing."""
+        """Note a change that followers must learn, so the partition is no longer quiet for any of them (`follower_session`)."""
         for session in self.sessions.values():
             session.changed(self._keys)
         if self.leader is not None:
@@ -112,7 +115,7 @@ class Partition:
                 follower.end_quiet()
 
     def fetched_by(self, session: FollowerSession) -> None:
-        """A fetch of this session counts. The session before may be the live one: it has to say again what the follower has."""
+        """Make `session` the one to notify of changes. The previous one may still be alive, and must read the partition again."""
         before = self.sessions.get(session.replica_id)
         if before is not session:
             self.sessions[session.replica_id] = session
@@ -120,7 +123,10 @@ class Partition:
                 before.changed(self._keys)
 
     def served(self, session: FollowerSession, offset: int, told: tuple[int, int]) -> None:
-        """A follower's fetch from `offset` on read nothing. `told`: the high watermark and log start that it knows."""
+        """Make the partition quiet for an ISR member whose fetch from `offset` read nothing, if it is fully up to date.
+
+        `told` is the high watermark and the log start offset that the follower was last sent.
+        """
         leader, replica_id = self.leader, session.replica_id
         if leader is None or replica_id not in leader.isr or self.sessions.get(replica_id) is not session:
             return
@@ -131,7 +137,7 @@ class Partition:
             session.caught_up(self._keys)
 
     def forgotten_by(self, session: FollowerSession) -> None:
-        """A follower no longer fetches this partition: that it fetches others says nothing of it."""
+        """Note that a session dropped this partition, so that its further fetches no longer prove the follower caught up."""
         follower = self.leader.followers.get(session.replica_id) if self.leader is not None else None
         if follower is not None and follower.quiet is session:
             follower.end_quiet()
@@ -147,13 +153,13 @@ class Partition:
     # The role.
 
     def lead(self, image: PartitionImage, now_ms: int) -> None:
-        """Lead in the epoch of `image`, or follow a change within it. `now_ms` is monotonic."""
+        """Become the leader in the epoch of `image`, or apply a change within the current epoch. `now_ms` is monotonic."""
         before, self.image = self.image, image
         self.mark()
         if self.leader is not None and before is not None and before.leader_epoch == image.leader_epoch:
             self.leader.settle(image)
         else:
-            # Followers fetch again, in the new epoch.
+            # A new leader epoch: only fetches in this epoch count.
             self.sessions.clear()
             self.log.assign_epoch(image.leader_epoch, self.log.log_end_offset)
             start = self.log.log_end_offset
@@ -163,14 +169,14 @@ class Partition:
         self.advance(now_ms)
 
     def follow(self, image: PartitionImage) -> None:
-        """Follow the leader of `image`, if it has one; requests that wait for this node as leader fail."""
+        """Become a follower of the leader in `image`, if there is one. Requests that waited for this node as the leader fail."""
         self.image = image
         self.leader, self.held_from = None, NEVER
         self.mark()
         self._fail_waiting()
 
     def close(self) -> None:
-        """The partition has been removed from this node."""
+        """Give up any role and fail the waiting requests, because the partition is removed from this node."""
         self.image, self.leader = None, None
         self.mark()
         self._fail_waiting()
@@ -190,10 +196,10 @@ class Partition:
         return self.leader is not None
 
     def leading(self, claimed_epoch: int = NO_EPOCH, *, for_follower: bool = False) -> PartitionLeader:
-        """The leader's state. KafkaError when this node does not lead, or not in the epoch the other side knows (-1: any).
+        """Return the leader's state. Raises KafkaError if this node does not lead, or not in `claimed_epoch` (-1 for any).
 
         A leader that is still rebuilding its producer state serves only followers. It can neither detect a duplicate nor tell
-        which transactions are open, so clients get an error after which they retry.
+        which transactions are open, so clients get a retriable error.
         """
         if claimed_epoch not in (NO_EPOCH, self.leader_epoch):
             older = claimed_epoch < self.leader_epoch
@@ -209,7 +215,7 @@ class Partition:
     def append(
         self, batch: Buffer, required_acks: int, now_ms: int, wall_ms: int, guard: VerificationGuard | None = None
     ) -> AppendInfo:
-        """Append a client's batch. KafkaError when it is refused."""
+        """Append a client's batch. Raises KafkaError if it is refused. `now_ms` is monotonic; `wall_ms` is for timestamps."""
         self._check_acks(required_acks)
         info = self.log.append_as_leader(batch, self.leader_epoch, wall_ms, guard)
         self.advance(now_ms)
@@ -218,14 +224,14 @@ class Partition:
     def append_own(
         self, batch: Buffer, required_acks: int, now_ms: int, wall_ms: int, guard: VerificationGuard | None = None
     ) -> AppendInfo:
-        """Append a batch this node made itself (an internal topic's)."""
+        """Append a batch that this broker has built for an internal topic. Raises KafkaError if it is refused."""
         self._check_acks(required_acks)
         info = self.log.append_own(batch, self.leader_epoch, wall_ms, guard)
         self.advance(now_ms)
         return info
 
     def append_marker(self, marker: TxnMarker, now_ms: int, wall_ms: int) -> AppendInfo:
-        """End a producer's transaction. KafkaError when it is refused."""
+        """Append the marker that ends a producer's transaction. Raises KafkaError if it is refused."""
         self._check_acks(ALL_REPLICAS)
         info = self.log.append_marker(marker, self.leader_epoch, wall_ms)
         self.advance(now_ms)
@@ -246,16 +252,16 @@ class Partition:
 
     @property
     def flushed_offset(self) -> int:
-        """How far this replica may acknowledge: all of its log, unless an fsync is due."""
+        """The offset up to which this replica may acknowledge: its log end, or only the fsynced part if an fsync is due."""
         return self.log.persisted_end_offset if self.is_flush_due else self.log.log_end_offset
 
     @property
     def released_offset(self) -> int:
-        """How far followers may read: all of the log, unless appends are held back."""
+        """The offset up to which followers may read: the log end, unless appends are held back for a group commit."""
         return min(self.log.log_end_offset, self.held_from)
 
     def advance(self, now_ms: int) -> bool:
-        """Move the high watermark as far as the followers and flush.messages let it; whether it moved."""
+        """Raise a leader's high watermark as far as the followers and flush.messages allow. Return whether it moved."""
         if self.leader is None:
             return False
         after = self.leader.next_high_watermark(
@@ -270,9 +276,9 @@ class Partition:
         return True
 
     def complete_produces(self) -> None:
-        """Answer produces whose records are committed. Below the minimum ISR nothing more will be committed, and the others fail.
+        """Complete the Produce requests whose records are committed. Below min.insync.replicas, fail the others at once.
 
-        Kafka lets the rest wait for its time-out, since the high watermark stands still (docs/adr/0011).
+        The high watermark then stands still, so Kafka would let them wait for their timeout (docs/adr/0011).
         """
         if self.commits:
             self.commits.advance(self.high_watermark, ErrorCode.NONE)
@@ -282,7 +288,7 @@ class Partition:
                 self.produces.fail(ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
 
     def complete_deletions(self) -> None:
-        """Answer DeleteRecords requests whose records no live replica has."""
+        """Complete the DeleteRecords requests whose records every live replica has deleted."""
         if self.leader is not None and self.deletions:
             self.deletions.advance(self.leader.low_watermark(self.log.log_start_offset), ErrorCode.NONE)
 
@@ -290,28 +296,32 @@ class Partition:
 
     @property
     def last_stable_offset(self) -> int:
-        """How far a consumer with read_committed may read."""
+        """The offset up to which a read_committed consumer may read. It is the log's start while producer state is rebuilt."""
         if self.log.is_rebuilding_producers:
             return min(self.log.log_start_offset, self.high_watermark)
         return self.log.last_stable_offset(self.high_watermark)
 
     def read(self, offset: int, max_bytes: int, *, at_least_one: bool) -> Batches | None:
-        """What a consumer may see from `offset` on. KafkaError(OFFSET_OUT_OF_RANGE) outside the log."""
+        """Return batches from `offset` up to the high watermark, or None. Raises KafkaError if the offset is out of range."""
         self._check_range(offset)
         return self.log.slice(offset, max_bytes, self.high_watermark, at_least_one=at_least_one, skip_empty=True)
 
     def read_stable(self, offset: int, max_bytes: int, *, at_least_one: bool) -> Batches | None:
-        """The same for a consumer with read_committed. Aborted records are among them: see `PartitionLog.aborted_in_slice`."""
+        """Like `read`, but up to the last stable offset. It includes aborted records, which `log.aborted_in_slice` lists."""
         self._check_range(offset)
         if offset >= self.high_watermark:
             return None
         return self.log.slice(offset, max_bytes, self.last_stable_offset, at_least_one=at_least_one, skip_empty=True)
 
     def read_as_follower(self, fetch: FollowerFetch, max_bytes: int, *, at_least_one: bool) -> Batches | DivergingEpoch | None:
-        """The records that a follower lacks, committed or not; or where its log diverges. KafkaError(OFFSET_OUT_OF_RANGE)."""
+        """Return the records that a follower lacks, committed or not; or the epoch at which its log diverges; or None.
+
+        The log has diverged if the leader lacks the follower's last epoch, or that epoch ends here before the fetch offset.
+        Raises KafkaError (OFFSET_OUT_OF_RANGE) if the offset or the epoch is outside this log.
+        """
         if fetch.last_fetched_epoch == NO_EPOCH:
             if fetch.offset > self.log.log_end_offset:
-                # It starts beyond the log's end (after an unclean election), and has no epoch to compare.
+                # The follower is past this log's end, as after an unclean election, and has no epoch to compare.
                 return DivergingEpoch(self.leader_epoch, self.log.log_end_offset)
         else:
             epoch, end_offset = self.log.end_offset_for_epoch(fetch.last_fetched_epoch)
@@ -333,7 +343,7 @@ class Partition:
     # Following.
 
     def take_from_leader(self, records: Buffer, high_watermark: int, log_start_offset: int) -> None:
-        """Append what the leader sent and follow its high watermark. KafkaError when the batches do not fit."""
+        """Append the leader's records and adopt its high watermark and log start. Raises KafkaError if the append fails."""
         if records:
             self._make_room_for_first_batch(records)
             self.log.append_as_follower(records)
@@ -344,9 +354,9 @@ class Partition:
             self.log.advance_start(min(log_start_offset, self.high_watermark))
 
     def _make_room_for_first_batch(self, records: Buffer) -> None:
-        """After DeleteRecords the leader's log may begin within a batch. An empty log that begins there takes all of that batch.
+        """Restart an empty log at the first batch's base offset, if DeleteRecords left the log start inside that batch.
 
-        Source: ``Partition.appendRecordsToFollowerOrFutureReplica``.
+        This corresponds to Kafka's ``Partition.appendRecordsToFollowerOrFutureReplica``.
         """
         if self.log.log_start_offset == self.log.log_end_offset:
             first, _ = next(iter_batches(records), (None, None))
@@ -354,8 +364,12 @@ class Partition:
                 self.restart_at(first.base_offset)
 
     def truncate(self, end: DivergingEpoch) -> None:
-        """Cut what the leader does not have. Where this log does not know the leader's epoch it is cut to the end of the one
-        before, and the next fetch compares again (KIP-279, ``AbstractFetcherThread.getOffsetTruncationState``)."""
+        """Truncate to where this log and the leader's may still agree, given the leader's end offset of an epoch.
+
+        If this log has that epoch, the lower of the two end offsets wins. If it has only an earlier one, it is cut at the end of
+        that, and the next fetch compares again (KIP-279). If it knows no such epoch, the leader's offset is used. This
+        corresponds to Kafka's ``AbstractFetcherThread.getOffsetTruncationState``.
+        """
         epoch, own_end = self.log.end_offset_for_epoch(end.epoch)
         if epoch == NO_EPOCH:
             own_end = end.end_offset
@@ -365,10 +379,10 @@ class Partition:
 
     def truncate_to(self, offset: int) -> None:
         self.log.truncate_to(offset)
-        # The log is cut at the batch that holds the offset, which may be before it.
+        # The whole batch that contains the offset is removed, so the log may now end before it.
         self.high_watermark = min(self.high_watermark, self.log.log_end_offset)
 
     def restart_at(self, offset: int) -> None:
-        """The leader's log begins behind the end of this one: nothing here is of use."""
+        """Discard the whole log and continue at `offset`, because none of its records can be matched with the leader's."""
         self.log.truncate_fully(offset)
         self.high_watermark = offset

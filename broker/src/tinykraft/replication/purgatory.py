@@ -1,8 +1,7 @@
-"""Wakes the requests that wait for partitions, and ends those that have waited too long.
+"""Wakes the requests that wait for partitions, and times them out, as Kafka's ``DelayedOperationPurgatory`` does.
 
-A request that waits is an entry of its partition (`waiting`) or of its follower's session. Appends and high watermarks wake
-fetches once per turn of the loop, however many there were. One timer serves the time-outs of Produce and DeleteRecords.
-Source: ``DelayedOperationPurgatory``.
+A waiting request is stored in its partition (see `waiting`) or in its follower's session. Fetches are woken once per turn of the
+event loop, however many appends there were. One timer serves the timeouts of all Produce and DeleteRecords requests.
 """
 
 from tinykraft.clock.port import Clock, Timer
@@ -12,16 +11,16 @@ from tinykraft.replication.waiting import SWEEP_MS, OnResponse, ProduceWaiters
 
 
 class Purgatory:
-    """See the module."""
+    """Turns events of partitions into wake-ups of the requests that wait for them."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        # The sessions in which a fetch waits, by the follower that they claim to be.
+        # The sessions with a waiting fetch, by the follower id that they claim.
         self._waiting: dict[int, dict[FollowerSession, None]] = {}
-        # Whom to wake at the end of this turn: consumers, followers.
+        # The partitions whose consumers, and whose followers, are to be woken after this turn of the event loop.
         self._woken_consumers: dict[Partition, None] = {}
         self._woken_followers: dict[Partition, None] = {}
-        # Partitions with requests that wait for their replicas.
+        # The partitions with waiting requests that can time out.
         self._waited_for: dict[Partition, None] = {}
         self._sweep_timer: Timer | None = None
 
@@ -29,23 +28,23 @@ class Purgatory:
         if self._sweep_timer is not None:
             self._sweep_timer.cancel()
 
-    # What has happened to a partition.
+    # Events of a partition.
 
     def appended(self, partition: Partition) -> None:
-        """Its log has grown: followers can fetch more, and without followers the records are committed."""
+        """Wake the followers after an append. Without followers the records are already committed, so wake the others too."""
         partition.mark()
         if partition.leader is not None and partition.leader.followers:
             self._wake_soon(self._woken_followers, partition)
         self.progressed(partition)
 
     def progressed(self, partition: Partition) -> None:
-        """The high watermark may have moved, or the ISR changed."""
+        """Complete Produce requests and wake consumers, because the high watermark may have moved or the ISR has changed."""
         partition.complete_produces()
         if partition.consumers:
             self._wake_soon(self._woken_consumers, partition)
 
     def leader_changed(self, partition: Partition) -> None:
-        """It has another leader epoch, or is deleted: all fetches that wait for it have to learn that."""
+        """Wake all fetches that wait for a partition which has a new leader epoch or was deleted."""
         self._wake_soon(self._woken_consumers, partition)
         self._wake_soon(self._woken_followers, partition)
 
@@ -62,9 +61,9 @@ class Purgatory:
                 del self._waiting[session.replica_id]
 
     def hurry_followers(self, partition: Partition) -> None:
-        """Answer the waiting fetches of followers that this partition does not wake, so that they ask again.
+        """Complete the waiting fetches of followers whose session this partition does not notify, so that they fetch again.
 
-        By now they may know that they should ask for it; or another session has fetched it in their name since.
+        The follower may by now know that it should fetch this partition, or another session may have fetched it under its id.
         """
         for replica_id in partition.leader.followers if partition.leader is not None else ():
             for session in self._waiting.get(replica_id, ()):
@@ -87,10 +86,10 @@ class Purgatory:
         for waiter in {waiter: None for partition in consumers for waiter in partition.take_consumers()}:
             waiter()
 
-    # Time-outs.
+    # Timeouts.
 
     def wait(self, partition: Partition, waiters: ProduceWaiters, offset: int, timeout_ms: int, answer: OnResponse) -> None:
-        """Add a request to `waiters`, which are those of `partition`, for `timeout_ms` at most."""
+        """Add a request that waits for `offset` to one of the partition's queues, `waiters`, with a timeout."""
         waiters.add(offset, self._clock.monotonic_ms() + timeout_ms, answer)
         self._waited_for[partition] = None
         if self._sweep_timer is None:
@@ -100,7 +99,7 @@ class Purgatory:
         self._sweep_timer = self._clock.call_at(self._clock.monotonic_ms() + SWEEP_MS, self._sweep)
 
     def _sweep(self) -> None:
-        """Answer requests that have timed out. A replica they wait for may have died."""
+        """Fail the requests that have timed out. Deletions are checked again first, since a replica may have died meanwhile."""
         now = self._clock.monotonic_ms()
         for partition in list(self._waited_for):
             partition.produces.expire(now)

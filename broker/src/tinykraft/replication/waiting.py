@@ -1,8 +1,7 @@
-"""Produce requests that wait for the high watermark: one entry per partition in the order of offsets, and one sweep for all.
+"""A partition's queue of requests that wait until an offset, such as the high watermark, has passed theirs.
 
-Invariants: an entry is answered exactly once; the entries of a partition are answered in the order of their offsets; none
-waits longer than its time-out and a sweep. Bound: a connection has at most queued.max.requests of them.
-Source: ``DelayedProduce``, ``DelayedOperationPurgatory``.
+Each entry is completed exactly once, in the order of the offsets, and at the latest one sweep (`purgatory`) after its timeout. A
+connection has at most queued.max.requests entries. This corresponds to Kafka's ``DelayedProduce``.
 """
 
 from collections import deque
@@ -15,12 +14,12 @@ OnResponse = Callable[[ErrorCode], None]
 
 
 class ProduceWaiters:
-    """Those of one partition."""
+    """The requests of one partition that wait for the same kind of offset. Each has a callback that takes an error code."""
 
     __slots__ = ("_entries",)
 
     def __init__(self) -> None:
-        # (offset behind the batch, deadline, answer); offsets grow.
+        # (offset to reach, deadline, callback), in ascending order of offsets.
         self._entries: deque[tuple[int, int, OnResponse]] = deque()
 
     def __len__(self) -> int:
@@ -30,19 +29,19 @@ class ProduceWaiters:
         self._entries.append((end_offset, deadline_ms, answer))
 
     def advance(self, high_watermark: int, code: ErrorCode) -> None:
-        """Answer everybody below the high watermark with `code`."""
-        # An answer may lead to `fail` or `expire`, which replace the entries.
+        """Complete with `code` the entries whose offset is at or below `high_watermark`."""
+        # A callback may call `fail` or `expire`, which replace the deque.
         while self._entries and self._entries[0][0] <= high_watermark:
             self._entries.popleft()[2](code)
 
     def fail(self, code: ErrorCode) -> None:
-        """Fail all entries: this node is no longer the leader, or the partition was removed."""
+        """Fail all entries with `code`, for example because this node is no longer the leader."""
         entries, self._entries = self._entries, deque()
         for _, _, response in entries:
             response(code)
 
     def expire(self, now_ms: int) -> None:
-        """Answer entries that have timed out: their records may still be committed."""
+        """Fail the entries whose deadline has passed with REQUEST_TIMED_OUT. Their records may still be committed later."""
         overdue = [entry for entry in self._entries if entry[1] <= now_ms]
         if not overdue:
             return

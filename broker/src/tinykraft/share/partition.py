@@ -1,9 +1,12 @@
-"""One partition as one share group sees it: which records are given out, to whom, how often, and which are finished.
+"""The state of one partition in one share group (KIP-932): which records are acquired, by whom, how often, and which are done.
 
-A state machine without clock, log or network; `leader` does its I/O. Invariants: a record has at most one holder; a finished
-record is never given out again; an acknowledgement takes effect only when it is stored, and all of it or none. Locks are never
-stored, so what the last leader had given out is available again. One write is under way at a time, and carries everything
-that has changed since the one before. Source: ``SharePartition``.
+The offsets in flight form a window of `Span`s. A record is AVAILABLE, then ACQUIRED by one member under a time-limited lock, and
+then finished (ACKNOWLEDGED or ARCHIVED) or AVAILABLE again. This is a state machine without clock, log or network; `leader` does
+its I/O. It corresponds to Kafka's ``SharePartition``.
+
+Invariants: a record has at most one holder, and a finished record is never delivered again. An acknowledgement takes effect only
+once it is stored, and completely or not at all. Locks are never stored, so records that the previous leader had handed out become
+available again. One write is in flight at a time, and carries all changes since the previous one.
 """
 
 from bisect import bisect_left
@@ -24,13 +27,13 @@ class Rules(NamedTuple):
 
     lock_ms: int = 30_000
     delivery_count_limit: int = 5
-    # No new records are given out while so many offsets are in flight, the finished ones among them included.
+    # No new records are acquired while this many offsets are in flight, including finished ones inside the window.
     max_record_locks: int = 2_000
     may_renew: bool = True
 
 
 class Demand(NamedTuple):
-    """What a member asks for. Unless `is_exact`, it gets more than `max_records` to reach the end of a batch of the log."""
+    """What a member asks to acquire. Unless `is_exact`, it may get more than `max_records`, up to the end of a record batch."""
 
     member_id: str
     max_records: int
@@ -40,9 +43,9 @@ class Demand(NamedTuple):
 
 
 class Found(NamedTuple):
-    """What the log has from `offset` to `last`: the first and the last offsets of its batches, in order.
+    """The batches that the log has from `offset` to `last`. `firsts` and `lasts` are their first and last offsets, in order.
 
-    The offsets between them have nothing to deliver: compaction has removed their records, or their transaction was aborted.
+    Offsets outside these batches have nothing to deliver: compaction has removed their records, or their transaction was aborted.
     """
 
     offset: int
@@ -51,18 +54,18 @@ class Found(NamedTuple):
     lasts: Sequence[int]
 
     def gaps(self) -> Iterator[tuple[int, int]]:
-        """The first and the last offset of each."""
+        """Yield the first and last offset of each range from `offset` to `last` that no batch covers."""
         for before, after in zip([self.offset - 1, *self.lasts], [*self.firsts, self.last + 1], strict=True):
             if before + 1 < after:
                 yield before + 1, after - 1
 
     def batch_end(self, offset: int) -> int:
-        """The last offset of the batch that holds `offset`."""
+        """Return the last offset of the batch that holds `offset`."""
         return self.lasts[bisect_left(self.lasts, offset)]
 
 
 class SharePartition:
-    """See the module. `stored` must have a start offset; its `leader_epoch` is this leader's."""
+    """One share partition, restored from `stored`, which must have a start offset and this leader's `leader_epoch`."""
 
     def __init__(self, stored: ShareState, rules: Rules) -> None:
         self.rules = rules
@@ -70,19 +73,19 @@ class SharePartition:
         self.spans = Spans(stored.start_offset)
         for batch in stored.batches:
             if batch.first_offset > self.spans.end:
-                # They were out for the first time when the last leader ended.
+                # No state was stored for these offsets: they were on their first delivery when the previous leader ended.
                 self.spans.append(batch.first_offset - 1, AVAILABLE)
             self.spans.append(batch.last_offset, RecordState(batch.delivery_state), batch.delivery_count)
         self.spans.tidy()
-        # The number of the next write, and whether it has anything to carry.
+        # The number of the next write, and whether there are changes for it.
         self.next_write = 1
         self.has_changes = False
 
-    # Giving records out.
+    # Acquiring records.
 
     @property
     def next_offset(self) -> int | None:
-        """Where the next fetch reads; None while the window is full and nothing in it is available."""
+        """The offset at which the next fetch reads the log, or None while the window is full and nothing in it is available."""
         for span in self.spans:
             if span.state is AVAILABLE:
                 return span.first
@@ -93,7 +96,7 @@ class SharePartition:
         return self.rules.max_record_locks - (self.spans.end - self.spans.start)
 
     def reach(self, max_records: int) -> tuple[int, int]:
-        """Up to which offset the log must be read to give out `max_records`, and how many of them are in flight already."""
+        """Return the last offset to read in order to acquire `max_records`, and how many of those are already in the window."""
         count = last = 0
         for span in self.spans:
             if span.state is AVAILABLE:
@@ -103,17 +106,24 @@ class SharePartition:
         return (self.spans.end + min(max_records - count, self._room) - 1 if self._room > 0 else last), count
 
     def acquire(self, demand: Demand, found: Found, now_ms: int) -> list[AcquiredRecords]:
-        """Lock records of `found`, which was read from `next_offset`: first those that were out before, then new ones."""
+        """Lock records of `found` for the member until `now_ms` plus the lock duration, and return their ranges.
+
+        `found` must have been read from `next_offset`. Available records inside the window go first, then new ones from its end.
+        Offsets without records are archived. Each returned range has one delivery count; the list is empty if nothing is free.
+        """
         gaps = list(found.gaps())
+        # Archive the gaps inside the window first, so that they are not delivered.
         for first, last in gaps:
             self._archive(first, last)
         taken, left = self._take_again(demand, found)
+        # Extend the window: take the records before each gap, then step over the gap. The last, empty gap marks the end.
         for first, last in [*gaps, (found.last + 1, found.last)]:
             if last >= self.spans.end - 1:
                 left = self._take_new(demand, found, first - 1, left, taken)
                 self._archive(first, last)
         acquired: list[AcquiredRecords] = []
         batch = None
+        # Lock the spans. Neighbours from the same batch with the same delivery count become one range of the response.
         for span in taken:
             span.state, span.member_id, span.expires_ms = ACQUIRED, demand.member_id, now_ms + self.rules.lock_ms
             span.delivery_count += 1
@@ -130,7 +140,11 @@ class SharePartition:
         return acquired
 
     def _archive(self, first: int, last: int) -> None:
-        """These offsets have no records. Those that are held stay with their member, and none is skipped to reach them."""
+        """Finish the offsets from `first` to `last`, which have no records.
+
+        Acquired ones stay with their member. The window grows over the range only if it already reaches it, so nothing is
+        skipped.
+        """
         for span in self.spans.cut(first, last):
             if span.state is AVAILABLE:
                 self._change(span, ARCHIVED)
@@ -138,8 +152,14 @@ class SharePartition:
             self._change(self.spans.append(last, ARCHIVED), ARCHIVED)
 
     def _take_again(self, demand: Demand, found: Found) -> tuple[list[Span], int]:
-        """The available spans to give out, and how many records may follow them."""
+        """Choose available spans inside the window. Return them, and how many new records may follow them (none if 0 or less).
+
+        Normally spans are taken until `max_records` is reached, rounded up to a whole record batch unless the demand is exact. A
+        span that has failed often may hold a poison record, so it is *isolated*: it is delivered only with a limited part of its
+        own batch (`_isolated_part`), and no new records follow it.
+        """
         taken: list[Span] = []
+        # `left` records are still wanted, up to the offset `until`. `isolated` is the batch to which this delivery is confined.
         left, until, isolated = demand.max_records, found.last, None
         for span in self.spans.overlapping(found.offset, found.last):
             if span.state is not AVAILABLE:
@@ -147,11 +167,14 @@ class SharePartition:
             if span.first > until:
                 break
             part = self._isolated_part(span)
+            # Leave this span for the next fetch if it must go alone, would start an isolation, or is outside the isolated batch.
             if taken and (part == 1 or (part and isolated is None) or isolated not in (None, span.batch)):
                 return taken, 0
             is_exact = demand.is_exact or isolated is not None
+            # The first span needs isolation: its part of the batch replaces the member's limit, or lowers an exact one.
             if part and isolated is None:
                 isolated, is_exact, left = span.batch, True, min(left, part) if demand.is_exact else part
+            # The limit falls within this span: stop there, or at the end of that record batch.
             if 0 < left <= min(span.last, until) - span.first + 1:
                 until = span.first + left - 1 if is_exact else found.batch_end(span.first + left - 1)
             taken += self.spans.cut(span.first, min(span.last, until))
@@ -161,9 +184,10 @@ class SharePartition:
         return taken, left if isolated is None else 0
 
     def _isolated_part(self, span: Span) -> int:
-        """How many records go out with one that has failed often, so that it takes few others with it; 0: any number.
+        """Return how many records may be delivered together with this span's, or 0 for any number.
 
-        From half of the limit on it is half of their batch, then a quarter, and so on. The last attempt is made alone.
+        Smaller deliveries keep a poison record from using up the attempts of its neighbours. From half of the delivery limit on
+        (at least 2), the part is half of the batch, then a quarter, and so on. The last attempt is made alone.
         """
         limit = self.rules.delivery_count_limit
         halvings = span.delivery_count - max(2, (limit + 1) // 2) + 1
@@ -172,26 +196,30 @@ class SharePartition:
         return 1 if span.delivery_count >= limit - 1 else max(1, len(span.batch) >> halvings)
 
     def _take_new(self, demand: Demand, found: Found, last: int, left: int, taken: list[Span]) -> int:
-        """Add to `taken` from the offsets up to `last` that were never out; how many records may follow them."""
+        """Extend the window up to `last`, add about `left` new records to `taken`, and return how many may still follow."""
         while (first := self.spans.end) <= last and (count := min(left, self._room)) > 0:
             if not demand.is_exact:
                 count = min(count, max(demand.batch_size, 1))
             wanted = min(first + count - 1, last)
+            # The window grows by whole record batches, within its hard limit. An exact demand takes only a part of that.
             span = self.spans.append(min(found.batch_end(wanted), self.spans.start + IN_FLIGHT_MAX - 1), AVAILABLE)
             taken += self.spans.cut(first, wanted) if demand.is_exact else [span]
             left -= taken[-1].size
+            # Part of the new span stays available, and later records must not overtake it.
             if taken[-1].last < self.spans.end - 1:
                 return 0
         return left
 
-    # Taking them back.
+    # Acknowledging and releasing records.
 
     def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], now_ms: int) -> bool:
-        """Whether that has to be stored, by the write `next_write`. KafkaError, with nothing changed, when any part is refused.
+        """Apply a member's acknowledgements. Return True if the response must wait until the write `next_write` is stored.
 
-        The batches are in order, and have one type or one for each offset.
+        It returns False if there are only renewals, which are not stored, or only finished offsets. The batches must be in order,
+        each with one type or one per offset. Raises KafkaError, with nothing changed, if any part is refused.
         """
         ranges = [one for batch in batches for one in self._ranges(batch)]
+        # Validate everything first: the member must hold each record, and must not have acknowledged it already.
         before = -1
         for first, last, kind in ranges:
             if kind == AcknowledgeType.RENEW and not self.rules.may_renew:
@@ -200,6 +228,7 @@ class SharePartition:
                 if span.state is not ACQUIRED or span.member_id != member_id or span.outcome is not None or first <= before:
                     raise _not_held(max(first, span.first))
             before = last
+        # The outcome stays pending, and the record acquired, until `end_write` confirms that it is stored.
         for first, last, kind in ranges:
             for span in self.spans.cut(first, last):
                 if kind == AcknowledgeType.RENEW:
@@ -210,7 +239,7 @@ class SharePartition:
         return any(kind != AcknowledgeType.RENEW for _, _, kind in ranges)
 
     def _ranges(self, batch: AcknowledgementBatch) -> Iterator[tuple[int, int, int]]:
-        """First offset, last offset and type. What lies before the start is finished, whatever is said of it."""
+        """Yield (first offset, last offset, type) for each run of one type. Offsets before the window are done, and skipped."""
         start, end, types = self.spans.start, self.spans.end, batch.acknowledge_types
         first = max(batch.first_offset, start)
         if batch.last_offset < start:
@@ -228,20 +257,21 @@ class SharePartition:
             first += count
 
     def _outcome(self, span: Span, kind: int) -> RecordState:
+        """Return the state after an acknowledgement. A rejected record is archived, as is one released at the delivery limit."""
         if kind == AcknowledgeType.ACCEPT:
             return ACKNOWLEDGED
         may_return = kind == AcknowledgeType.RELEASE and span.delivery_count < self.rules.delivery_count_limit
         return AVAILABLE if may_return else ARCHIVED
 
     def release(self, member_id: str) -> None:
-        """The member is gone: its locks end now."""
+        """End all locks of a member that has left, as if they had expired."""
         for span in self.spans:
             if span.state is ACQUIRED and span.member_id == member_id:
                 span.expires_ms = -1
         self.expire(-1)
 
     def expire(self, now_ms: int) -> int:
-        """End the locks whose time is over; of how many records. One whose outcome is being stored waits for that."""
+        """Release the records whose locks have expired, and return how many. Those with a pending outcome wait for its write."""
         count = 0
         for span in self.spans:
             if span.state is ACQUIRED and span.expires_ms <= now_ms and span.outcome is None:
@@ -256,23 +286,27 @@ class SharePartition:
         return min((span.expires_ms for span in self.spans if span.state is ACQUIRED and span.outcome is None), default=None)
 
     def skip_to(self, log_start_offset: int) -> None:
-        """The log has nothing before this offset any more."""
+        """Drop the offsets before the log's start from the window, since their records were deleted."""
         if log_start_offset > self.spans.start:
             self.spans.drop_before(log_start_offset)
             self.spans.tidy()
             self.has_changes = True
 
     def _change(self, span: Span, state: RecordState) -> None:
-        """At once, since nobody is promised that it is stored."""
+        """Change a span's state at once and include it in the next write. No client waits for this change to be stored."""
         span.state, span.write, self.has_changes = state, self.next_write, True
 
-    # Storing.
+    # Storing the state.
 
     def begin_write(self) -> ShareState:
-        """The changes since the last write, with the start offset and the count of finished records as they will be after it."""
+        """Start a write and return its content: the spans changed since the last one, with their pending outcomes applied.
+
+        The start offset and the count of finished records are those that will hold after the write. `end_write` must follow.
+        """
         start, complete, batches = self.spans.start, 0, list[StoredBatch]()
         for span in self.spans:
             state, count = span.state if span.outcome is None else span.outcome, span.delivery_count
+            # Finished spans at the front move the start offset; finished spans further on are counted.
             if state in FINISHED and span.first == start:
                 start = span.last + 1
             elif state in FINISHED:
@@ -280,7 +314,7 @@ class SharePartition:
             if span.write != self.next_write:
                 continue
             if state is ACQUIRED:
-                # It is out again before its return was stored.
+                # It was acquired again before its release was stored. Locks are not stored, so store the release.
                 state, count = AVAILABLE, count - 1
             if batches and batches[-1][1:] == (span.first - 1, state, count):
                 batches[-1] = batches[-1]._replace(last_offset=span.last)
@@ -290,7 +324,10 @@ class SharePartition:
         return ShareState(self.state_epoch, self._leader_epoch, start, min(complete, COMPLETE_COUNT_MAX), batches)
 
     def end_write(self, *, is_stored: bool) -> None:
-        """If it failed, the acknowledged records are their members' again, and the next write carries the other changes."""
+        """Finish the write. If it `is_stored`, the pending outcomes take effect.
+
+        Otherwise they are dropped, so those records are their members' again, and the next write carries the other changes.
+        """
         for span in self.spans:
             if span.write != self.next_write - 1:
                 continue

@@ -1,7 +1,8 @@
-"""Brokers for tests: `BrokerThread` (in this process), `BrokerProcess` (of its own), `Cluster` (several, to be broken).
-All three have `faults()`, which gives `Faults`, and `client()`, which gives `ClientSettings`; `Security` secures them.
+"""Real brokers for tests: `BrokerThread` runs in this process, `BrokerProcess` in its own, and `Cluster` starts several.
 
-Each is loaded when it is first asked for. The fixtures for pytest are in `pytest_tinykraft`.
+On all three, `client()` returns the `ClientSettings` for a Kafka client, `faults()` injects errors (`Faults`), and the argument
+`security` turns on TLS, SASL and ACLs (`Security`). Each class is imported on first use. The pytest fixtures are in
+`pytest_tinykraft`.
 """
 
 import importlib

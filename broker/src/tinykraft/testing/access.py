@@ -1,6 +1,6 @@
-"""What a broker and a cluster have in common: the settings of their clients, and the rights of their users.
+"""The methods that test brokers and clusters share: client settings, and granting and revoking ACLs.
 
-A change of ACLs returns when every live broker has it, so that the test's next request meets it.
+A change of ACLs returns only when every live broker has applied it, so it holds for the test's next request.
 """
 
 import time
@@ -20,12 +20,16 @@ from tinykraft.testing.settings import CLIENT_ID
 
 TIMEOUT_S = 60.0
 POLL_S = 0.01
-# A controller takes 10,000 records in one step.
+# A controller accepts at most 10,000 records for one request.
 ACLS_PER_REQUEST = 1000
 
 
 class Access(ABC):
-    """`security`: a `Security`, whose files are made in `directory`, or `Credentials` that somebody else has made."""
+    """The base class of `BrokerThread`, `BrokerProcess` and `Cluster`.
+
+    `security` is a `Security`, whose certificates are created in `directory`, or existing `Credentials`, or None for plaintext.
+    Without it, the methods for users and their rights raise ValueError.
+    """
 
     def __init__(self, security: Security | Credentials | None, directory: Path) -> None:
         self._files_directory = directory
@@ -37,18 +41,27 @@ class Access(ABC):
     def bootstrap_servers(self) -> str: ...
 
     def client(self, user: str = ADMIN, *, password: str | None = None) -> ClientSettings:
-        """The settings of a user's clients. With a `password`, which may be wrong, the user need not exist."""
+        """Return the settings with which a user's clients connect; by default, those of the super user `admin`.
+
+        Raises ValueError for an unknown user, unless a `password` is given. That may be wrong, to test a failed login.
+        """
         if self.credentials is None and user == ADMIN and password is None:
             return ClientSettings(self.bootstrap_servers, self._files_directory)
         return self._secured().client(self.bootstrap_servers, user, password)
 
     def grant(self, user: str, *rights: str) -> None:
-        """`grant("alice", "read topic orders", "read group billing")`; see `testing.rights`."""
+        """Give a user rights, as in `grant("alice", "read topic orders", "read group billing")`.
+
+        `tinykraft.testing.rights` describes the syntax. Raises ValueError for an unknown user or a malformed right.
+        """
         self._secured().security.check_user(user)
         self.change_acls(add=acls_of(user, rights))
 
     def revoke(self, user: str, *rights: str) -> None:
-        """Take back rights as they were given; all of the user's if none is named. LookupError for one that it has not."""
+        """Take back rights, worded as they were granted, or all of the user's rights if none is named.
+
+        Raises LookupError if the user does not have one of them.
+        """
         self._secured().security.check_user(user)
         held, named = {acl for acl in self.acls() if acl.principal == f"User:{user}"}, set(acls_of(user, rights))
         if not named <= held:
@@ -56,11 +69,12 @@ class Access(ABC):
         self.change_acls(remove=named if rights else held)
 
     def acls(self) -> set[Acl]:
+        """Return all ACLs of the cluster."""
         with self._connect() as connections:
             return set(describe_acls(connections.any()))
 
     def change_acls(self, add: Iterable[Acl] = (), remove: Iterable[Acl] = ()) -> None:
-        """TimeoutError when a broker does not learn of it."""
+        """Delete and create ACLs, and wait until every live broker has the change. Raises TimeoutError if one does not."""
         added, removed = sorted(set(add)), sorted(set(remove))
         if not added and not removed:
             return
@@ -75,7 +89,7 @@ class Access(ABC):
                 time.sleep(POLL_S)
 
     def _grant_first_rights(self) -> None:
-        """Once: a later start does not bring back what the test has revoked."""
+        """Create the ACLs of `Security(users=...)`, only once, so that a restart does not restore what the test revoked."""
         self.change_acls(add=self._first_acls)
         self._first_acls = []
 
@@ -91,6 +105,6 @@ class Access(ABC):
 def _is_known(connections: Connections, present: Collection[Acl], absent: Collection[Acl]) -> bool:
     try:
         known = [set(describe_acls(connections.node(node_id))) for node_id in connections.node_ids()]
-    except Unavailable:  # For a moment after a kill, the others still name the dead one.
+    except Unavailable:  # For a moment after a kill, the metadata still lists the dead broker.
         return False
     return all(acls.issuperset(present) and acls.isdisjoint(absent) for acls in known)

@@ -1,4 +1,4 @@
-"""The settings with which one user reaches brokers, in the spelling of each client library."""
+"""Provides the settings with which one user connects to test brokers, in the format of each client library."""
 
 import hashlib
 from dataclasses import dataclass, field
@@ -19,7 +19,10 @@ SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
 
 @dataclass(frozen=True)
 class ClientSettings:
-    """What `client()` of a broker or a cluster gives. Each property is a new dict. `directory` is for `properties_file`."""
+    """The connection settings of one user, as `client()` of a broker or a cluster returns them.
+
+    Each dict property returns a new dict, which the caller may change. `properties_file` is written to `directory`.
+    """
 
     bootstrap_servers: str
     directory: Path
@@ -32,7 +35,7 @@ class ClientSettings:
 
     @property
     def confluent_kafka(self) -> dict[str, Any]:
-        """`Producer(settings.confluent_kafka)`; also for other clients on librdkafka."""
+        """The configuration for confluent-kafka and other librdkafka clients: `Producer(settings.confluent_kafka)`."""
         login = {"sasl.mechanism": self.mechanism, "sasl.username": self.user, "sasl.password": self.password}
         return _given(
             {"bootstrap.servers": self.bootstrap_servers, "security.protocol": self.protocol}
@@ -42,12 +45,12 @@ class ClientSettings:
 
     @property
     def kafka_python(self) -> dict[str, Any]:
-        """`KafkaProducer(**settings.kafka_python)`."""
+        """The keyword arguments for kafka-python: `KafkaProducer(**settings.kafka_python)`."""
         return self._keywords() | _given(self._files("ssl_cafile", "ssl_certfile", "ssl_keyfile"))
 
     @property
     def aiokafka(self) -> dict[str, Any]:
-        """`AIOKafkaProducer(**settings.aiokafka)`."""
+        """The keyword arguments for aiokafka: `AIOKafkaProducer(**settings.aiokafka)`."""
         context = self.for_tinykraft.tls
         return self._keywords() | ({} if context is None else {"ssl_context": context})
 
@@ -64,7 +67,7 @@ class ClientSettings:
 
     @property
     def properties_file(self) -> Path:
-        """`java` as a file, for `--command-config` of Kafka's tools and of `tinykraft`."""
+        """The path of a file with the `java` properties, for `--command-config` of Kafka's tools and of `tinykraft`."""
         text = render_properties(self.java).encode()
         # Named by its content: a file with a wrong password must not replace the one with the right password.
         path = self.directory / f"client-{hashlib.sha256(text).hexdigest()[:12]}.properties"
@@ -75,7 +78,7 @@ class ClientSettings:
 
     @property
     def for_tinykraft(self) -> ClientSecurity:
-        """For the client of `tinykraft_wire`."""
+        """The security settings for the client in `tinykraft_wire`."""
         return ClientSecurity.of(self.java)
 
     def _keywords(self) -> dict[str, Any]:
@@ -90,7 +93,7 @@ class ClientSettings:
 
 
 def login_module(mechanism: str, options: dict[str, str]) -> str:
-    """A value of `sasl.jaas.config`."""
+    """Return the value of `sasl.jaas.config` for a SASL mechanism, with these options of its login module."""
     return render_module(PLAIN_MODULE if mechanism == PLAIN else SCRAM_MODULE, options)
 
 

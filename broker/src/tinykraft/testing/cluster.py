@@ -1,7 +1,7 @@
-"""A cluster of real broker processes on one machine, to be broken: killed, paused, cut off, its disks filled, and mended again.
+"""Runs a cluster of real broker processes on one machine, which a test can kill, pause, partition or run out of disk space.
 
-Every broker is a process of its own with its own directory. With `partitionable` each pair of brokers talks through proxies of
-this process (`testing.proxies`), so that their network can be cut in one direction or both. Clients connect directly.
+Every broker is a process with its own directory. With `partitionable`, the brokers talk to each other through proxies in this
+process (`testing.proxies`), so that their network can be cut in one direction or both. Clients always connect directly.
 """
 
 import os
@@ -39,20 +39,24 @@ POLL_S = 0.05
 
 
 class _Brokers(dict[int, BrokerProcess]):
-    """By node id. A KeyError says which there are."""
+    """The brokers by node id. The KeyError for an unknown id lists the valid ones."""
 
     def __missing__(self, node_id: object) -> BrokerProcess:
         raise KeyError(f"no broker has the node id {node_id!r}; the brokers are {', '.join(map(str, self))}")
 
 
 class Cluster(Access):
-    """A context manager: entering starts all brokers, leaving stops them.
+    """A cluster of broker processes with the node ids 1 to `brokers`. Entering the context starts them; leaving stops them.
 
-    >>> with Cluster(3) as cluster:
-    ...     print(cluster.bootstrap_servers)
-    ...     cluster.kill(cluster.leader_of("greetings", 0))
+    ```python
+    with Cluster(3) as cluster:
+        print(cluster.bootstrap_servers)
+        cluster.kill(cluster.leader_of("greetings", 0))
+    ```
 
-    `overrides` are settings of every broker. `directory` is kept; without one a temporary directory is used and removed.
+    `overrides` are settings for every broker. By default, topics get up to three replicas and min.insync.replicas is 2 (1 for a
+    single broker). `directory` is kept afterwards; without it, a temporary one is used and removed. `partitionable` enables
+    `partition`, `cut` and `heal`, and `security` secures all listeners.
     """
 
     def __init__(
@@ -88,7 +92,7 @@ class Cluster(Access):
                 security=self.credentials,
             )
 
-    # Making it.
+    # Starting and stopping.
 
     def _settings_of(self, node_id: int, overrides: dict[str, str]) -> dict[str, str]:
         replicas = min(3, len(self.ids))
@@ -121,7 +125,7 @@ class Cluster(Access):
         )
 
     def _controller_port_for(self, node_id: int, target: int) -> int:
-        """Where `node_id` reaches the controller listener of `target`."""
+        """Return the port at which `node_id` reaches the controller listener of `target`, through a proxy if there is one."""
         port = self._controller_ports[target]
         if self._proxies is None or node_id == target:
             return port
@@ -151,66 +155,68 @@ class Cluster(Access):
                 self._temporary.cleanup()
 
     def _all(self, do: Callable[[int], object]) -> None:
-        """For all brokers at the same time."""
+        """Call `do` with each node id, in parallel."""
         with ThreadPoolExecutor(len(self.ids)) as pool:
             for done in [pool.submit(do, one) for one in self.ids]:
                 done.result()
 
     @property
     def bootstrap_servers(self) -> str:
+        """The client listeners of all brokers, as a value for `bootstrap.servers`."""
         return ",".join(f"{HOST}:{self._client_ports[one]}" for one in self.ids)
 
     @property
     def bootstrap_controllers(self) -> str:
-        """The controller listeners, for tools that ask those."""
+        """The controller listeners of all brokers, for tools that connect to the controllers."""
         return ",".join(f"{HOST}:{self._controller_ports[one]}" for one in self.ids)
 
-    # Breaking it.
+    # Injecting failures.
 
     def faults(self) -> Faults:
-        """For a `with` block in which the brokers refuse, delay or drop requests on demand."""
+        """Return a context manager in which the test can make the brokers fail, delay or drop client requests."""
         return self.brokers[self.ids[0]].faults()
 
     def kill(self, *node_ids: int) -> None:
-        """kill -9, all of them at the same moment as far as that goes."""
+        """Kill these brokers with SIGKILL, as nearly at the same moment as possible, and wait until they are gone."""
         for node_id in node_ids:
             os.kill(self.brokers[node_id].pid, signal.SIGKILL)
         for node_id in node_ids:
             self.brokers[node_id].kill()
 
     def stop(self, node_id: int) -> None:
-        """SIGTERM, and wait: leaders move away first."""
+        """Stop a broker with SIGTERM and wait for it. Its controlled shutdown moves its leaderships to other brokers first."""
         self.brokers[node_id].stop()
 
     def start(self, *node_ids: int) -> None:
-        """Start what was killed or stopped, on its directory and ports; returns when they serve."""
+        """Start brokers that were killed or stopped, with their old directories and ports, and wait until they serve."""
         with ThreadPoolExecutor(len(node_ids)) as pool:
             for done in [pool.submit(self.brokers[one].start) for one in node_ids]:
                 done.result()
 
     def restart(self, node_id: int) -> None:
+        """Stop a broker cleanly, and start it again."""
         self.stop(node_id)
         self.start(node_id)
 
     def pause(self, node_id: int) -> None:
-        """SIGSTOP: the process does nothing, and its connections stay."""
+        """Freeze a broker with SIGSTOP. It does nothing until `resume`, but its connections stay open."""
         os.kill(self.brokers[node_id].pid, signal.SIGSTOP)
 
     def resume(self, node_id: int) -> None:
-        """SIGCONT; harmless when it runs, or is not there."""
+        """Continue a paused broker with SIGCONT. This is harmless if it is running or has ended."""
         if self.brokers[node_id].running:
             os.kill(self.brokers[node_id].pid, signal.SIGCONT)
 
     def fill_disk(self, node_id: int) -> None:
-        """The disk of its directory has no room from now on: whatever the broker writes is refused with ENOSPC."""
+        """Simulate a full disk: the broker's writes fail with ENOSPC until `free_disk`."""
         self.brokers[node_id].fill_disk()
 
     def free_disk(self, node_id: int) -> None:
-        """There is room again; harmless when there was."""
+        """Undo `fill_disk`. This is harmless if the disk was not full."""
         self.brokers[node_id].free_disk()
 
     def partition(self, *groups: list[int]) -> None:
-        """Cut the network between groups of brokers, silently, in both directions; needs `partitionable`."""
+        """Silently cut the network between the groups of node ids, in both directions. Needs `partitionable`."""
         for group in groups:
             for other in groups:
                 if group is not other:
@@ -219,17 +225,17 @@ class Cluster(Access):
                             self.cut(source, target)
 
     def cut(self, source: int, target: int) -> None:
-        """What `source` sends to `target` on the connections it opens is lost, and so are the answers; needs `partitionable`."""
+        """Silently block the connections that `source` opens to `target`, responses included. Needs `partitionable`."""
         assert self._proxies is not None, "this cluster is not partitionable"
         self._proxies.cut(source, target)
 
     def heal(self) -> None:
-        """All cuts are mended."""
+        """Undo every `cut` and `partition`. Needs `partitionable`."""
         assert self._proxies is not None, "this cluster is not partitionable"
         self._proxies.heal()
 
     def mend(self) -> None:
-        """Put everything back that was broken: cuts, full disks, brokers that stand still or are gone; until all is in sync."""
+        """Undo all cuts, full disks and pauses, start the brokers that are down, and wait until all replicas are in sync."""
         if self._proxies is not None:
             self.heal()
         for one in self.ids:
@@ -240,15 +246,18 @@ class Cluster(Access):
             self.start(*gone)
         self.wait_until_in_sync()
 
-    # Looking at it.
+    # Inspecting the cluster.
 
     def metadata(self, *topics: str) -> MetadataResponse:
-        """As any broker that answers has it."""
+        """Return any live broker's Metadata response for these topics, or for all topics if none is named."""
         with self._connect() as connections:
             return connections.metadata(list(topics) if topics else None)
 
     def leader_of(self, topic: str, partition: int, timeout_s: float = WAIT_TIMEOUT_S) -> int:
-        """The leader's node id, waiting while there is none. LookupError when there is no such partition either."""
+        """Return the node id of a partition's leader, waiting until it has one.
+
+        After `timeout_s`, raises LookupError if the partition does not exist, and TimeoutError if it has no leader.
+        """
         found: int | None = None
 
         def check() -> bool:
@@ -267,11 +276,12 @@ class Cluster(Access):
         return found
 
     def isr_of(self, topic: str, partition: int) -> list[int]:
+        """Return the sorted node ids of a partition's ISR, or an empty list if the partition does not exist."""
         states = [state for one in self.metadata(topic).topics for state in one.partitions if state.partition_index == partition]
         return sorted(states[0].isr_nodes) if states else []
 
     def wait_until_in_sync(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
-        """Until every replica of every partition is in the ISR."""
+        """Wait until every partition has a leader and all its replicas in the ISR. Raises TimeoutError after `timeout_s`."""
 
         def check() -> bool:
             states = [state for topic in self.metadata().topics for state in topic.partitions]
@@ -280,7 +290,10 @@ class Cluster(Access):
         self._wait(check, "replicas are out of sync", timeout_s)
 
     def controller_id(self) -> int:
-        """The node whose controller is active, waiting while there is none. (Metadata names any broker, as Kafka's does.)"""
+        """Return the node id of the active controller, waiting until there is one. Raises TimeoutError after a minute.
+
+        This uses DescribeQuorum, because a Metadata response names an arbitrary broker as the controller, as in Kafka.
+        """
         found = -1
 
         def check() -> bool:
@@ -292,21 +305,21 @@ class Cluster(Access):
         return found
 
     def transaction_coordinator_of(self, transactional_id: str) -> int:
-        """The node that coordinates a transactional id, waiting while there is none. The id need not have been used yet."""
+        """Return the node id of a transactional id's coordinator, waiting until there is one. The id may still be unused."""
         found = -1
 
         def check() -> bool:
             nonlocal found
             with self._connect() as connections:
                 found = connections.transaction_coordinator(transactional_id).node_id
-            # For a moment after a kill, the others still name the dead one.
+            # For a moment after a kill, the other brokers still name the dead one.
             return self.brokers[found].running
 
         self._wait(check, f"the transactional id {transactional_id!r} has no coordinator")
         return found
 
     def controller_seen_by(self, bootstrap_servers: str) -> int:
-        """Whom the first of these brokers that answers takes for the active controller; -1 for nobody."""
+        """Return the active controller according to the first of these brokers that responds, or -1 if it knows none."""
         topic = TopicData(topic_name=CLUSTER_METADATA, partitions=[PartitionData(partition_index=0)])
         with self._connect(bootstrap_servers) as connections:
             response = connections.any().ask(DescribeQuorumRequest(topics=[topic]), DescribeQuorumResponse)

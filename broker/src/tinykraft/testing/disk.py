@@ -1,10 +1,11 @@
-"""A disk that can be filled while a broker uses it: the real storage, and a switch that a test throws from outside.
+"""Simulates a full disk for a broker process: the real storage, with a switch that a test sets from outside (docs/adr/0013).
 
-Owns: what a full disk is like, as ext4 has it: a file grows to the end of its last block, what goes beyond is cut off again and
-refused with ENOSPC; new files stay empty, there are no new directories; reading, fsync, truncate, rename and remove still work.
-What is freed meanwhile stays taken until the switch is thrown back. The switch is a byte in a file that the broker's process
-has mapped, so it costs a write next to nothing, holds from the next write on, and outlives the process.
-Leaves out: who throws it (`process`). See docs/adr/0013.
+It behaves like a full ext4 file system. A file can grow to the end of its last block; a write beyond that is undone and fails
+with ENOSPC. New files stay empty, and no directory can be created. Reading, fsync, truncate, rename and remove still work, but
+the space that they free is not available until the switch is reset.
+
+The switch is one byte in a file that the broker has memory-mapped. So checking it costs almost nothing, and it applies from the
+next write on and survives a restart. `BrokerProcess.fill_disk` sets it.
 """
 
 import errno
@@ -20,7 +21,7 @@ BLOCK_BYTES = 4096
 
 
 def throw_switch(path: Path, *, full: bool) -> None:
-    """Say in the file at `path`, made when it is absent, whether the disk is full. It is never shorter than its byte."""
+    """Set the switch in the file at `path`, creating it if needed. The file is never truncated, since it may be mapped."""
     path.parent.mkdir(parents=True, exist_ok=True)
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
     try:
@@ -30,7 +31,7 @@ def throw_switch(path: Path, *, full: bool) -> None:
 
 
 class Switch:
-    """The broker's side of it: a file that `throw_switch` has made."""
+    """Reads the switch in a file that `throw_switch` has created, through a memory map."""
 
     def __init__(self, path: str) -> None:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -45,7 +46,7 @@ class Switch:
 
 
 class FillableFile(RealFile):
-    """See the module."""
+    """A real file whose appends fail with ENOSPC beyond its last block while the switch is set."""
 
     __slots__ = ("_switch",)
 
@@ -66,7 +67,7 @@ class FillableFile(RealFile):
 
 
 class FillableStorage(RealStorage):
-    """See the module."""
+    """The real storage, on which writes and new directories fail with ENOSPC while the switch is set."""
 
     def __init__(self, call_soon_threadsafe: Callable[[Callable[[], None]], object], switch: Switch) -> None:
         super().__init__(call_soon_threadsafe)

@@ -1,8 +1,8 @@
-"""Ports for servers that need them in advance, and listen there again after a restart.
+"""Reserves ports for servers that must know theirs in advance, and listen on the same one after a restart.
 
-They lie below the range from which the kernel serves outgoing connections: from there, a port that was free a moment ago may be
-the near end of somebody's connection by the time a server wants it. They belong to the process that was given them until it
-ends: no other test session takes the port of a server that is about to start, or to start again.
+The ports lie below the kernel's ephemeral range, in which an outgoing connection could take a port that was free a moment ago. A
+file lock reserves each for this process until it exits, so no other test run takes the port of a server that is about to start or
+restart.
 """
 
 import errno
@@ -19,17 +19,17 @@ from random import SystemRandom
 from tinykraft.testing.settings import HOST
 
 FIRST_PORT = 15_000
-# Linux says where its own range begins; IANA's dynamic ports are the guess elsewhere.
+# Linux publishes its ephemeral range. On other systems, IANA's dynamic range is assumed.
 OUTGOING = Path("/proc/sys/net/ipv4/ip_local_port_range")
 OUTGOING_BY_DEFAULT = 49_152
-# So many are tried; where there are fewer below the kernel's range, the kernel chooses.
+# How many ports are tried. If there are fewer below the ephemeral range, the kernel chooses instead.
 TRIED = 300
-# Those that this process has: a lock keeps out only others, and a server that is yet to start listens nowhere.
+# The ports that this process has reserved. The lock only excludes other processes, and a server may not be listening yet.
 _own: set[int] = set()
 
 
 def free_ports(count: int) -> list[int]:
-    """`count` different free ports. OSError when there are fewer."""
+    """Reserve and return `count` different free ports. Raises OSError if there are not enough."""
     found: dict[int, None] = {}
     for port in _candidates():
         with suppress(OSError):
@@ -40,9 +40,9 @@ def free_ports(count: int) -> list[int]:
 
 
 def claim(port: int) -> int:
-    """The port, this process's from now on; 0 leaves the choice to the kernel. OSError when somebody has it or listens there."""
+    """Reserve a port for this process and return it; 0 lets the kernel choose. Raises OSError if it is reserved or in use."""
     with socket.socket() as probe:
-        # As a server binds: what is left of the last connections of one that was killed is no obstacle.
+        # Bind as a server does, so that lingering connections of a killed server do not count.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         probe.bind((HOST, port))
         probe.listen()
@@ -56,7 +56,7 @@ def claim(port: int) -> int:
 
 @cache
 def _claims() -> int:
-    """A file with a byte for every port, locked by its owner. Never closed: that would give up all locks of this process."""
+    """Return the lock file, in which each port has one byte. It is never closed, since that would release all our locks."""
     return os.open(Path(tempfile.gettempdir()) / f"tinykraft-ports-{os.getuid()}", os.O_RDWR | os.O_CREAT, 0o600)
 
 

@@ -1,4 +1,4 @@
-"""A broker as a process of its own: started, stopped, killed and started again on the same directory, its disk filled."""
+"""Runs a broker as a child process, which a test can stop, kill, restart on the same directory, or run out of disk space."""
 
 import json
 import os
@@ -18,7 +18,7 @@ from tinykraft.testing.ports import free_ports
 from tinykraft.testing.security import Credentials, Security
 from tinykraft.testing.settings import HOST, SETTINGS_VARIABLE, test_settings
 
-# Variables of the shell that configure a broker: several would get the same.
+# Environment variables that configure a broker. They are not passed on, since every broker would get the same values.
 MEANT_FOR_OTHERS = ("KAFKA_", "CLUSTER_ID", "TINYKRAFT_METRICS")
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 30.0
@@ -26,13 +26,16 @@ LOG_LINES_SHOWN = 40
 
 
 class BrokerProcess(Access):
-    """A context manager: entering starts it, leaving stops it. It also ends when the process that started it is killed.
+    """One broker in a child process. Entering the context starts it; leaving stops it. It also ends if its parent is killed.
 
-    >>> with BrokerProcess() as broker:
-    ...     print(broker.bootstrap_servers)
+    ```python
+    with BrokerProcess() as broker:
+        print(broker.bootstrap_servers)
+    ```
 
-    `directory`: kept, and found again by the next start; without one a temporary directory is used and removed. `port` 0 is any
-    free one. `cluster_id`: of a directory that is formatted now. `faults_directory`: the same for all brokers of a cluster.
+    `overrides` are broker settings. `directory` is kept afterwards, so a later broker finds its data; without it, a temporary one
+    is used and removed. `port` 0 picks a free port. `cluster_id` is used if the directory has to be formatted. All brokers of a
+    cluster must share one `faults_directory`. `security` secures all listeners.
     """
 
     def __init__(
@@ -70,25 +73,31 @@ class BrokerProcess(Access):
 
     @property
     def bootstrap_servers(self) -> str:
+        """The broker's address, as a value for `bootstrap.servers`."""
         return f"{HOST}:{self.port}"
 
     @property
     def settings(self) -> dict[str, str]:
-        """Those of its server.properties, if it had one: Apache Kafka starts with them on this directory as well."""
+        """The broker's settings, as in a server.properties. Apache Kafka can start with them on the same directory."""
         settings = test_settings(self.data, self.port, self._overrides)
         return settings if self.credentials is None else self.credentials.secure(settings)
 
     @property
     def running(self) -> bool:
+        """Whether the process was started and has not ended."""
         return self._process is not None and self._process.poll() is None
 
     @property
     def pid(self) -> int:
+        """The process id. Raises AssertionError if the broker was not started, or was stopped or killed."""
         assert self._process is not None, "the broker is not running"
         return self._process.pid
 
     def start(self) -> "BrokerProcess":
-        """Start, and return when clients are served. A second start finds the same port and directory."""
+        """Start the broker and wait until it serves clients. A restart uses the same port and directory.
+
+        Raises RuntimeError, with the end of the broker's log, if it does not start within a minute.
+        """
         if not self._disk_switch.exists():
             self.free_disk()
         if self.credentials is not None:
@@ -110,7 +119,7 @@ class BrokerProcess(Access):
         return self
 
     def _ready_port(self) -> int:
-        """The port in the line that says the broker is ready."""
+        """Wait for the line that says the broker is ready, and return the port in it."""
         assert self._process is not None
         assert self._process.stdout is not None
         timer = threading.Timer(START_TIMEOUT_S, self._process.kill)
@@ -125,31 +134,31 @@ class BrokerProcess(Access):
         return int(line.split()[1].split(",")[0].rpartition(":")[2])
 
     def log_tail(self) -> str:
-        """The last lines of its log."""
+        """Return the last lines of the broker's log output."""
         return "\n".join(self.log_path.read_text(encoding="utf-8").splitlines()[-LOG_LINES_SHOWN:])
 
     def stop(self) -> None:
-        """SIGTERM, and wait; a broker that does not end in time is an error."""
+        """Stop the broker with SIGTERM and wait. If it takes more than 30 seconds, kill it and raise RuntimeError."""
         self._end(signal.SIGTERM)
 
     def kill(self) -> None:
-        """kill -9: nothing is closed."""
+        """Kill the broker with SIGKILL, so that it closes nothing, and wait until it is gone."""
         self._end(signal.SIGKILL)
 
     def faults(self) -> Faults:
-        """For a `with` block in which the broker refuses, delays or drops requests on demand."""
+        """Return a context manager in which the test can make the broker fail, delay or drop client requests."""
         return Faults(self._faults_directory)
 
     def fill_disk(self) -> None:
-        """From now on the broker's disk has no room (`testing.disk`), also after a start, until `free_disk`."""
+        """Simulate a full disk: the broker's writes fail with ENOSPC, even after a restart, until `free_disk`."""
         throw_switch(self._disk_switch, full=True)
 
     def free_disk(self) -> None:
-        """There is room again; harmless when there was."""
+        """Undo `fill_disk`. This is harmless if the disk was not full."""
         throw_switch(self._disk_switch, full=False)
 
     def mend(self) -> None:
-        """Put back what a test has broken: free its disk, and start it if it has ended."""
+        """Undo what a test has broken: free the disk, and start the broker if it has ended."""
         self.free_disk()
         if not self.running:
             self.start()

@@ -1,6 +1,7 @@
-"""TCP proxies between brokers, one for each direction of each pair, that can be cut: bytes and new connections vanish silently.
+"""Runs TCP proxies between brokers, so that a test can cut the network from one broker to another.
 
-Owns a thread with a loop of its own. A target that is not there is passed on: the connection is closed at once.
+While a route is cut, its data and new connections stall without an error. The proxies run on their own thread and event loop. If
+the target is not listening, the incoming connection is closed at once.
 """
 
 import asyncio
@@ -18,18 +19,18 @@ START_TIMEOUT_S = 10.0
 
 @dataclass
 class _Way:
-    """From one broker to a listener of another."""
+    """The route from one broker to one listener of another."""
 
     source: int
     target: int
     target_port: int
     listening: socket.socket
-    # Cleared while the way is cut.
+    # Cleared while the route is cut.
     open: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 class Proxies:
-    """See the module. All ways are added before `start`."""
+    """The proxies of one cluster. Add all routes before `start`."""
 
     def __init__(self) -> None:
         self._ways: list[_Way] = []
@@ -39,7 +40,7 @@ class Proxies:
         self._thread = threading.Thread(target=lambda: asyncio.run(self._serve()), name="proxies", daemon=True)
 
     def add(self, source: int, target: int, target_port: int) -> int:
-        """The port where `source` reaches that port of `target`."""
+        """Add a proxy through which `source` reaches `target_port` of `target`, and return the proxy's port."""
         listening = socket.create_server((HOST, 0))
         listening.setblocking(False)
         self._ways.append(_Way(source, target, target_port, listening))
@@ -64,7 +65,7 @@ class Proxies:
         self._each(lambda way: way.open.set())
 
     def _each(self, change: Callable[[_Way], object]) -> None:
-        """Change every way on the proxies' own thread, and wait until that is done."""
+        """Apply a change to every route on the proxies' thread, and wait until that is done."""
         done = threading.Event()
 
         def run() -> None:
@@ -113,7 +114,7 @@ class Proxies:
     async def _pump(way: _Way, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(OSError):
             while data := await reader.read(CHUNK_BYTES):
-                # While the way is cut, bytes wait as they would in a sender that retransmits.
+                # While the route is cut, data waits, as it would in a TCP sender that retransmits.
                 await way.open.wait()
                 writer.write(data)
                 await writer.drain()

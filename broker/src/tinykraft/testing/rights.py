@@ -1,4 +1,8 @@
-"""Rights as a test writes them, such as "read, write topic orders", and the ACLs that they stand for."""
+"""Parses rights as a test writes them, such as "read, write topic orders", into ACLs.
+
+The syntax is `[deny] OPERATIONS TYPE NAMES`, with commas between operations and between names. The type is `topic`, `group`,
+`transactional_id`, or `cluster`, which takes no name. A name is literal, a prefix such as `billing-*`, or `*`.
+"""
 
 import re
 from collections.abc import Iterable
@@ -17,7 +21,7 @@ from tinykraft_wire.protocol.acls import (
 )
 
 Named = TypeVar("Named", bound=IntEnum)
-# One text or several; a text may have several rights, between semicolons or on lines of their own.
+# One string or several. A string may hold several rights, separated by semicolons or newlines.
 Rights = str | Iterable[str]
 TYPES = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID, ResourceType.CLUSTER)
 FORM = "write '[deny] OPERATIONS TYPE NAME', as in 'read, write topic orders', 'read group billing-*' or 'describe cluster'"
@@ -25,7 +29,7 @@ _RIGHT = re.compile(r"(?P<deny>deny\s+)?(?P<operations>[\w-]+(?:\s*,\s*[\w-]+)*)
 
 
 def acls_of(user: str, rights: Rights) -> list[Acl]:
-    """ValueError names the right that is not understood."""
+    """Return the ACLs that give `user` these rights. Raises ValueError, which names the right, if one is malformed."""
     texts = [rights] if isinstance(rights, str) else list(rights)
     if not all(isinstance(text, str) for text in texts):
         raise TypeError(f"the rights of {user!r} are texts, not {texts!r}; {FORM}")
@@ -52,7 +56,7 @@ def _acls(principal: str, right: str) -> list[Acl]:
 
 
 def _pattern(kind: ResourceType, name: str) -> tuple[str, PatternType]:
-    """An ACL for a name that no resource has would be stored, and would silently allow nothing."""
+    """Parse a name or prefix. An impossible name is rejected, because its ACL would be stored and silently allow nothing."""
     if name == WILDCARD:
         return name, PatternType.LITERAL
     stem = name.removesuffix(WILDCARD)

@@ -1,7 +1,7 @@
-"""Secured brokers for tests. `Security` says what is wanted; `Credentials` has the certificates, and gives Kafka's settings.
+"""Secures test brokers with TLS, SASL and ACLs. `Security` says what is wanted, and `Credentials` turns it into settings.
 
-Every listener has the one protocol, also between brokers. The quorum logs in with PLAIN where the others use SCRAM, whose users
-are in the quorum's own log. Leaves out: storing the ACLs, which needs a running broker (`access`).
+Every listener uses the same protocol, including those between brokers. The quorum logs in with PLAIN even if the other listeners
+use SCRAM, because SCRAM users are stored in the quorum's own log. `access` creates the ACLs, once the broker runs.
 """
 
 import asyncio
@@ -32,22 +32,26 @@ from tinykraft.testing.rights import Rights, acls_of
 if TYPE_CHECKING:
     from tinykraft.testing.certificates import Certificate
 
-# The super users: one for the test, and one for the brokers among each other.
+# The super users: one for the test, and one with which the brokers connect to each other.
 ADMIN, NODE = "admin", "node"
 PROTOCOLS = ("SASL_SSL", "SSL", "SASL_PLAINTEXT")
 MECHANISMS = ("SCRAM-SHA-512", "SCRAM-SHA-256", PLAIN)
 USERS_BY_DEFAULT = {"alice": "", "bob": ""}
-# What needs no escape as the name of a JAAS option, and in the subject of a certificate.
+# The names that need no escaping in a JAAS option or in the subject of a certificate.
 USER_NAME = re.compile(r"[a-zA-Z0-9._-]{1,64}")
 
 
 class Security:
-    """For `security=` of a broker or a cluster. ValueError for what cannot be had.
+    """Describes how to secure a test broker or cluster; pass it as `security=`. Raises ValueError for invalid arguments.
 
-    >>> Security("SASL_SSL", "SCRAM-SHA-512", users={"shop": "write topic orders", "guest": ""})
+    ```python
+    Security("SASL_SSL", "SCRAM-SHA-512", users={"shop": "write topic orders", "guest": ""})
+    ```
 
-    `protocol` SSL knows users by their certificates, and has no `mechanism`. `users`: each with its rights (`testing.rights`);
-    by default alice and bob, who have none. `admin` may do everything. A password is NAME-secret unless `passwords` has another.
+    `protocol` is SASL_SSL, SASL_PLAINTEXT or SSL. With SSL, users are identified by their certificates; otherwise `mechanism` is
+    SCRAM-SHA-512 (the default), SCRAM-SHA-256 or PLAIN. `users` maps each name to its rights (`tinykraft.testing.rights`), and
+    defaults to alice and bob without any. The super user `admin` always exists. A user's password is `NAME-secret`, unless
+    `passwords` has another.
     """
 
     def __init__(
@@ -72,13 +76,14 @@ class Security:
             self.passwords[user] = password
 
     def check_user(self, user: str) -> None:
+        """Raise ValueError if there is no user with this name."""
         if user not in self.passwords:
             known = ", ".join(name for name in self.passwords if name != NODE)
             raise ValueError(f"there is no user {user!r}, only {known}; name it in Security(users=...)")
 
 
 class Credentials:
-    """A `Security` with its certificates, which are made in `directory`. Many nodes can share it, also Apache Kafka's."""
+    """A `Security` with its certificates, which are created in `directory`. Many nodes can share it, also Apache Kafka's."""
 
     def __init__(self, security: Security, directory: Path | str) -> None:
         if not isinstance(security, Security):
@@ -96,7 +101,7 @@ class Credentials:
                 self._certificates |= {user: authority.issue(user, ()) for user in security.passwords if user != NODE}
 
     def client(self, bootstrap_servers: str, user: str = ADMIN, password: str | None = None) -> ClientSettings:
-        """With a `password`, which may be wrong, the user need not exist."""
+        """Return a user's client settings. Raises ValueError for an unknown user, unless a `password` (even wrong) is given."""
         security = self.security
         if password is None:
             security.check_user(user)
@@ -110,9 +115,9 @@ class Credentials:
         )
 
     def secure(self, settings: Mapping[str, str]) -> dict[str, str]:
-        """The settings of a plain node, with all listeners secured; the one named PLAINTEXT gets the name of the protocol.
+        """Return a plaintext node's settings with all listeners secured. The listener PLAINTEXT is renamed after the protocol.
 
-        What `settings` say about security wins, but `super.users` are added to ours.
+        Security settings that are already in `settings` take precedence, except that `super.users` are merged.
         """
         protocol = self.security.protocol.value
         given = dict(settings)
@@ -153,7 +158,7 @@ class Credentials:
         return found
 
     def scram_users(self) -> list[str]:
-        """The values for `--add-scram` of `kafka-storage.sh format`; salted, since that takes no password with a comma."""
+        """Return the `--add-scram` values for `kafka-storage.sh format`, salted because it takes no comma in a password."""
         if (scram := SCRAMS.get(self.security.mechanism or "")) is None:
             return []
         options = []
@@ -165,7 +170,7 @@ class Credentials:
         return options
 
     def format(self, settings: Mapping[str, str], cluster_id: str | None = None) -> None:
-        """Give a new log directory the SCRAM users. One that has been used keeps those that it has."""
+        """Format a new log directory with the SCRAM users. One that is already formatted keeps the users that it has."""
         if self.security.mechanism not in SCRAMS:
             return
         config, loop = BrokerConfig(SHIPPED | dict(settings)), asyncio.new_event_loop()

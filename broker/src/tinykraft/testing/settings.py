@@ -1,17 +1,17 @@
-"""The settings of a broker in a test: any free port on the loopback, its own directory, no waiting for group members."""
+"""Builds the default settings of a test broker: a loopback port, its own directory, and no initial rebalance delay."""
 
 from collections.abc import Mapping
 from pathlib import Path
 
 HOST = "127.0.0.1"
-# Takes the settings to the process of a broker, as JSON: every user of the machine can read a command line.
+# Passes the settings to a broker process, as JSON. A command line would show the passwords to every user of the machine.
 SETTINGS_VARIABLE = "TINYKRAFT_TESTING_SETTINGS"
-# Of the requests that this package sends.
+# The client id of the requests that this package sends itself.
 CLIENT_ID = "tinykraft.testing"
 
 
 def test_settings(directory: Path, port: int, overrides: Mapping[str, str] | None) -> dict[str, str]:
-    """`port` 0 is any free one. `overrides` win."""
+    """Return the settings of a test broker. `port` 0 picks a free one, and `overrides` take precedence."""
     return {
         "listeners": f"PLAINTEXT://{HOST}:{port},CONTROLLER://{HOST}:0",
         "advertised.listeners": f"PLAINTEXT://{HOST}:{port}",

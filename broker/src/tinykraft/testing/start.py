@@ -1,7 +1,7 @@
-"""`tinykraft start` for a test: what `BrokerProcess` runs. Its disk can be filled, and it ends with the process that started it.
+"""The program that `BrokerProcess` runs: `tinykraft start` with a fillable disk and fault injection, which ends with its parent.
 
-Arguments: the file of the disk's switch, the id of the process that started it, optionally the directory of its faults, then
-those of `tinykraft start`. More of its `--override`s are in `SETTINGS_VARIABLE`.
+Its arguments are the file of the disk's switch, the parent's process id, optionally the faults directory, and then those of
+`tinykraft start`. Further `--override` values come from the environment variable `SETTINGS_VARIABLE`.
 """
 
 import asyncio
@@ -42,10 +42,10 @@ def main(argv: list[str]) -> int:
 
 
 def _end_with(parent: int) -> None:
-    """End this process at once when `parent` has ended, however it ended.
+    """Exit as soon as the process `parent` has ended, however it ended.
 
-    A process whose parent has ended gets another one, on every system. A pipe between the two would stay open in children that
-    the parent forked, and Linux' PR_SET_PDEATHSIG tells of the end of a thread.
+    Polling the parent's id works on every system. A pipe would stay open in other children that the parent has forked, and
+    Linux's PR_SET_PDEATHSIG fires when the parent's thread ends.
     """
     while os.getppid() == parent:
         time.sleep(PARENT_POLL_S)

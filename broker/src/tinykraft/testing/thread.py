@@ -1,4 +1,4 @@
-"""A broker in a thread of this process: quick to start, on a real port, with a real directory."""
+"""Runs a broker on a thread of this process. It starts quickly, and uses a real port and a real directory."""
 
 import asyncio
 import tempfile
@@ -23,10 +23,15 @@ STOP_TIMEOUT_S = 30.0
 
 
 class BrokerThread(Access):
-    """A context manager: entering starts it, leaving stops it.
+    """One broker on a thread of this process. Entering the context starts it; leaving stops it.
 
-    >>> with BrokerThread() as broker:
-    ...     print(broker.bootstrap_servers)
+    ```python
+    with BrokerThread() as broker:
+        print(broker.bootstrap_servers)
+    ```
+
+    `overrides` are broker settings, and `security` secures all listeners. `directory` is kept afterwards; without it, a temporary
+    one is used and removed. To kill or restart a broker, use `BrokerProcess`.
     """
 
     def __init__(
@@ -50,6 +55,7 @@ class BrokerThread(Access):
 
     @property
     def bootstrap_servers(self) -> str:
+        """The broker's address, as a value for `bootstrap.servers`. It is empty until the broker has started."""
         return self._bootstrap_servers
 
     def __enter__(self) -> "BrokerThread":
@@ -79,7 +85,7 @@ class BrokerThread(Access):
             raise self._error
 
     def faults(self) -> Faults:
-        """For a `with` block in which the broker refuses, delays or drops requests on demand."""
+        """Return a context manager in which the test can make the broker fail, delay or drop client requests."""
         return Faults(self._faults_directory)
 
     def _world(self, loop: asyncio.AbstractEventLoop) -> World:

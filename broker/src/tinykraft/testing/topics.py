@@ -1,4 +1,4 @@
-"""A topic for one test: with a name of its own, so that tests can share a broker, or with the name that an application needs."""
+"""Creates topics for tests: with a unique name, so that tests can share a broker, or with the name that an application needs."""
 
 import secrets
 from collections.abc import Mapping
@@ -19,18 +19,18 @@ from tinykraft.testing.settings import CLIENT_ID
 
 TIMEOUT_MS = 30_000
 BY_DEFAULT = -1
-# So many random bytes keep the topics of one test apart that runs again and again on one broker.
+# This many random bytes keep the topics apart when one test runs repeatedly on the same broker.
 SUFFIX_BYTES = 4
-# A client that is still running may create a topic between its deletion and our creation.
+# A client that is still running may auto-create the topic between its deletion and our creation.
 TRIES = 5
 
 
 def create_topic(
     bootstrap_servers: str, prefix: str, partitions: int, settings: Mapping[str, object], security: ClientSecurity = PLAINTEXT
 ) -> str:
-    """Create a topic with the default replication factor, wait until it exists, and return its name.
+    """Create a topic named `prefix` plus a random suffix, with the default replication factor, and return its name.
 
-    `settings` are Kafka's, with `_` for `.`. A refusal is a `tinykraft.cli.failures.Failure` that says why.
+    `settings` are topic configs, in which `_` may stand for `.`. Raises `tinykraft.cli.failures.Failure` if the broker refuses.
     """
     name = f"{prefix}-{secrets.token_hex(SUFFIX_BYTES)}"
     with Connections(bootstrap_servers, CLIENT_ID, security=security) as connections:
@@ -41,7 +41,7 @@ def create_topic(
 def replace_topic(
     bootstrap_servers: str, name: str, partitions: int, settings: Mapping[str, object], security: ClientSecurity = PLAINTEXT
 ) -> None:
-    """As `create_topic`, with exactly this name. A topic that has it is deleted: a client may have made it by asking for it."""
+    """Like `create_topic`, but with exactly this name. An existing topic, which a client may have auto-created, is deleted."""
     with Connections(bootstrap_servers, CLIENT_ID, security=security) as connections:
         for tries_left in reversed(range(TRIES)):
             _delete(connections, name)
@@ -50,7 +50,7 @@ def replace_topic(
 
 
 def delete_topic(bootstrap_servers: str, name: str, security: ClientSecurity = PLAINTEXT) -> None:
-    """Delete it if it exists, with the offsets that groups have in it."""
+    """Delete a topic if it exists, together with the offsets that groups have committed for it."""
     with Connections(bootstrap_servers, CLIENT_ID, security=security) as connections:
         _delete(connections, name)
 

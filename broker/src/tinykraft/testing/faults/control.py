@@ -1,4 +1,4 @@
-"""The test's side of faults on demand: `Faults`, which `faults()` of a broker or a cluster gives. It checks what it is told."""
+"""The test's side of fault injection: `Faults`, which `faults()` of a broker or a cluster returns."""
 
 import difflib
 import secrets
@@ -28,13 +28,13 @@ from tinykraft.testing.faults.table import (
 WAIT_TIMEOUT_S = 60.0
 POLL_S = 0.01
 DELAY_MAX_S = 3600
-# They prove who the client is, before a request reaches the place where faults happen.
+# Authentication happens before the interceptor sees a request, so these APIs cannot have faults.
 LOGIN_APIS = ("SaslHandshake", "SaslAuthenticate")
 _in_use: set[Path] = set()
 
 
 class Fault:
-    """One fault that was asked for."""
+    """A handle to one injected fault, with which a test can count or await its hits."""
 
     def __init__(self, table: FaultTable, rule: Rule) -> None:
         self._table = table
@@ -42,13 +42,16 @@ class Fault:
 
     @property
     def hits(self) -> int:
-        """How many requests it has happened to."""
+        """The number of requests that this fault has affected so far."""
         with self._table.rules() as rules:
             self._rule = next((rule for rule in rules if rule.id == self._rule.id), self._rule)
         return self._rule.hits
 
     def wait(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
-        """Until it has happened as often as was asked, or once if that has no end. TimeoutError says what arrived instead."""
+        """Wait until the fault has hit `times` requests, or one if `times` is None.
+
+        Raises TimeoutError, which describes the requests that arrived instead, after `timeout_s`.
+        """
         deadline, wanted = time.monotonic() + timeout_s, self._rule.times or 1
         while (hits := self.hits) < wanted:
             if time.monotonic() > deadline:
@@ -62,13 +65,16 @@ class Fault:
 
 
 class Faults:
-    """A context manager: from entering on, the requests of clients are listed; leaving ends all faults.
+    """Injects faults into the requests of clients. Entering the context starts recording requests; leaving ends all faults.
 
-    >>> with broker.faults() as faults:
-    ...     faults.fail("Produce", "NOT_ENOUGH_REPLICAS", times=2, topic="orders")
+    ```python
+    with broker.faults() as faults:
+        faults.fail("Produce", "NOT_ENOUGH_REPLICAS", times=2, topic="orders")
+    ```
 
-    A fault happens to the next `times` requests of its API (None: to all) that name the `topic` and the `group`, and come from
-    the `client_id`, as far as these are given. Of several faults the oldest comes first. Requests of brokers are left alone.
+    A fault hits the next `times` requests of its API, or all if `times` is None. `topic`, `group` and `client_id` restrict it to
+    matching requests. If several faults match, the oldest applies. Requests between brokers are never affected. An unknown API or
+    error, or a filter that the API cannot match, raises ValueError.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -100,7 +106,10 @@ class Faults:
         client_id: str | None = None,
         group: str | None = None,
     ) -> Fault:
-        """Answer with an error, by Kafka's name or number for it; the request has no effect. Its other topics are served."""
+        """Fail requests with an error, given by Kafka's name or number, without executing them.
+
+        With `topic`, a request that has a result for each topic, such as Produce or Fetch, is still served for its other topics.
+        """
         return self._add(Rule(_api(api), topic, client_id, group, action=FAIL, argument=_error(error), times=times))
 
     def delay(
@@ -113,7 +122,7 @@ class Faults:
         client_id: str | None = None,
         group: str | None = None,
     ) -> Fault:
-        """The request takes effect, and its response is this much late; so are the later ones of its connection."""
+        """Execute requests, but delay their responses by `seconds` (at most 3600), and so all later ones of the connection."""
         if not 0 <= seconds <= DELAY_MAX_S:
             raise ValueError(f"a delay is 0 to {DELAY_MAX_S} seconds, not {seconds!r}")
         return self._add(Rule(_api(api), topic, client_id, group, action=DELAY, argument=round(seconds * 1000), times=times))
@@ -128,20 +137,20 @@ class Faults:
         client_id: str | None = None,
         group: str | None = None,
     ) -> Fault:
-        """Drop the connection "before" the request takes effect, or "after" it, in place of the response."""
+        """Close the connection instead of responding: "before" the request is executed, or "after" it."""
         if when not in ("before", "after"):
             raise ValueError(f"disconnect 'before' or 'after' the request takes effect, not {when!r}")
         action = DISCONNECT_BEFORE if when == "before" else DISCONNECT_AFTER
         return self._add(Rule(_api(api), topic, client_id, group, action=action, times=times))
 
     def rebalance(self, group: str) -> Fault:
-        """Make a consumer group rebalance, with the next heartbeat of one of its members."""
+        """Make a consumer group rebalance at the next heartbeat of one of its members."""
         if not isinstance(group, str):
             raise TypeError(f"rebalance takes the group.id, not {group!r}")
         return self._add(Rule("Heartbeat", group=group, action=REBALANCE))
 
     def clear(self) -> None:
-        """End all faults; delayed responses are sent. Requests are still listed."""
+        """End all faults and release the delayed responses. Requests are still recorded."""
         with self._table.rules() as rules:
             for rule in rules:
                 rule.is_cleared = True
@@ -149,7 +158,7 @@ class Faults:
     def requests(
         self, api: str | None = None, *, topic: str | None = None, client_id: str | None = None, group: str | None = None
     ) -> list[SeenRequest]:
-        """The requests that have arrived, oldest first."""
+        """Return the recorded client requests that match all given filters, oldest first."""
         selector = Selector(None if api is None else _api(api), topic, client_id, group)
         return [request for request in self._table.requests() if selector.selects(request)]
 
@@ -169,7 +178,7 @@ class Faults:
 
 
 def _check_named(rule: Rule) -> None:
-    """A fault that can never happen would let a test pass without it."""
+    """Reject a filter that the API's requests cannot match, since the test would then pass without its fault."""
     fields = {field.name for api in served_on(BROKER) if api.title == rule.api for field in api.request.FIELDS}
     for name, places in (("topic", TOPIC_ARRAYS), ("group", GROUP_FIELDS)):
         if getattr(rule, name) is not None and fields.isdisjoint(places):
@@ -192,7 +201,7 @@ def _error(error: str | int) -> int:
 
 
 def _spelled(name: str, known: Iterable[str], what: str) -> str:
-    """`name` as it is among the `known`, whatever its case and underscores."""
+    """Return the name in `known` that equals `name` apart from case and underscores. Raises ValueError if none does."""
     names = {one.replace("_", "").lower(): one for one in known}
     key = str(name).replace("_", "").lower()
     if key not in names:

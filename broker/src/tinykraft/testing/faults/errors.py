@@ -1,6 +1,6 @@
-"""The response that refuses a request of any API with one error code. Source: ``AbstractRequest.getErrorResponse``.
+"""Builds the error response to a request of any API, as Kafka's ``AbstractRequest.getErrorResponse`` does.
 
-A response mirrors its request: an element for each topic, partition or group that was named, with its name and the code.
+The response mirrors the request: it has an element with the error code for each topic, partition or group that was named.
 """
 
 import importlib
@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.types import Field
 
 MESSAGE = "a fault that the test has asked for"
 CODES = ("error_code", "partition_error_code")
-# For an array of a response: those of the request that it may mirror, after the one of the same name.
+# For each array of a response, the request arrays that it may mirror, besides the one with the same name.
 MIRRORED = {
     "responses": ("topic_data", "topics", "topic_names", "resources"),
     "results": ("resources", "groups_names", "creations", "feature_updates", "users", "deletions", "upsertions", "topics"),
@@ -28,24 +28,24 @@ MIRRORED = {
     "replica_election_results": ("topic_partitions",),
     "partition_result": ("partitions",),
 }
-# The fields that say what an element is about. An element of a request that is a plain value gives the first of them.
+# The fields that identify an element. If the request's element is a plain value, it goes into the first of them.
 NAMES = (
     *("name", "topic", "topic_name", "topic_id", "index", "partition", "partition_index", "partition_id", "group_id", "key"),
     *("transactional_id", "resource_type", "resource_name", "feature", "user", "member_id"),
 )
-# What a request calls them, where it differs.
+# The request's name for such a field, where it differs.
 RENAMED = {"partition_index": "partition", "user": "name"}
-# Responses whose topics have all errors but these.
+# Responses that use their top-level error code only for these errors, and report all others per topic.
 OF_THE_WHOLE = {
     "FetchResponse": (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
     "MetadataResponse": (ErrorCode.REBOOTSTRAP_REQUIRED,),
 }
-# What a broker does not know after an error, where the protocol's default is 0.
+# Fields that a broker sets to -1 after an error, although their default is 0.
 UNKNOWN = {"base_offset": -1, "high_watermark": -1, "committed_offset": -1, "low_watermark": -1, "node_id": -1, "port": -1}
 
 
 def error_response(request: Request, version: int, code: ErrorCode) -> Response:
-    """See the module."""
+    """Return the response, in this API version, that fails the request and every item in it with `code`."""
     module, name = importlib.import_module(type(request).__module__), type(request).__name__.removesuffix("Request") + "Response"
     response: Any = _mirror(getattr(module, name), request, version, code)
     if name in OF_THE_WHOLE and code not in OF_THE_WHOLE[name]:
@@ -55,7 +55,7 @@ def error_response(request: Request, version: int, code: ErrorCode) -> Response:
 
 
 def has_error(part: Struct) -> bool:
-    """False for a response that has no place for one, since its request names nothing."""
+    """Return whether a response has an error code anywhere. It may have no place for one if its request names nothing."""
     elements = (one for field in part.FIELDS if _has_structs(field) for one in getattr(part, field.name) or ())
     return any(getattr(part, name, 0) for name in CODES) or any(map(has_error, elements))
 
@@ -82,7 +82,7 @@ def _mirror(cls: type[Struct], asked: Any, version: int, code: ErrorCode) -> Str
 
 
 def _mirrored(field: Field, asked: Any) -> Iterator[Any]:
-    # Settings in a request are no question that the response answers.
+    # The configs in a request are input, which the response does not mirror.
     for name in (field.name, *MIRRORED.get(field.name, ())) if field.name != "configs" else ():
         yield from getattr(asked, name, None) or ()
 

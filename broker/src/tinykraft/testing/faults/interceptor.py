@@ -1,4 +1,4 @@
-"""The broker's side of faults on demand: it stands before every handler of a broker that `tinykraft.testing` has started."""
+"""The broker's side of fault injection. It wraps every request handler of a broker that `tinykraft.testing` has started."""
 
 import contextlib
 import copy
@@ -31,7 +31,7 @@ REASON = "the test has asked for it"
 # How soon a delayed response is sent after its fault was cleared.
 POLL_MS = 50
 RESPONSE_TOPIC_ARRAYS = ("responses", "topics", "results")
-# They answer each topic by itself. Of other requests all topics are refused, if any is.
+# These APIs have a result for each topic, so a fault can fail one topic. Other requests fail for all their topics.
 BY_TOPIC = (
     *(ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.LIST_OFFSETS, ApiKey.METADATA, ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT),
     *(ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS, ApiKey.DELETE_RECORDS),
@@ -40,7 +40,7 @@ NO_FETCH_SESSION = -1
 
 
 class Interceptor:
-    """A `World.intercept`, for the faults in `directory`."""
+    """The `World.intercept` hook that applies the faults in `directory`. It does nothing while they are switched off."""
 
     def __init__(self, directory: Path) -> None:
         self._table = FaultTable(directory)
@@ -52,7 +52,7 @@ class Interceptor:
 
 
 class _Call:
-    """One request, while a test watches."""
+    """The handling of one request while fault injection is on."""
 
     def __init__(
         self,
@@ -70,7 +70,7 @@ class _Call:
         self._close = partial(close, REASON)
         self._request, self._context, self._broker = request, context, broker
         self._respond = self._context.respond
-        # With acks=0.
+        # A Produce request with acks=0 gets no response.
         self._is_unanswered = api.key == ApiKey.PRODUCE and self._request.acks == 0
 
     def run(self) -> Any:
@@ -101,17 +101,17 @@ class _Call:
             self._rebalance()
         return self._handle()
 
-    # Which request it is.
+    # Classifying the request.
 
     def _is_of_client(self) -> bool:
-        """Brokers, and what `tinykraft.testing` asks for itself, are left alone."""
+        """Return False for the requests of brokers and of `tinykraft.testing` itself, which get no faults."""
         client_id, name = self._context.client_id, self._context.listener_name
         brokers = self._broker.metadata.image.brokers
         is_broker = any(f"{client_id}-".startswith(f"broker-{node_id}-") for node_id in brokers)
         return not (is_broker or client_id == CLIENT_ID or name in self._broker.config.controller_listener_names)
 
     def _needs_whole_fetches(self) -> bool:
-        """A fetch in a session leaves its topics out. So while a fault waits for one, no session is granted."""
+        """Return whether a Fetch fault is pending. Fetch sessions are then refused, as incremental fetches omit their topics."""
         with self._table.rules() as rules:
             return any(
                 rule.is_due and rule.api == self._api.title and rule.client_id in (None, self._context.client_id)
@@ -143,14 +143,14 @@ class _Call:
         return name
 
     def _applies(self, rule: Rule) -> bool:
-        """Whether the client would notice."""
+        """Return whether the fault would have an effect that the client notices."""
         if rule.action == FAIL:
             return has_error(error_response(self._request, self._context.api_version, ErrorCode(rule.argument)))
         if rule.action == REBALANCE and self._api.key == ApiKey.CONSUMER_GROUP_HEARTBEAT:
             return self._has_settled_owner()
         return not (rule.action == DELAY and self._is_unanswered)
 
-    # What is done to it.
+    # Applying the fault.
 
     def _fail(self, rule: Rule) -> Any:
         refused, served = copy.copy(self._request), False
@@ -196,7 +196,7 @@ class _Call:
                 coordinator.consumers.refresh(coordinator.consumers.find(group_id), new_epoch=True)
 
     def _has_settled_owner(self) -> bool:
-        """Whether this is a plain heartbeat of a member that has reached its target, and has partitions to lose."""
+        """Return whether this is a plain heartbeat of a member that has reached its target and has partitions to lose."""
         request = self._request
         try:
             group = self._broker.groups.runtime.find(request.group_id).consumers.find(request.group_id)
@@ -207,12 +207,12 @@ class _Call:
         return is_plain and member.is_reconciled_to(group.epoch) and bool(member.assigned)
 
     def _handle_with_empty_target(self) -> Any:
-        """The member is told to give up its partitions. The group is one epoch further, so the assignor hands them out again."""
+        """Make the member revoke its partitions. The group's epoch is ahead of the empty target, so they are assigned again."""
         consumers = self._broker.groups.runtime.find(self._request.group_id).consumers
         group = consumers.find(self._request.group_id)
         target = [group.target_record(self._request.member_id, {}), group.target_epoch_record(group.epoch + 1, 0)]
         consumers.shard.journal.write([group.epoch_record(group.epoch + 2, group.metadata_hash), *target])
-        # Not within this heartbeat, or the member would never learn of the empty target.
+        # Suppress the assignor during this heartbeat, or the member would never see the empty target.
         group.is_assigning = True
         try:
             return self._handle()

@@ -1,7 +1,7 @@
-"""The files that a test shares with its brokers: the faults that are due, and the requests that have arrived.
+"""Keeps the injected faults and the recorded requests in files that a test shares with its brokers.
 
-All brokers of a cluster use the same ones, under a lock, so "the next two requests" are two in the whole cluster, whichever
-broker is killed meanwhile. A broker looks at them only while the switch is on. Bound: `REQUESTS_BYTES_MAX`.
+All brokers of a cluster use the same files under a lock, so "the next two requests" means two in the whole cluster, even if a
+broker is killed meanwhile. A broker reads them only while the switch is on. `REQUESTS_BYTES_MAX` limits the recording.
 """
 
 import fcntl
@@ -30,7 +30,10 @@ REQUESTS_BYTES_MAX = 64 * 1024 * 1024
 
 @dataclass
 class SeenRequest:
-    """A request of a client. `api` is Kafka's name for it; `fault` is what was done to it, if anything; `time` as `time.time`."""
+    """A recorded client request.
+
+    `api` is Kafka's name of the API, `fault` is the action that was applied, if any, and `time` is in seconds, like `time.time`.
+    """
 
     api: str
     version: int
@@ -45,7 +48,7 @@ class SeenRequest:
 
 @dataclass
 class Selector:
-    """Which requests are meant; None is any."""
+    """A filter for requests. A field that is None matches anything."""
 
     api: str | None = None
     topic: str | None = None
@@ -63,7 +66,7 @@ class Selector:
 
 @dataclass
 class Rule(Selector):
-    """A fault. `argument`: the error code of FAIL, the milliseconds of DELAY. `times`: None for every request."""
+    """An injected fault. `argument` is the error code of FAIL or the milliseconds of DELAY; `times` None means no limit."""
 
     id: str = ""
     action: str = FAIL
@@ -77,24 +80,24 @@ class Rule(Selector):
         return not self.is_cleared and (self.times is None or self.hits < self.times)
 
     def selects(self, request: SeenRequest) -> bool:
-        """A rebalance is for the heartbeats of both protocols."""
+        """Return whether the rule matches the request. A rebalance matches the heartbeats of both group protocols."""
         if self.action == REBALANCE and request.api == "ConsumerGroupHeartbeat":
             return self.group in request.groups
         return super().selects(request)
 
 
 class FaultTable:
-    """See the module. `directory` is made when it is absent."""
+    """The shared files of fault injection in `directory`, which is created if it does not exist."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self._switch_path, self._rules_path, self._requests_path = (directory / name for name in ("on", "rules", "requests"))
         directory.mkdir(parents=True, exist_ok=True)
-        # Not by writing its byte: another broker, or the test, may have been first.
+        # Create the switch without writing its byte: another broker, or the test, may already have set it.
         with self._switch_path.open("ab") as file:
             file.truncate(1)
         self._switch = Switch(str(self._switch_path))
-        # Rules and requests, once the switch was turned off here: the files may be gone, or belong to the next test.
+        # A copy of the rules and requests from when the switch was turned off. The files may be gone, or the next test's.
         self._kept: tuple[list[Rule], bytes] | None = None
 
     @property
@@ -102,7 +105,7 @@ class FaultTable:
         return self._switch.full
 
     def switch(self, *, on: bool) -> None:
-        """Turning it on forgets the rules and requests of before. Turning it off keeps them, for this object alone."""
+        """Turn fault injection on, which clears the rules and requests, or off, which keeps a copy in this object."""
         self._kept = None
         with self.rules() as rules:
             if on:
@@ -113,7 +116,7 @@ class FaultTable:
 
     @contextmanager
     def rules(self) -> Iterator[list[Rule]]:
-        """The rules, oldest first, under the lock; changes are kept."""
+        """Lock the table and yield its rules, oldest first. Changes to them are written back."""
         if self._kept is not None:
             yield self._kept[0]
             return
@@ -123,13 +126,13 @@ class FaultTable:
             rules = [Rule(**fields) for fields in json.loads(before)]
             yield rules
             if (after := json.dumps([asdict(rule) for rule in rules])) != before:
-                # Whole or not at all: this process may be killed.
+                # Replace the file atomically, because this process may be killed.
                 new = self._rules_path.with_suffix(".new")
                 new.write_text(after, "utf-8")
                 new.replace(self._rules_path)
 
     def arrived(self, request: SeenRequest, applies: Callable[[Rule], bool]) -> Rule | None:
-        """Note a request, and return the oldest rule that is due for it and `applies`; that counts as a hit."""
+        """Record a request. Return the oldest active rule that matches it and `applies`, and count that as a hit."""
         with self.rules() as rules:
             rule = next((rule for rule in rules if rule.is_due and rule.selects(request) and applies(rule)), None)
             if rule is not None:
@@ -141,7 +144,7 @@ class FaultTable:
         return rule
 
     def requests(self) -> list[SeenRequest]:
-        """In the order of their arrival. OverflowError when some are missing."""
+        """Return the recorded requests in order of arrival. Raises OverflowError if the recording has reached its limit."""
         with self.rules():
             lines = self._requests_path.read_bytes() if self._kept is None else self._kept[1]
         if len(lines) >= REQUESTS_BYTES_MAX:
