@@ -26,7 +26,7 @@ MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.common.CommonMiddleware",
 ]
-# Of `manage.py check --deploy`. Answers are JSON for programs with a token: there is no page to be framed (W002) and no cookie
+# Of `manage.py check --deploy`. Responses are JSON for programs with a token: no page to be framed (W002) and no cookie
 # whose form could be forged (W003). HTTPS, with what it asks of browsers, is the business of a proxy (W004, W008).
 SILENCED_SYSTEM_CHECKS = ["security.W002", "security.W003", "security.W004", "security.W008"]
 TEMPLATES: list[dict[str, Any]] = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True}]
@@ -46,7 +46,7 @@ DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 REST_FRAMEWORK: dict[str, Any] = {
     "DEFAULT_RENDERER_CLASSES": ["rest_framework.renderers.JSONRenderer"],
     "DEFAULT_PARSER_CLASSES": ["servicekit.rest.parsing.StrictJsonParser"],
-    # Answers have one format; a parameter of this name is none of ours.
+    # Responses have one format; a parameter of this name is none of ours.
     "URL_FORMAT_OVERRIDE": None,
     "DEFAULT_AUTHENTICATION_CLASSES": ["servicekit.rest.identity.TokenAuthentication"],
     "DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticatedOrReadOnly"],

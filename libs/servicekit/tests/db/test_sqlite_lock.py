@@ -63,7 +63,7 @@ def test_the_wait_has_a_bound_and_nobody_joins_a_queue_that_is_stuck(queue: Path
     monkeypatch.setattr(sqlite_lock, "WAIT_SECONDS", 0.2)
 
     def waiters() -> int:
-        return sum(thread.name == "sqlite turn" for thread in threading.enumerate())
+        return sum(thread.name == "sqlite write lock" for thread in threading.enumerate())
 
     with queue.open("a") as suspended:
         fcntl.flock(suspended, fcntl.LOCK_EX)
@@ -73,7 +73,7 @@ def test_the_wait_has_a_bound_and_nobody_joins_a_queue_that_is_stuck(queue: Path
                 pass
         assert 0.2 <= time.monotonic() - began < 100 * 0.2 / 2
         assert waiters() == 1
-    wait_until(lambda: waiters() == 0, "the turn that came too late to be given up")
+    wait_until(lambda: waiters() == 0, "the lock that came too late to be given up")
     assert not is_taken(queue)
     with write_lock():
         assert is_taken(queue)

@@ -48,7 +48,7 @@ def configured() -> dict[str, list[Rate]]:
 
 
 def _parse(text: str) -> dict[str, list[Rate]]:
-    """ValueError."""
+    """Parse `name=rates` pairs. Raises ValueError if the text is malformed."""
     before, *parts = re.split(r"([a-z-]+)\s*=", text.lower())
     if before.strip():
         raise ValueError(text)
@@ -56,7 +56,7 @@ def _parse(text: str) -> dict[str, list[Rate]]:
 
 
 def _rates(words: list[str]) -> list[Rate]:
-    """ValueError."""
+    """Parse the rates of one name. Raises ValueError if one is malformed or out of range."""
     if words == [OFF]:
         return []
     matches = [_RATE.fullmatch(word) for word in words]

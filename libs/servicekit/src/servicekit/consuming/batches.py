@@ -1,7 +1,7 @@
-"""Several records in one transaction, for projections whose transactions are costly: those in a database.
+"""Applies several records in one transaction, for projections in a database, where each commit is expensive.
 
-A batch is only a short cut. It has the ordinary records at the beginning of what was read; the caller takes the others one by
-one, and all of them when the batch fails, so that only the record at fault becomes a dead letter.
+A batch is only a fast path. It covers the ordinary records at the beginning of a poll, and the caller handles the rest one by
+one. If the batch fails, the caller handles all records one by one, so that only the one at fault becomes a dead letter.
 """
 
 import logging
@@ -21,17 +21,23 @@ log = logging.getLogger(__name__)
 
 @runtime_checkable
 class TakesBatches(Protocol):
-    """A `servicekit.consuming.runner.Projection` that can do more in one transaction."""
+    """An optional interface of a `Projection` that can apply several events in one transaction."""
 
     types: Container[str]
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
-        """Apply the events in their order, and take one step in each partition: all or nothing. PositionMoved, DependencyDown."""
+        """Apply the events in their order, and take one step in each partition, all in one transaction.
+
+        Raises PositionMoved and DependencyDown as `Projection.apply` does.
+        """
 
 
 @dataclass
 class Batch:
-    """The first records of a read. `positions`: behind them. `skipped`: those of types that the projection does not handle."""
+    """The leading records of a poll.
+
+    `positions` has the positions after them, and `skipped` has the records whose types the projection does not handle.
+    """
 
     positions: dict[Partition, int] = field(default_factory=dict)
     envelopes: list[Envelope] = field(default_factory=list)
@@ -42,7 +48,10 @@ class Batch:
 
 
 def apply_batch(projection: object, messages: Sequence[Message], positions: Mapping[Partition, int]) -> Batch:
-    """What has taken effect; nothing unless the projection `TakesBatches`. PositionMoved, DependencyDown."""
+    """Apply the leading records together, and return them. The batch is empty if the projection takes none, or if it failed.
+
+    Raises PositionMoved or DependencyDown if the projection does.
+    """
     if len(messages) < 2 or not isinstance(projection, TakesBatches):
         return Batch()
     batch = _ordinary(messages, positions, projection.types)
@@ -61,7 +70,7 @@ def apply_batch(projection: object, messages: Sequence[Message], positions: Mapp
 
 
 def _ordinary(messages: Sequence[Message], positions: Mapping[Partition, int], types: Container[str]) -> Batch:
-    """Up to the first that is no record, is not at the expected offset, or cannot be read."""
+    """Collect records up to the first message that is an error, has an unexpected offset, or cannot be decoded."""
     batch = Batch()
     for message in messages:
         partition = (str(message.topic()), int(message.partition() or 0))

@@ -1,12 +1,16 @@
-"""Comparing a projection with its origins, and repairing what differs.
+"""Reconciles a projection with the services that own its data (anti-entropy), and repairs what differs.
 
-Each document is compared part by part with the origins' data; missing documents are found through the list of the first origin.
-A run compares at most PAGES_MAX pages, and the next one continues where it stopped.
+A round has two phases. First each stored document is compared, part by part, with the data of its owning services. Then the list
+of the first owning service is paged through, to find missing documents. A run handles at most PAGES_MAX pages, and the next run
+continues where it stopped.
 
-Invariants: a document is read before its origins are asked, so the origin is never older, unless the document is wrong. A part is
-replaced only if it has not changed since the comparison: an event that arrives meanwhile wins. A part that is merely older than
-its origin is left to the events, and counts as a difference if it is still older when the consumer has read the log to its end.
-Nothing is repaired from an origin whose database was lost. Concurrent runs do no harm.
+Events keep arriving meanwhile, and runs may overlap. These rules make that safe:
+
+- A document is read before the owning services are queried, so their data is never older unless the document is wrong.
+- A part is replaced only if it has not changed since it was compared, so an event that arrives meanwhile wins.
+- A part that is merely older than the owner's data is left to the events. It is repaired only if it is still older when the
+  consumer has read the log to its end.
+- Nothing is repaired from a service that has lost its database.
 """
 
 import itertools
@@ -27,14 +31,14 @@ from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 
 log = logging.getLogger(__name__)
-# One page is one request to each origin.
+# One page is one request to each owning service.
 PAGE_SIZE = 50
-# A round has two pages for each PAGE_SIZE aggregates: one of documents, one of the origin's list.
+# A round has two pages for each PAGE_SIZE aggregates: one of documents, one of the owning service's list.
 PAGES_MAX = 2000
-# How often a page asks Valkey for more. SCAN counts all keys that it passes, also those of other kinds and services.
+# The most SCAN calls for one page. SCAN counts every key that it passes, including those of other kinds and services.
 SCANS_MAX = 100
 PAUSE_SECONDS = 0.02
-# How long an event may be in flight: longer than a relay's lease.
+# How long a run waits for events that may be in flight. This is longer than a relay's lease.
 EVENT_TIMEOUT_SECONDS = 10.0
 POLL_SECONDS = 0.5
 # A run ends early when more parts than this are waiting for their events.
@@ -42,13 +46,13 @@ LATE_MAX = 500
 # How many differences a run names in the log, and how many characters of each value.
 NAMED_MAX, TEXT_MAX = 20, 200
 NOTE = "comparison"
-# Each origin's data of an aggregate, by the origin's name; None when it has none with this id.
+# One aggregate's item from each endpoint, by the endpoint's name. It is None where the endpoint does not know the id.
 OwnerResponses = Mapping[str, dict[str, Any] | None]
 
 
 @dataclass(frozen=True)
 class OwnerEndpoint:
-    """A list of another service that supports `?ids=`; `key` names the id in each item."""
+    """A paginated list in the API of an owning service. It must support `?ids=`, and `key` is the id field of its items."""
 
     name: str
     url: str
@@ -56,27 +60,27 @@ class OwnerEndpoint:
 
 
 class Rules(Protocol):
-    """A service's rules for its documents; each document is a dict of parts with separate versions."""
+    """What a service tells the comparison about its documents. A document is a dict of parts, each with a version of its own."""
 
     def expected(self, document: Document | None, answers: OwnerResponses) -> Document:
-        """The correct document for this data of the origins."""
+        """Return the document that is correct according to the responses of the owning services."""
 
     def version(self, part: Any) -> int:
-        """The version of a document's part; 0 without the part."""
+        """Return the version of a document's part, or 0 if the part is missing."""
 
     def is_known(self, document: Document | None) -> bool:
-        """Whether the projection has the aggregate itself."""
+        """Return whether the document has the aggregate itself, and not only data about it such as counts."""
 
     def ends_before(self, item: dict[str, Any]) -> bool:
-        """Whether the projection has neither this item of the first origin's list nor any later one."""
+        """Return whether this item of the first endpoint's list, and all after it, are outside of what the projection holds."""
 
     def change(self, document: Document) -> Change:
-        """The document with its places."""
+        """Return the document with its places in the indexes."""
 
 
 @dataclass(frozen=True)
 class Difference:
-    """A part of a document that differs from its origin. Without a part: the document's places in the indexes."""
+    """A part of a document that differs from the owner's data. If `part` is None, its places in the indexes are wrong."""
 
     aggregate_id: str
     part: str | None = None
@@ -84,11 +88,11 @@ class Difference:
     expected: Any = None
 
     def stands_in(self, document: Document | None) -> bool:
-        """Whether the part is unchanged since the comparison."""
+        """Return whether the part is still as it was when it was compared."""
         return self.part is None or (document or {}).get(self.part) == self.found
 
     def repaired(self, document: Document | None) -> Document:
-        """The document with the origin's data in place of the part."""
+        """Return the document with the owner's data in place of the part."""
         others = {name: value for name, value in (document or {}).items() if name != self.part}
         return others if self.part is None or self.expected is None else {**others, self.part: self.expected}
 
@@ -99,7 +103,7 @@ class Difference:
 
 
 def _short(value: Any) -> str:
-    """For the log: numbers and ids, without what people have written."""
+    """Format a value for the log, with its numbers, ids and times, but without text that people have written."""
     if isinstance(value, dict):
         value = {name: "…" if isinstance(one, str) and not name.endswith(("_id", "_at")) else one for name, one in value.items()}
     text = json.dumps(value, ensure_ascii=False)
@@ -115,21 +119,21 @@ class Report:
     repaired: int = 0
     # Parts whose events the consumer has not read yet.
     left_to_events: int = 0
-    # Whether the run compared all documents and the origin's whole list; otherwise the next run continues.
+    # Whether the run compared all documents and the owner's whole list; otherwise the next run continues.
     complete: bool = False
     problem: str | None = None
 
 
 @dataclass
 class Bookmark:
-    """Where a run stopped: in the projection's documents, or in the list of the first origin."""
+    """Where a run stopped. `cursor` is in the first endpoint's list if `in_origin`, and otherwise in the scan of documents."""
 
     in_origin: bool = False
     cursor: str | None = None
 
 
 class Comparison:
-    """One run."""
+    """One run of the comparison for the documents of one `kind`."""
 
     def __init__(
         self,
@@ -139,19 +143,19 @@ class Comparison:
         origins: Sequence[OwnerEndpoint],
         log_is_read: Callable[[], bool],
     ) -> None:
-        """`kind`: of the documents. `log_is_read`: whether the projection has applied all events in the log."""
-        self._store, self._kind, self._rules, self._origins = store, kind, rules, origins
+        """`origins` are the endpoints to compare with. `log_is_read` says whether the projection has applied the whole log."""
+        self._store, self._kind, self._rules, self._endpoints = store, kind, rules, origins
         self._log_is_read = log_is_read
         self._neighbours = Neighbours(1)
         self._bookmark = Bookmark()
-        # Parts that are older than their origin: their events may be in flight.
+        # Parts that are older than the owner's data. Their events may be in flight.
         self._late: list[Difference] = []
-        # Whether the origins' databases have been asked about since their last answers.
-        self._trusts_origins = False
+        # Whether `_require_trust` has checked the owning services since their last responses.
+        self._trusts_owners = False
         self._report = Report(format_time(datetime.now(UTC)))
 
     def run(self) -> Report:
-        """Compare everything, or enough for one run. The report has any error, and the next run tries again."""
+        """Compare up to PAGES_MAX pages, and store and return the report. Errors go into the report, and are not raised."""
         report = self._report
         try:
             if not self._store.is_current():
@@ -184,23 +188,23 @@ class Comparison:
     # Comparing.
 
     def _next_page(self) -> list[str]:
-        """The next ids to compare. The bookmark moves first, so that no page can block all later runs."""
+        """Return the next ids to compare. The bookmark moves first, so that a page that always fails cannot block later runs."""
         if not self._bookmark.in_origin:
             ids, cursor = self._scan(self._bookmark.cursor)
             self._bookmark = Bookmark(in_origin=cursor is None, cursor=cursor)
             return ids
         query = {"cursor": self._bookmark.cursor} if self._bookmark.cursor else {}
-        origin, self._bookmark = self._origins[0], Bookmark()
-        answer = self._ask(origin, page_size=PAGE_SIZE, **query)
-        items = list(itertools.takewhile(lambda item: not self._rules.ends_before(item), answer["items"]))
-        cursor = answer["next_cursor"] if len(items) == len(answer["items"]) else None
+        endpoint, self._bookmark = self._endpoints[0], Bookmark()
+        response = self._request(endpoint, page_size=PAGE_SIZE, **query)
+        items = list(itertools.takewhile(lambda item: not self._rules.ends_before(item), response["items"]))
+        cursor = response["next_cursor"] if len(items) == len(response["items"]) else None
         self._bookmark = Bookmark(in_origin=cursor is not None, cursor=cursor)
-        ids = [item[origin.key] for item in items]
+        ids = [item[endpoint.key] for item in items]
         documents = self._store.documents(self._kind, ids)
         return [one for one, document in zip(ids, documents, strict=True) if not self._rules.is_known(document)]
 
     def _scan(self, cursor: str | None) -> tuple[list[str], str | None]:
-        """About a page of documents' ids, and the cursor behind them."""
+        """Return about a page of the ids of stored documents, and the cursor after them."""
         ids: list[str] = []
         for _ in range(SCANS_MAX):
             found, cursor = self._store.scan(self._kind, cursor, PAGE_SIZE)
@@ -209,25 +213,25 @@ class Comparison:
                 break
         return ids, cursor
 
-    def _ask(self, origin: OwnerEndpoint, **query: Any) -> dict[str, Any]:
-        answer = self._neighbours.get(origin.url, **query)
-        if answer is None:
-            raise Unavailable(f"nothing found at {origin.url}; check the address")
-        return answer
+    def _request(self, endpoint: OwnerEndpoint, **query: Any) -> dict[str, Any]:
+        response = self._neighbours.get(endpoint.url, **query)
+        if response is None:
+            raise Unavailable(f"nothing found at {endpoint.url}; check the address")
+        return response
 
     def _compare(self, ids: Sequence[str]) -> None:
         for first in range(0, len(ids), PAGE_SIZE):
             page = ids[first : first + PAGE_SIZE]
-            # Read before asking the origins, whose data is then at least as new.
+            # Read the documents before querying the owning services, whose data is then at least as new.
             documents = dict(zip(page, self._store.documents(self._kind, page), strict=True))
-            told = {
-                origin.name: {item[origin.key]: item for item in self._ask(origin, ids=",".join(page))["items"]}
-                for origin in self._origins
+            responses = {
+                endpoint.name: {item[endpoint.key]: item for item in self._request(endpoint, ids=",".join(page))["items"]}
+                for endpoint in self._endpoints
             }
-            self._trusts_origins = False
+            self._trusts_owners = False
             right: dict[str, Change] = {}
             for one, document in documents.items():
-                expected = self._rules.expected(document, {name: items.get(one) for name, items in told.items()})
+                expected = self._rules.expected(document, {name: items.get(one) for name, items in responses.items()})
                 differences = _differences(one, document or {}, expected)
                 self._judge(differences)
                 if document is not None and not differences:
@@ -237,7 +241,7 @@ class Comparison:
             self._report.compared += len(page)
 
     def _judge(self, differences: Sequence[Difference]) -> None:
-        """Wait for events if the origin is newer, as they may change the whole document; else repair the differences."""
+        """Repair one document's differences, or defer all if the owner has a newer version, whose event may change any part."""
         version = self._rules.version
         if any(version(difference.expected) > version(difference.found) for difference in differences):
             self._late += differences
@@ -246,7 +250,7 @@ class Comparison:
             self._repair(difference)
 
     def _settle(self) -> None:
-        """Wait for the events, then repair the remaining differences."""
+        """Wait for the events of the deferred differences, and repair those that remain once the whole log is applied."""
         deadline = time.monotonic() + EVENT_TIMEOUT_SECONDS
         while self._late and time.monotonic() < deadline:
             documents = self._store.documents(self._kind, [difference.aggregate_id for difference in self._late])
@@ -262,16 +266,21 @@ class Comparison:
     # Repairing.
 
     def _require_trust(self) -> None:
-        """To a new database every article is deleted, and the projection may be the only one that still has them. Unavailable."""
-        if self._trusts_origins:
+        """Raise Unavailable if an owning service has lost its database, or does not know yet whether it has.
+
+        To an empty database every article looks deleted, and the projection may hold the only remaining copy.
+        """
+        if self._trusts_owners:
             return
-        for origin in self._origins:
-            state = (self._neighbours.get(urljoin(origin.url, "/v1/outbox")) or {}).get("log")
+        for endpoint in self._endpoints:
+            state = (self._neighbours.get(urljoin(endpoint.url, "/v1/outbox")) or {}).get("log")
             if state == Fault.LOST_DATABASE:
-                raise Unavailable(f"the origin of {origin.name} has lost its database, so nothing is repaired from it")
+                raise Unavailable(f"the origin of {endpoint.name} has lost its database, so nothing is repaired from it")
             if state == NOT_EXAMINED:
-                raise Unavailable(f"the origin of {origin.name} has a new database, and its worker has not examined the log yet")
-        self._trusts_origins = True
+                raise Unavailable(
+                    f"the origin of {endpoint.name} has a new database, and its worker has not examined the log yet"
+                )
+        self._trusts_owners = True
 
     def _repair(self, difference: Difference) -> None:
         """Replace the part, unless it has changed since the comparison."""
@@ -297,7 +306,7 @@ def _differences(aggregate_id: str, document: Document, expected: Document) -> l
 
 
 def describe(report: Report) -> str:
-    """A run in one line."""
+    """Summarize a run in one line."""
     texts = [f"compared {report.compared} with their origins", f"repaired {report.repaired}"]
     if report.left_to_events:
         texts.append(f"{report.left_to_events} are older than their origin and have events to come")

@@ -1,8 +1,8 @@
-"""Whether a log still is the one that a stored position belongs to, for effects that no comparison repairs.
+"""Detects that a topic was recreated or truncated under a stored position, for effects that no comparison would repair.
 
-Invariants: a record takes effect only after its topic's id was compared with the stored one; in a replaced topic reading starts
-again at the beginning. A position moves past records that were never read only with an error that counts them. A store
-that `StartsOver` is emptied in both cases.
+A record takes effect only after its topic's id has been compared with the stored one. A recreated topic is read from its
+beginning. If retention has deleted unread records, the position moves past them, with an error that counts them. In both cases a
+store that implements `StartsOver` is emptied instead, and everything is read again.
 """
 
 import logging
@@ -16,40 +16,44 @@ from servicekit.consuming.positions import DependencyDown, Partition, PositionMo
 from servicekit.consuming.topics import TIMEOUT_SECONDS, Topics
 
 log = logging.getLogger(__name__)
-# How often an idle consumer compares the ids. A new topic that ends at the stored position sends no sign.
+# How often an idle consumer compares the ids. Nothing else would reveal a new topic that ends exactly at the stored position.
 IDLE_SECONDS = 5.0
 
 
 @runtime_checkable
 class PositionsWithIds(Protocol):
-    """Positions that are stored with the id of their topic."""
+    """An optional interface of a store that records each position with its topic's id, which turns `Continuity` on.
+
+    Every method raises DependencyDown if the store is not available.
+    """
 
     def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
-        """The stored positions, each with its topic's id; that is empty until `bind`. DependencyDown."""
+        """Return each stored position with its topic's id, which is empty until `bind` has stored one."""
 
     def bind(self, step: Step, topic_id: str) -> None:
-        """Take the step, and store the id. PositionMoved, DependencyDown."""
+        """Advance the position and store the topic's id. Raises PositionMoved if `step.expected` is not the stored position."""
 
     def skip(self, step: Step) -> None:
-        """See `Positions`."""
+        """Advance the position. Raises PositionMoved if `step.expected` is not the stored position."""
 
 
 @runtime_checkable
 class StartsOver(Protocol):
-    """A store that has nothing but what the log has, and would keep deleted things if it went on behind a gap."""
+    """An optional interface of a store that only mirrors the log. After a gap it could miss deletions, so it is emptied."""
 
     def start_over(self) -> None:
-        """Forget all effects and all positions. DependencyDown."""
+        """Delete all effects and all positions. Raises DependencyDown if the store is not available."""
 
 
 class TopicChanged(Exception):
-    """A topic was deleted or replaced. The consumer has to join its group anew, with nothing left of the former one."""
+    """A topic was deleted, recreated or truncated. The consumer has to join its group again with a new client."""
 
 
 class Continuity:
-    """See the module. `lost`: how many records of each partition were deleted unread, since this process started.
+    """Checks that a consumer's stored positions still belong to the topics that it reads.
 
-    It asks the cluster through a client of its own, never through `consumer`.
+    `lost` counts, for each partition, the records that were deleted unread since this process started. The checks use an admin
+    client of their own, because a request of `consumer` would wait behind its Fetch.
     """
 
     def __init__(self, bootstrap_servers: str, group: str, store: PositionsWithIds) -> None:
@@ -62,7 +66,11 @@ class Continuity:
         return f"records were deleted before they were read: {counts}. Restart the worker to clear this" if counts else None
 
     def check_ids(self, consumer: Consumer, partitions: Sequence[Partition], *, is_idle: bool) -> None:
-        """Call it between reading records and applying them. TopicChanged, PositionMoved, DependencyDown."""
+        """Compare the topics' ids with the stored ones. Call it after polling, and before applying the records.
+
+        Raises TopicChanged if a topic is gone or was recreated, PositionMoved if a new position was moved to the start of its
+        log, and DependencyDown if the cluster or the store does not respond.
+        """
         if not partitions or (is_idle and time.monotonic() - self._checked_at < IDLE_SECONDS):
             return
         names = {topic for topic, _ in partitions}
@@ -77,7 +85,8 @@ class Continuity:
         for partition, (position, stored_id) in self._store.with_ids(partitions).items():
             topic_id = topics[partition[0]].id
             if not stored_id:
-                # A position of an earlier release stays. A new one has lost nothing, wherever the log begins.
+                # No id is stored yet. A position from an earlier release stays. A new one starts where the log begins, which is
+                # no loss.
                 start = position or self._offsets(partition).start
                 self._store.bind(Step(*partition, position, start), topic_id)
                 has_moved |= start != position
@@ -93,9 +102,10 @@ class Continuity:
             raise PositionMoved("new positions begin where their logs begin")
 
     def check_range(self, consumer: Consumer, partition: Partition, position: int) -> None:
-        """Call it when the log answers with another offset than `position`. PositionMoved, DependencyDown.
+        """Check that `position` is still within the log. Call it when a record has another offset than expected.
 
-        A gap within the log is no loss: compaction and transactions leave them.
+        A gap within the log is no loss, because compaction and transactions leave gaps. A position outside the log is moved to
+        the log's start, and PositionMoved is raised, or TopicChanged if the store starts over.
         """
         offsets = self._offsets(partition)
         if offsets.start <= position <= offsets.stop:
@@ -114,21 +124,21 @@ class Continuity:
         raise PositionMoved(f"{partition[0]}-{partition[1]} begins at {offsets.start}")
 
     def _offsets(self, partition: Partition) -> range:
-        """DependencyDown."""
+        """Return the partition's range of offsets. Raises DependencyDown if no broker responds."""
         try:
             return self._topics.offsets(*partition)
         except KafkaException as error:
             raise _no_offsets(partition, error) from error
 
     def _start_over(self, why: str) -> None:
-        """TopicChanged if the store does. DependencyDown."""
+        """If the store implements `StartsOver`, empty it and raise TopicChanged."""
         if isinstance(self._store, StartsOver):
             self._store.start_over()
             raise TopicChanged(f"{why}; everything is read again")
 
 
 def offsets_of(consumer: Consumer, partition: Partition) -> range:
-    """From the start of a log to its end. DependencyDown."""
+    """Return the partition's range of offsets, as `consumer` gets it from the broker. Raises DependencyDown if that fails."""
     try:
         return range(*consumer.get_watermark_offsets(TopicPartition(*partition), timeout=TIMEOUT_SECONDS))
     except KafkaException as error:

@@ -1,7 +1,7 @@
-"""Records that a group cannot read are sent to `<topic>.<group>.dlt`, unchanged, with headers that say why.
+"""Copies records that a group cannot handle to its dead letter topic, `<topic>.<group>.dlt`, with headers that say why.
 
-A record that is too large with these headers is sent without its value, and if need be without its key and its own headers;
-the original topic still has them.
+A record that is too large with these headers is sent without its value, and if necessary also without its key and its own
+headers. The original topic still has them.
 """
 
 import logging
@@ -22,7 +22,7 @@ Headers = records.Headers
 
 
 def dead_letter_topic(topic: str, group: str) -> str:
-    """The topic for records that a consumer group cannot read."""
+    """Return the name of a group's dead letter topic for one of the topics that it reads."""
     return f"{topic}.{group}.dlt"
 
 
@@ -31,12 +31,13 @@ class DeadLetterFailed(Exception):
 
 
 class DeadLetters:
-    """One producer; every dead letter is acknowledged before its record counts as done."""
+    """Sends the dead letters of one group synchronously, so that each is acknowledged before its record counts as done."""
 
     def __init__(self, bootstrap_servers: str, group: str) -> None:
         self._bootstrap_servers, self._group = bootstrap_servers, group
-        self._make_producer()  # An invalid option shows now.
-        # Kept only from the first letter on: a client has threads and connections, and most consumers never need it.
+        self._make_producer()  # This makes an invalid option fail at startup.
+        # The real producer is created with the first letter, because a client costs threads and connections, and is rarely
+        # needed.
         self._producer: Producer | None = None
 
     def _make_producer(self) -> Producer:
@@ -54,7 +55,7 @@ class DeadLetters:
         )
 
     def send(self, message: Message, reason: str) -> None:
-        """Send a dead letter. DeadLetterFailed without an acknowledgement."""
+        """Send a dead letter, and wait for it. Raises DeadLetterFailed if the broker does not acknowledge it."""
         reason = reason[:REASON_MAX]
         why: Headers = [
             ("dlt.reason", reason.encode(errors="backslashreplace")),
@@ -77,7 +78,8 @@ class DeadLetters:
             if error is None or error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
                 break
         if error is not None:
-            # After a fatal error an idempotent producer refuses everything. And this letter must not arrive later.
+            # Discard the producer. After a fatal error it would refuse everything, and a queued letter must not arrive after its
+            # retry.
             producer.purge()
             self._producer = None
             raise DeadLetterFailed(f"the dead letter was not acknowledged: {error.str()}")
@@ -86,7 +88,7 @@ class DeadLetters:
     def _deliver(
         self, producer: Producer, topic: str, key: bytes | None, value: bytes | None, headers: Headers
     ) -> KafkaError | None:
-        """Send and wait; returns the error, if any."""
+        """Send one record, wait for its delivery report, and return the error, if there is one."""
         outcome: list[KafkaError | None] = []
         try:
             producer.produce(topic, key=key, value=value, headers=headers, on_delivery=lambda error, _: outcome.append(error))

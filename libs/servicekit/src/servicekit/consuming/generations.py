@@ -1,18 +1,18 @@
-"""Generations of a projection: each has the shape that its documents were written in, and keys of its own."""
+"""Names the generations of a projection in Valkey. Each rebuild creates one, with keys of its own."""
 
 import re
 from dataclasses import dataclass
 from typing import Self
 
-# That of all projections that were written before there were shapes.
+# The shape of the projections that were written before shapes were numbered.
 OLDEST_SHAPE = 1
-# How a generation is written in keys: see `Generation.__str__`.
+# Matches a generation's label in a key: `SHAPE.NUMBER`, or only the number for the oldest shape.
 LABEL = re.compile(r"\d+(\.\d+)?")
 
 
 @dataclass(frozen=True, order=True)
 class Generation:
-    """A projection is rebuilt in the next generation, which then replaces it."""
+    """One build of a projection. `shape` is the version of its document format, and `number` counts the builds."""
 
     shape: int
     number: int
@@ -26,7 +26,7 @@ class Generation:
         return str(self.number) if self.shape == OLDEST_SHAPE else f"{self.shape}.{self.number}"
 
     def key(self, part: str, kind: str, aggregate_id: str) -> str:
-        """The key of a document, or of data that belongs to it, within the generation."""
+        """Return the key of a document, or of data that belongs to it, without the generation's prefix."""
         # The oldest shape had documents of articles only, and their keys did not say so.
         if self.shape == OLDEST_SHAPE and (part, kind) == ("document", "article"):
             return f"document:{aggregate_id}"

@@ -1,8 +1,8 @@
-"""Which protocol the consumer of a group speaks: that of KIP-848 if project and cluster allow it, and otherwise the classic one.
+"""Chooses a consumer's group protocol: that of KIP-848 if the project and the cluster allow it, and otherwise the classic one.
 
-The operator's choice counts: `group.protocol`, or a setting that only the classic protocol has. While no broker answers the
-consumer is a classic one, and the cluster is asked again once it has joined. Offsets belong to the group, whatever its members
-speak (docs/adr/0069).
+An operator's choice wins, be it `group.protocol` or a setting that only the classic protocol has. If no broker responds, the
+consumer starts with the classic protocol, and the cluster is queried again once it has joined. A change of protocol loses no
+offsets, because they belong to the group (ADR 0069).
 """
 
 import logging
@@ -26,17 +26,17 @@ CLASSIC_SETTINGS: dict[str, str | int] = {
     "session.timeout.ms": CLASSIC_SESSION_TIMEOUT_MS,
     "heartbeat.interval.ms": CLASSIC_SESSION_TIMEOUT_MS // 3,
 }
-# A worker that is stopped waits this long at most.
+# The timeout of a request to the cluster. It is short, because it delays a worker that is stopping.
 ASK_SECONDS = 2.0
 ASK_AGAIN_SECONDS = 60.0
-# Each try costs the group a rebalance.
+# After this many refusals the consumer stays with the classic protocol, because each attempt costs the group a rebalance.
 REFUSALS_MAX = 2
-# A broker that creates a topic because it was asked about it needs a moment.
+# How long to wait for a topic that the broker creates automatically after a Metadata request.
 CREATE_SECONDS = 1.0
 
 
 class GroupProtocol:
-    """The choice for each consumer that one `GroupConsumer` makes, one after another."""
+    """Chooses the protocol for each of the clients that one `GroupConsumer` creates in the course of its run."""
 
     def __init__(self, group: str) -> None:
         self.name = CLASSIC
@@ -44,11 +44,11 @@ class GroupProtocol:
         self._given: Mapping[str, Any] = {}
         self._has_joined = self._was_refused = self._knows_topics = False
         self._refusals = 0
-        # None when the choice is final.
+        # When to query the cluster again, or None if the choice is final.
         self._ask_at: float | None = None
 
     def choose(self, given: Mapping[str, Any]) -> dict[str, str | int]:
-        """The settings of the protocol, for a new consumer that has these others."""
+        """Return the protocol's settings for a new client, whose other settings are `given`."""
         self._given, self._has_joined, self._knows_topics, self._ask_at = given, False, False, None
         if SETTING in given:
             self.name = str(given[SETTING]).lower()
@@ -56,7 +56,8 @@ class GroupProtocol:
             self.name = CLASSIC
         elif self._was_refused:
             self.name, self._refusals = CLASSIC, self._refusals + 1
-            # Apache Kafka converts no group with a member such as our classic one, and a killed one is gone by then.
+            # Apache Kafka refuses to convert a group that has a classic member like ours. Try again later, when a killed one has
+            # expired.
             self._ask_at = time.monotonic() + ASK_AGAIN_SECONDS if self._refusals < REFUSALS_MAX else None
         else:
             self.name = CONSUMER if self._ask(again_seconds=0.0) else CLASSIC
@@ -68,17 +69,21 @@ class GroupProtocol:
         self._has_joined = True
 
     def is_joining(self) -> bool:
-        """Whether the consumer is known to be no member yet. Under KIP-848, librdkafka reports no empty first assignment."""
+        """Return whether the consumer is known not to have joined yet.
+
+        Under KIP-848, an empty first assignment is not reported.
+        """
         return self.name == CLASSIC and not self._has_joined
 
     def revoked(self) -> None:
-        """Perhaps because a topic was deleted."""
+        """Have the topics checked again, because partitions are also revoked when their topic is deleted."""
         self._knows_topics = False
 
     def check_fatal(self, messages: Iterable[Message]) -> None:
-        """KafkaException for an error that ends the consumer; librdkafka tells it only once.
+        """Raise KafkaException for a fatal error among the messages, which librdkafka reports only once.
 
-        One that was refused is followed by a classic one: brokers may have the protocol turned off, or not convert a group.
+        If a KIP-848 consumer fails before it has joined, the next client uses the classic protocol. The brokers may have KIP-848
+        turned off, or refuse to convert the group.
         """
         for message in messages:
             if (error := message.error()) is not None and error.code() == KafkaError._FATAL:
@@ -86,7 +91,10 @@ class GroupProtocol:
                 raise KafkaException(error)
 
     def check_topics(self, consumer: Consumer, unassigned: Iterable[str], stop: threading.Event) -> None:
-        """KafkaException for a missing topic. Only a classic consumer tells that by itself, and has the broker create it."""
+        """Raise KafkaException if a topic is missing.
+
+        Only a classic consumer reports that, or has the topic created, by itself.
+        """
         if self.name == CONSUMER and not self._knows_topics:
             self._knows_topics = True
             for topic in sorted(unassigned):
@@ -94,7 +102,7 @@ class GroupProtocol:
                     raise KafkaException(KafkaError(KafkaError.UNKNOWN_TOPIC_OR_PART, f"Subscribed topic not available: {topic}"))
 
     def is_outdated(self) -> bool:
-        """Whether the cluster, which did not answer or refused before, offers the consumer protocol."""
+        """Return whether the consumer should rejoin, because a cluster that did not respond or refused before offers KIP-848."""
         is_due = self._has_joined and self._ask_at is not None and time.monotonic() >= self._ask_at
         return is_due and self._ask(ASK_AGAIN_SECONDS)
 
@@ -102,14 +110,14 @@ class GroupProtocol:
         try:
             security = ClientSecurity.of({name: str(value) for name, value in self._given.items()})
         except SecurityError:
-            return False  # a login that only librdkafka has
+            return False  # Only librdkafka supports this kind of login.
         offers = offers_consumer_groups(self._given["bootstrap.servers"], security, ASK_SECONDS)
         self._ask_at = time.monotonic() + again_seconds if offers is None else None
         return bool(offers)
 
 
 def _is_missing(consumer: Consumer, topic: str) -> bool:
-    """False when no broker answers."""
+    """Return whether the cluster says that the topic does not exist. Without a response, return False."""
     try:
         error = consumer.list_topics(topic, timeout=ASK_SECONDS / 2).topics[topic].error
     except KafkaException:

@@ -1,4 +1,6 @@
-"""The start and end offsets of the log, and whether a projection has applied all events up to the end."""
+"""Reads the log outside of a consumer group: a client for that, the offsets of partitions, and whether a projection has caught
+up.
+"""
 
 import time
 from collections.abc import Sequence
@@ -10,11 +12,11 @@ from servicekit.consuming.store import ProjectionStore
 from servicekit.runtime import kafka_config
 from servicekit.runtime.project import kafka_options
 
-# The time-out of each request, and for a consumer that is just reading the last records.
+# The timeout of each request, and how long `is_read` waits for a consumer that is just applying the last records.
 TIMEOUT_SECONDS = 2.0
 POLL_SECONDS = 0.1
 READ_AHEAD_KB = 2048
-# The client looks for its coordinator, which needs DESCRIBE on the group. So all readers name the same one.
+# The client looks up its group's coordinator, which needs DESCRIBE on that group. With one name for all, one ACL is enough.
 READER_GROUP = "board-reader"
 
 
@@ -23,9 +25,9 @@ class TopicMissing(Exception):
 
 
 def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_quiet: bool = False) -> Consumer:
-    """A consumer that is in no group: the client wants a group.id, and nothing is committed to it.
+    """Create a consumer for manual assignment. It has a group.id, because the client requires one, but never joins or commits.
 
-    `tells_end`: it returns a message with an error at the end of each partition. `is_quiet`: it logs no trouble with brokers.
+    With `tells_end`, it returns a message at the end of each partition (see `is_end`). With `is_quiet`, it logs no broker errors.
     """
     return Consumer(
         {
@@ -40,7 +42,7 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
             # Otherwise the client fetches 64 MB ahead, and pauses for a second when it has them.
             "queued.max.messages.kbytes": READ_AHEAD_KB,
             "fetch.queue.backoff.ms": 10,
-            # The next assignment waits for the Fetch at the end of the last one.
+            # A new assignment waits for the Fetch that is still pending at the end of the previous one.
             "fetch.wait.max.ms": 100,
             **kafka_config.for_consumer(),
             **({"log_level": 0} if is_quiet else {}),
@@ -49,13 +51,16 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
 
 
 def is_end(message: Message) -> bool:
-    """Whether it tells the end of a partition. The last record does not: markers of transactions may follow it."""
+    """Return whether the message reports the end of a partition. The last record cannot, as transaction markers may follow it."""
     error = message.error()
     return error is not None and error.code() == KafkaError._PARTITION_EOF
 
 
 def log_ranges(consumer: Consumer, topics: Sequence[str], timeout_seconds: float) -> dict[Partition, range]:
-    """The offsets in every partition, up to the log end offset. TopicMissing, KafkaException."""
+    """Return the range of offsets of every partition of these topics.
+
+    Raises TopicMissing if a topic does not exist, and KafkaException if a request fails.
+    """
     metadata = consumer.list_topics(timeout=timeout_seconds)
     found: dict[Partition, range] = {}
     for topic in topics:
@@ -67,7 +72,7 @@ def log_ranges(consumer: Consumer, topics: Sequence[str], timeout_seconds: float
 
 
 def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStore) -> bool:
-    """Whether the projection has applied all events in the log. False also when no broker returns the end offsets."""
+    """Return whether the projection has applied all events in the log, or False if the end offsets are not available."""
     consumer = reader(bootstrap_servers, "comparison")
     try:
         ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)

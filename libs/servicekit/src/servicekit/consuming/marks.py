@@ -1,8 +1,8 @@
-"""Marks: records by which the log itself says whether it is complete.
+"""Marks are control records in a topic that tell whether a projection can be rebuilt from it.
 
-A republish writes BEGAN and ENDED into every partition; all that its source has said before BEGAN is said again before ENDED.
-INCOMPLETE says that the log does not have the state of a source's database. Marks are CloudEvents, and consumers skip them as
-they skip every type that they do not handle.
+A republish writes BEGAN and ENDED into every partition, and between them it publishes the whole state of its source (a service)
+again. So that source's records before BEGAN are no longer needed. INCOMPLETE says that the log lacks part of a source's state.
+Marks are CloudEvents, and consumers skip them like every type that they do not handle.
 """
 
 import uuid
@@ -23,7 +23,7 @@ FLUSH_SECONDS = 30.0
 
 
 def write(producer: Producer, partitions: Iterable[Partition], mark: Envelope) -> dict[Partition, int]:
-    """Write a mark into each partition; returns its offsets. KafkaException."""
+    """Write the mark into each partition, and return its offsets. Raises KafkaException unless all are acknowledged."""
     wanted, offsets, errors = list(partitions), {}, []
 
     def reported(error: KafkaError | None, message: Message) -> None:
@@ -43,7 +43,11 @@ def write(producer: Producer, partitions: Iterable[Partition], mark: Envelope) -
 
 
 def make(mark_type: str, source: str, time: datetime, **data: str) -> Envelope:
-    """BEGAN and ENDED have the `run` and, in a repair, the `fault`; INCOMPLETE a `reason`, and the time when it was noticed."""
+    """Create a mark.
+
+    The data of BEGAN and ENDED has the `run` and, in a repair, the `fault`. INCOMPLETE has a `reason`, and its time is when the
+    fault was noticed.
+    """
     return Envelope(str(uuid.uuid4()), source, mark_type, 1, time, source, None, None, require_id(), dict(data))
 
 
@@ -54,14 +58,14 @@ class _Found:
 
 
 class Coverage:
-    """What the marks of one partition say. Give it the records in their order."""
+    """Works out from its marks whether one partition is complete. Pass its records to `take` in the order of the log."""
 
     def __init__(self, partition: Partition, start: int) -> None:
-        """`start`: the log start offset."""
+        """`start` is the partition's log start offset."""
         self._name, self._start = f"{partition[0]}-{partition[1]}", start
         self._sources = SOURCES.get(partition[0], ())
         self._begun: dict[tuple[str, str], _Found] = {}
-        # By source: the beginning of its newest republish that has ended, and its newest complaint.
+        # For each source: the BEGAN of its newest republish that has ended, and its newest INCOMPLETE.
         self._whole: dict[str, _Found] = {}
         self._complaints: dict[str, _Found] = {}
 
@@ -79,16 +83,17 @@ class Coverage:
             self._whole[mark.source] = began
 
     def safe_cut(self) -> int | None:
-        """The offset before which no record is needed; None unless every source has republished."""
+        """Return the offset before which no record is needed, or None unless every source has republished."""
         if not self._whole or any(source not in self._whole for source in self._sources):
             return None
         return min(began.offset for began in self._whole.values())
 
     def lack(self, *, is_replaced: bool = False) -> str | None:
-        """Why the partition does not have the whole state; None when it has. `is_replaced`: there was another such topic."""
+        """Return why the partition lacks part of the state, or None. `is_replaced` says that its topic was recreated."""
         for source, complaint in self._complaints.items():
             began = self._whole.get(source)
-            # A complaint may be written while the republish that answers it has begun.
+            # An INCOMPLETE can land after the BEGAN of the republish that repairs it. So it counts only if it is later by offset
+            # and by time.
             if began is None or (began.offset < complaint.offset and began.mark.time < complaint.mark.time):
                 return f"{self._name} does not have the state of {source}: {complaint.mark.data.get('reason')}"
         if self.safe_cut() is not None:

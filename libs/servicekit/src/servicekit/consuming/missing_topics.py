@@ -17,7 +17,7 @@ INTERVAL_SECONDS = 2.0
 
 
 class MissingTopics:
-    """Which of a consumer's topics do not exist. It asks through a client of its own, whose requests wait behind no Fetch."""
+    """Tracks which of a consumer's topics do not exist. It uses an admin client, whose requests do not wait behind a Fetch."""
 
     def __init__(self, cluster: Topics, wanted: Sequence[str]) -> None:
         self._cluster, self._wanted = cluster, wanted
@@ -25,16 +25,19 @@ class MissingTopics:
         self._asked_at = 0.0
 
     def existing(self) -> list[str]:
-        """The names to subscribe to. Regular expressions are always among them."""
+        """Return the names to subscribe to. Regular expressions are always among them."""
         return [name for name in self._wanted if name not in self._missing]
 
     def warning(self) -> str | None:
-        """Any thread may call this."""
+        """Describe the missing topics for /readyz. Any thread may call this."""
         remedy = "create it, or correct the name in @handles; it is read as soon as it exists"
         return "; ".join(f"the topic {name} does not exist: {remedy}" for name in self._missing) or None
 
     def find(self, consumer: Consumer, stop: threading.Event) -> None:
-        """Call it before a new consumer subscribes. The broker creates missing topics if the settings of both allow it."""
+        """Find the missing topics before a new consumer subscribes.
+
+        The broker creates them if it and the client both allow that.
+        """
         missing = self._ask([name for name in self._wanted if not _is_pattern(name)]) or []
         for name in missing:
             # A Metadata request for one topic carries the consumer's allow.auto.create.topics. Subscribing does not reliably.
@@ -49,7 +52,7 @@ class MissingTopics:
             log.warning("%s", warning)
 
     def have_appeared(self) -> bool:
-        """Whether `existing` has grown. Call it often; it asks the cluster only now and then."""
+        """Return whether a missing topic has been created. This queries the cluster at most once in INTERVAL_SECONDS."""
         if not self._missing or time.monotonic() - self._asked_at < INTERVAL_SECONDS:
             return False
         still = self._ask(self._missing)
@@ -60,7 +63,7 @@ class MissingTopics:
         return True
 
     def _ask(self, names: Sequence[str]) -> list[str] | None:
-        """Those that are missing, or None if the cluster does not tell. The consumer reports outages and missing ACLs."""
+        """Return the names that are missing, or None if the request fails. The consumer reports outages and missing ACLs."""
         try:
             found = self._cluster.describe(names) if names else {}
         except KafkaException as error:
@@ -72,7 +75,7 @@ class MissingTopics:
 
 
 def without_unmatched_patterns(messages: Sequence[Message]) -> list[Message]:
-    """librdkafka reports a regular expression that matches no topic yet as an error, and keeps looking for a match."""
+    """Drop the errors about regular expressions that match no topic yet. librdkafka keeps watching for a match."""
     kept = []
     for message in messages:
         error = message.error()

@@ -1,4 +1,8 @@
-"""The positions of a consumer in its partitions, and the errors when a position is not the expected one."""
+"""The interface between a consumer and the store of its positions, and the errors that such a store raises.
+
+A position is the offset of the next record to apply in a partition. It is stored with the effects of the records, and is changed
+by compare-and-set, so a consumer with an outdated position cannot apply a record twice or skip one.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -9,10 +13,10 @@ Partition = tuple[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """From one position to the next: `expected` is the position that the consumer assumes before this record.
+    """A compare-and-set of one partition's position, from `expected` to `next`.
 
-    `is_repeated`: the record was passed over, and takes effect now. The position stays as it is, whatever it is.
-    `is_restated`: the record is republished. Unless it changes something, it is no news.
+    `is_repeated` marks the replay of a dead letter. The consumer has already passed that record, so the position is neither
+    checked nor changed. `is_restated` marks a republished record, of which subscribers are told only if it changes something.
     """
 
     topic: str
@@ -24,26 +28,32 @@ class Step:
 
 
 class Positions(Protocol):
-    """The positions of a projection, in the store of its documents, so that both change together."""
+    """The positions of a projection. They must be in the same store as its effects, so that both change in one transaction.
+
+    Every method raises DependencyDown if the store is not available.
+    """
 
     def adopt(self) -> None:
-        """Call this before consuming. NewerShape, DependencyDown."""
+        """Prepare the store, each time before the consumer joins its group. Raises NewerShape if a newer release has built it."""
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
-        """The stored positions; those that have none begin at 0. DependencyDown."""
+        """Return the positions of these partitions, after storing 0 for those that have none."""
 
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
-        """The stored positions as they are; None where there is none. DependencyDown."""
+        """Return the positions of these partitions without writing anything, with None for those that have none."""
 
     def skip(self, step: Step) -> None:
-        """Advance the position without any other effect. PositionMoved, DependencyDown."""
+        """Advance the position without any other effect. Raises PositionMoved if `step.expected` is not the stored one."""
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
-        """The consumer is at the end of these partitions. DependencyDown."""
+        """Record that the consumer has read these partitions to their end. A store may ignore this."""
 
 
 class Progress(NamedTuple):
-    """A consumer in one partition. `end`: the log end offset at its last fetch. `is_at_end`: it has just had all there was."""
+    """How far a consumer is in one partition.
+
+    `end` is the partition's end offset as of the last fetch. `is_at_end` says that the consumer has just caught up with it.
+    """
 
     position: int
     end: int
@@ -52,28 +62,33 @@ class Progress(NamedTuple):
 
 @runtime_checkable
 class KeepsProgress(Protocol):
-    """Positions whose readers want to know how far the consumer has come."""
+    """An optional interface of a store that wants to know the consumer's lag."""
 
     def note_progress(self, progress: Mapping[Partition, Progress]) -> None:
-        """Called about once a second, with the assigned partitions. DependencyDown."""
+        """Receive the progress in all assigned partitions, about once a second. Raises DependencyDown if the store is down."""
 
 
 class PositionMoved(Exception):
-    """The projection's position is not the expected one: it was emptied, restored from an older disk, or rebuilt.
+    """The stored position is not the one that the consumer expected.
 
-    The consumer has to continue from the stored position.
+    The store was emptied, restored or rebuilt, or another consumer has written to it. The consumer seeks to the stored position
+    and continues from there.
     """
 
 
 class NewerShape(Exception):
-    """A newer release has built the projection; this one must not write to it."""
+    """A newer release has built the projection in a newer format (its shape), so this release must not write to it."""
 
     def __init__(self) -> None:
         super().__init__("the projection was built by a newer release of this service")
 
 
 class DependencyDown(Exception):
-    """The projection's store does not answer; it is unchanged, or its state is unknown. Retry later."""
+    """The projection's store, or something else that the consumer needs, is not available.
+
+    The failed write may or may not have happened. The consumer pauses, and later continues from the stored position. This never
+    counts against the retries of an event.
+    """
 
 
 class StoreFull(DependencyDown):

@@ -1,7 +1,6 @@
-"""A projection as a table: for each event type, a function that updates the subject's document.
+"""Describes a projection in Valkey declaratively: for each event type, a function that updates the subject's document.
 
-The handled types determine the topics that a service reads. This module does not import Kafka, so that processes that only read
-a projection need no client.
+This module does not import the Kafka client, so that processes that only read a projection need not load it.
 """
 
 from collections.abc import Callable, Container, Mapping
@@ -14,17 +13,21 @@ from servicekit.consuming.positions import Partition, Step
 from servicekit.consuming.store import Change, Document, ProjectionStore, Tell, connect, replace_document
 from servicekit.envelope import KINDS, Envelope
 
-# Returns the document after an event, from the previous one; the first is empty.
+# Returns the document after an event, given the one before it. For a subject's first event it gets an empty document.
 Handler = Callable[[Document, Envelope], Document]
 
 
 @dataclass(frozen=True)
 class DocumentProjection:
-    """The projection of one service.
+    """Describes how a service turns events into documents. The setting PROJECTION names a function that returns one.
 
-    `shape`: a number that grows with every change of what is in the documents or the indexes, and with every new handler, because
-    events of its type have been skipped so far; the worker then rebuilds the projection. `change` gives a document its places
-    in the indexes. `apart`, `tell`: see `ProjectionStore`.
+    - `shape` is the version of the format. Increase it with every change to the documents or the indexes, and with every new
+      handler, whose events have been skipped so far. The worker then rebuilds the projection.
+    - `handlers` maps each event type to a function that takes the subject's document and the event, and returns the new document.
+      It must not modify its argument, and may be called more than once for an event. The types must be described in
+      `servicekit.envelope.KINDS`, which also determines the topics to read.
+    - `change` gives a document its places in the indexes.
+    - `apart` and `tell` are passed on to `ProjectionStore`.
     """
 
     shape: int
@@ -42,11 +45,12 @@ class DocumentProjection:
         return sorted({(KINDS[one].topic, number) for one in self.handlers for number in range(KINDS[one].partitions)})
 
     def into(self, store: ProjectionStore) -> "Projecting":
+        """Bind this description to a store, and return what a consumer can apply events to."""
         return Projecting(self, store)
 
 
 class Projecting:
-    """A projection that is being written to a store: see `servicekit.consuming.runner.Projection`."""
+    """A `DocumentProjection` that is bound to a store. It implements `servicekit.consuming.Projection`."""
 
     def __init__(self, projection: DocumentProjection, store: ProjectionStore) -> None:
         self.store = store
@@ -67,18 +71,18 @@ class Projecting:
 
 
 def configured_projection() -> DocumentProjection:
-    """The projection from the function that the setting PROJECTION names."""
+    """Call the function that the setting PROJECTION names, and return its result."""
     made: DocumentProjection = import_string(settings.PROJECTION)()
     return made
 
 
 def live_projection() -> Projecting:
-    """The projection of this service, as it is written to its live store."""
+    """Return this service's projection, bound to its live store."""
     return configured_projection().into(live_store())
 
 
 def live_store() -> ProjectionStore:
-    """The live projection of this service."""
+    """Return a store for the live generation of this service's projection. Each call creates a new Valkey client."""
     projection = configured_projection()
     return ProjectionStore(
         connect(settings.VALKEY_URL), settings.SERVICE, projection.shape, projection.apart, tell=projection.tell

@@ -1,6 +1,7 @@
-"""Reading a projection for one response: in one round trip, and all from one generation at one moment.
+"""Reads from a projection in Valkey all that one response needs, atomically and in one round trip.
 
-A script in Valkey finds the live generation, the ids in an index, their documents, and the documents these refer to.
+A Lua script finds the live generation, the ids on a page of an index, their documents, and the documents that those refer to. It
+returns one string: a JSON header and the stored documents, joined by SEPARATOR.
 """
 
 import hashlib
@@ -30,14 +31,14 @@ local function texts(part, kind, ids)
     if #ids == 0 then return {} end
     local keys = {}
     for place, id in ipairs(ids) do
-        -- See Generation.document.
+        -- The oldest shape has other keys for articles, as in Generation.key.
         local is_old = part == 'document' and kind == 'article' and not string.find(label, '.', 1, true)
         keys[place] = prefix .. part .. ':' .. (is_old and '' or kind .. ':') .. id
     end
     return redis.call('MGET', unpack(keys))
 end
 
--- How many members of an index are at this place or before it; the member at the place may have left.
+-- Counts the members up to and including this score and member, by binary search, since that member may have been removed.
 local function rank(index, score, member)
     local low = redis.call('ZCOUNT', index, '(' .. score, '+inf')
     local high = low + redis.call('ZCOUNT', index, score, score)
@@ -68,11 +69,11 @@ if ask.beside then take(prefix .. 'index:' .. ask.beside, 0, ask.beside_limit) e
 
 local documents, others = texts('document', ask.kind, ids), {}
 for place, text in ipairs(documents) do
-    -- Inside of a text the quotes would be escaped.
+    -- This cannot match inside a JSON string, where the quotes would be escaped.
     others[place] = text and ask.field and string.match(text, '"' .. ask.field .. '":"(%d+)"') or '0'
 end
 
--- One text is read many times faster than an answer of many parts, and documents as they are faster than texts in JSON.
+-- The client parses one string much faster than a reply of many parts, or than documents that are nested in JSON strings.
 local answer = {cjson.encode({
     label, redis.call('GET', prefix .. 'last-event-ms'), redis.call('HGETALL', prefix .. 'ends'), total, ids, scores,
     texts('event', ask.kind, ids), wanted,
@@ -85,33 +86,36 @@ for _, column in ipairs(columns) do
 end
 return table.concat(answer, string.char(30))
 """
-# The record separator of ASCII, which no JSON has inside.
+# ASCII's record separator, which cannot occur unescaped in JSON.
 SEPARATOR = "\x1e"
 DIGEST = hashlib.sha1(SCRIPT.encode(), usedforsecurity=False).hexdigest()
-# Many readers request the same while nothing changes: this many parsed results are cached.
+# While nothing changes, many requests get the same reply from Valkey. This many parsed replies are cached.
 CACHE_SIZE = 64
-# Longer results are not cached: a page of whole texts can have megabytes.
+# Longer replies are not cached, because a page of whole texts can have megabytes.
 CACHED_LENGTH_MAX = 1 << 18
 BESIDE_MAX = 20
 
 
 @dataclass(frozen=True)
 class Ranking:
-    """Some places of an index, the highest score first, and of equal ones the larger id first."""
+    """A page of a sorted index: `limit` documents after the first `skip`, by descending score and then by descending id.
+
+    For keyset pagination, `before` and `score` are the id and the score of the last document of the previous page. That document
+    need not be in the index any more. `beside` names a second index, whose first BESIDE_MAX documents are read in the same round
+    trip, such as the pinned posts of a list.
+    """
 
     index: str
     limit: int
     skip: int = 0
-    # Only places after this id, which has or had this score.
     before: str | None = None
     score: int = 0
-    # Another index, whose first BESIDE_MAX places are read in the same round trip.
     beside: str | None = None
 
 
 @dataclass(frozen=True)
 class Reference:
-    """Documents refer to another one: `field` holds its id, `kind` is its kind."""
+    """Asks a read to join each document with another one, whose id is in its field `field` and whose kind is `kind`."""
 
     field: str
     kind: str
@@ -119,43 +123,43 @@ class Reference:
 
 @dataclass(frozen=True)
 class Found:
-    """One document with what belongs to it."""
+    """One item of a read. `document` is None if the projection has no document with this id."""
 
     id: str
     document: Document | None
-    # The document to which it refers.
+    # The document that it refers to, if the read had a `Reference`.
     other: Document | None = None
-    # The position of its last event; None without any event yet.
+    # The topic, partition and offset of its last event, or None if no event has been applied to it.
     event: tuple[str, int, int] | None = None
-    # The score of its place, when it was found by place.
+    # Its score in the index, if it was found through a `Ranking`.
     score: int = 0
 
 
 @dataclass(frozen=True)
 class ReadResult:
-    """The available documents, and how current they are."""
+    """The documents that `ProjectionStore.read` has found, and how up to date the projection was at that moment."""
 
     found: Sequence[Found]
-    # The number of places in the index.
+    # The number of documents in the whole index, or 0 for a read by ids.
     total: int
-    # Whether the projection has the present shape, or an older one that is being replaced.
+    # False while the projection has an older shape and waits for its rebuild.
     is_current: bool
     last_event_ms: int | None
-    # When the consumer was at the end of each partition.
+    # When the consumer was last at the end of each partition, in milliseconds since the Unix epoch.
     ends_ms: dict[Partition, int]
-    # See `Ranking.beside`.
+    # The first documents of the index that `Ranking.beside` names.
     beside: Sequence[Found] = ()
 
     def age_ms(self) -> int | None:
-        """How long ago the last applied event happened; None when there was none."""
+        """Return how long ago the last applied event happened, or None if there was none."""
         return None if self.last_event_ms is None else _since(self.last_event_ms)
 
     def has_seen_end(self, partitions: Iterable[Partition]) -> bool:
-        """Whether the consumer has ever reached the end of all these partitions."""
+        """Return whether the consumer has reached the end of each of these partitions at least once."""
         return self.ends_ms.keys() >= set(partitions)
 
     def lag_ms(self, partitions: Sequence[Partition]) -> int | None:
-        """How long ago the projection last had all events of these partitions; None when it never had."""
+        """Return how long ago the projection last had all events of these partitions, or None if it never had."""
         return _since(min(map(self.ends_ms.__getitem__, partitions))) if self.has_seen_end(partitions) else None
 
 
@@ -176,14 +180,14 @@ class _Open:
 
 
 class Reader:
-    """Runs the script, on a connection for each thread: fetching one from redis-py's pool takes longer than the answer."""
+    """Runs the script on one connection per thread, because taking a connection from redis-py's pool costs more than the read."""
 
     def __init__(self, client: "Redis") -> None:
         self._pool = client.connection_pool
         self._of_thread = threading.local()
 
     def read(self, ask: dict[str, Any]) -> str:
-        """The script's answer: see `take_apart`. RedisError."""
+        """Run the script with these arguments, and return its reply for `take_apart`. Raises RedisError if Valkey fails."""
         text = json.dumps(ask)
         try:
             return str(self._command("EVALSHA", DIGEST, 0, text))
@@ -197,21 +201,22 @@ class Reader:
         try:
             return _exchange(mine.connection, command)
         except ConnectionError:
-            # Valkey was started again since the last question.
+            # Valkey may have restarted since this connection was last used, so try once more on a new one.
             return _exchange(mine.connection, command)
 
 
 def _exchange(connection: Any, command: Sequence[str | int]) -> Any:
-    """One command and its result; an error closes the connection, and the next command reopens it."""
+    """Send one command and return its reply. An error closes the connection, and the next command reopens it."""
     connection.send_command(*command)
     return connection.read_response()
 
 
 @lru_cache(CACHE_SIZE)
 def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool) -> ReadResult:
-    """Parse the script's result. `parts`: the requested parts; `refers`: whether referenced documents were requested."""
+    """Parse the script's reply. `parts` are the requested parts, and `refers` says whether the read had a `Reference`."""
     head, *texts = answer.split(SEPARATOR)
-    # The only objects are empty lists: Lua does not tell them apart. What there is not is false, or an empty text.
+    # Lua encodes an empty list as `{}`, so every object here stands for an empty list. A missing value is false or an empty
+    # string.
     label, last_event_ms, ends, total, ids, scores, events, wanted = json.loads(head, object_hook=lambda _: [])
     parsed, count = iter(parse(texts)), len(ids)
     documents = list(islice(parsed, count))
@@ -233,9 +238,9 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
 
 
 def parse(texts: Sequence[str | None]) -> list[Document | None]:
-    """Documents; None for a missing or damaged one, which events and origins restore."""
+    """Parse stored documents. A missing or damaged one becomes None, so that it can be restored from its owning service."""
     try:
-        # All at once takes a third of the time.
+        # Parsing all of them as one array takes a third of the time. If that fails, they are parsed one by one.
         found = json.loads(f"[{','.join(text or 'null' for text in texts)}]")
     except ValueError:
         found = []
@@ -245,7 +250,7 @@ def parse(texts: Sequence[str | None]) -> list[Document | None]:
 
 
 def complete(document: Document | None, parts: Sequence[str], apart: Sequence[Document | None]) -> Document | None:
-    """The document with its separately stored parts, as far as these were read."""
+    """Return the document with those of its separately stored parts that were read."""
     if document is None or not apart:
         return document
     return document | {part: found for part, found in zip(parts, apart, strict=True) if found is not None}

@@ -1,8 +1,8 @@
-"""Rebuilds a projection from the whole log next to the live one, and swaps it in, unless the log is not complete.
+"""Rebuilds a projection from the whole log into a new generation, and switches to it unless the log is incomplete.
 
-The live one is updated meanwhile. After the swap its consumer finds an unexpected position, and continues from there. Dead
-letters of the live one are left out here as well. A worker automatically rebuilds a projection whose documents have an older
-shape than its release writes.
+The live generation keeps being read and updated meanwhile. After the switch, the consumer finds the positions of the new
+generation and continues from them. Records that the consumer would turn into dead letters are left out. A worker starts a rebuild
+by itself if the stored documents have an older shape than its release writes.
 """
 
 import logging
@@ -31,34 +31,39 @@ from servicekit.envelope import BadEvent, NewerVersion, UnknownType
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 30.0
-# Extended after each read. A killed worker blocks the next one for this long.
+# The rebuild lock is extended after each poll. A killed worker blocks the next rebuild for this long.
 LOCK_SECONDS = 15.0
-# For another rebuild to end.
+# How long the rebuild after a republish waits for another rebuild to end.
 WAIT_SECONDS = 1800.0
-# How long a worker waits before it tries again: a rebuild reads the whole log.
+# The backoff between a worker's attempts. It is long, because each attempt reads the whole log.
 RETRY_SECONDS = (5.0, 30.0, 120.0, 600.0)
 
 
 class RebuildFailed(Exception):
-    """The projection was not rebuilt; the live one is as it was."""
+    """The projection was not rebuilt, and the live one is unchanged. The message says why."""
 
 
 @dataclass
 class Rebuilt:
-    """How many records were read, and which of them were unreadable."""
+    """The result of a rebuild: how many records were read, and the address of each one that was left out, with the reason."""
 
     records: int = 0
     left_out: list[str] = field(default_factory=list)
 
 
 class Rebuild(Protocol):
-    """What `manage.py rebuild` runs for a service: see `rebuild`. RebuildFailed, DependencyDown, KafkaException."""
+    """The signature of the function that the setting REBUILD names, and that `manage.py rebuild` calls.
+
+    `is_republished` says that the log has just been republished, so the live positions prove nothing about it. The function calls
+    `progress` with the number of records read and their total. It raises RebuildFailed, DependencyDown or KafkaException if it
+    cannot finish.
+    """
 
     def __call__(self, *, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt: ...
 
 
 def rebuild_documents(*, is_republished: bool, progress: Callable[[int, int], None]) -> Rebuilt:
-    """The `Rebuild` of a service with the setting PROJECTION."""
+    """Rebuild the projection that the setting PROJECTION describes. This is the default `Rebuild`."""
     projection, servers = configured_projection(), settings.KAFKA_BOOTSTRAP_SERVERS
     return rebuild(servers, projection.topics, live_store(), projection.into, is_republished=is_republished, progress=progress)
 
@@ -73,10 +78,13 @@ def rebuild(
     is_republished: bool = False,
     progress: Callable[[int, int], None] = lambda done, total: None,
 ) -> Rebuilt:
-    """Build, swap, remove the old one. RebuildFailed, DependencyDown, KafkaException.
+    """Fill a new generation from the log, make it the live one, and delete the others.
 
-    `stop` ends it early. `is_republished`: just now, so the live positions prove nothing, and another rebuild is waited for.
-    `progress` is told how many of how many records are read.
+    `stop` aborts it. With `is_republished`, the log is not checked against the live positions, and a running rebuild is waited
+    for. `progress` gets the number of records read and their total.
+
+    Raises RebuildFailed if another rebuild is running or the log is incomplete or unusable, DependencyDown if Valkey fails, and
+    KafkaException if Kafka does.
     """
     with live.rebuild_lock(LOCK_SECONDS, WAIT_SECONDS if is_republished else 0) as lock:
         if lock is None:
@@ -104,10 +112,14 @@ def rebuild(
 def require_complete(
     bootstrap_servers: str, coverages: Mapping[Partition, marks.Coverage], live: Positions | None, replaced: Container[str] = ()
 ) -> None:
-    """By the log's own marks, and by how far `live` has read it, except in `replaced` topics. RebuildFailed."""
+    """Raise RebuildFailed unless the log has the whole state, so that a rebuild loses nothing.
+
+    The marks in each partition must say so, and no partition may end before the position that `live` has reached in it. Positions
+    in `replaced` topics belong to the former topic, and are ignored.
+    """
     topics = sorted({topic for topic, _ in coverages})
     lacks = [lack for (topic, _), coverage in coverages.items() if (lack := coverage.lack(is_replaced=topic in replaced))]
-    # Read before the ends, which are then no lower in a log that has lost nothing.
+    # Read the positions before the ends. In a log that has lost nothing, no end can then be below its position.
     positions = live.positions([partition for partition in coverages if partition[0] not in replaced]) if live else {}
     with closing(reader(bootstrap_servers, "rebuild")) as consumer:
         ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
@@ -119,7 +131,7 @@ def require_complete(
 
 
 class Filling:
-    """Reads the log into a projection, outside of any group. `coverages`: what the marks of each partition say."""
+    """Reads the log into a projection without joining a group. Afterwards `coverages` says whether each partition is complete."""
 
     def __init__(
         self,
@@ -128,7 +140,7 @@ class Filling:
         stop: threading.Event | None = None,
         keep_lock: Callable[[], object] = lambda: None,
     ) -> None:
-        """`keep_lock` is called after each read."""
+        """`keep_lock` is called after each poll, so that the caller can extend its lock."""
         self._projection, self._progress, self._keep_lock = projection, progress, keep_lock
         self._stop = stop or threading.Event()
         self.coverages: dict[Partition, marks.Coverage] = {}
@@ -136,7 +148,11 @@ class Filling:
         self._failed_in_a_row = 0
 
     def run(self, bootstrap_servers: str, topics: Sequence[str]) -> Rebuilt:
-        """Up to the present ends. Another run goes on from there. RebuildFailed, TopicMissing, and the projection's errors."""
+        """Read up to the ends that the partitions have now. A second call continues from there.
+
+        Raises RebuildFailed if it is stopped, times out, or too many events in a row fail, and TopicMissing if a topic does not
+        exist. PositionMoved, DependencyDown, NewerVersion and KafkaException propagate.
+        """
         consumer = reader(bootstrap_servers, "rebuild", tells_end=True)
         try:
             ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)
@@ -178,7 +194,7 @@ class Filling:
             consumer.close()
 
     def _take_batch(self, messages: Sequence[Message], positions: dict[Partition, int]) -> int:
-        """How many of the first records have taken effect together."""
+        """Apply the leading records in one transaction if the projection can, and return how many those were."""
         batch = apply_batch(self._projection, messages, positions)
         positions |= batch.positions
         for message in batch.skipped:
@@ -189,7 +205,7 @@ class Filling:
         return len(batch)
 
     def _take(self, message: Message, step: Step) -> None:
-        """Apply one record, unless it is a dead letter of the live projection, or would be."""
+        """Apply one record, or leave it out if it is unreadable or its effect fails. A skipped record may be a mark."""
         self._found.records += 1
         try:
             envelope = open_record(message, self._projection.types)
@@ -221,14 +237,14 @@ class Filling:
 
 
 class Renewal:
-    """A component of a worker: rebuilds the projection when its documents have an older shape. The old one is read meanwhile."""
+    """The component of a worker that rebuilds the projection if it has an older shape. Readers use the old one meanwhile."""
 
     def __init__(self, bootstrap_servers: str, projection: DocumentProjection, store: ProjectionStore) -> None:
         self.name = "renewal of the projection"
         self._bootstrap_servers, self._projection, self._store = bootstrap_servers, projection, store
 
     def problem(self) -> str | None:
-        """Always None: without a rebuild the consumer continues with the old projection."""
+        """Return None, because the consumer continues with the old projection if a rebuild fails."""
         return None
 
     def run(self, stop: threading.Event) -> None:
@@ -259,5 +275,5 @@ class Renewal:
 
 
 def make_renewal() -> Renewal:
-    """For the worker."""
+    """Create the component for the worker."""
     return Renewal(settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection(), live_store())

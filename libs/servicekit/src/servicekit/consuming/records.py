@@ -1,7 +1,7 @@
-"""From a record to the event that a projection takes: the same for its live consumer and when it is rebuilt.
+"""Decodes a Kafka record into an `Envelope`, in the same way for the live consumer, a rebuild and a replay.
 
-Both modes of the Kafka binding of CloudEvents are read: the value is the whole event, or it is the data, with the attributes in
-`ce_` headers.
+Both modes of the Kafka binding of CloudEvents are accepted. In structured mode the value is the whole event. In binary mode the
+value is only the data, and the attributes are in `ce_` headers.
 """
 
 import re
@@ -20,7 +20,11 @@ Headers = list[tuple[str, bytes | str | None]]
 
 
 def open_record(message: Message, types: Container[str]) -> Envelope:
-    """The event in a record, when it is one of `types`. UnknownType, NewerVersion, BadEvent."""
+    """Return the event in a record. Its subject and time default to the record's key and timestamp.
+
+    Raises UnknownType if its type is not in `types`, NewerVersion if its data is too new for this release, and BadEvent if it is
+    invalid.
+    """
     key = message.key()
     defaults = {"subject": (key or b"").decode(errors="replace"), "time": _time(message)}
     envelope = from_fields(_fields(message, types), types, defaults)
@@ -30,7 +34,7 @@ def open_record(message: Message, types: Container[str]) -> Envelope:
 
 
 def headers_of(message: Message) -> Headers:
-    """The record's headers; none if one has a name that is not UTF-8, because the client then fails to return any."""
+    """Return the record's headers, or none at all if one has a name that is not UTF-8, because the client then fails."""
     try:
         return cast("Headers", message.headers() or [])
     except (UnicodeDecodeError, SystemError):
@@ -52,7 +56,7 @@ def _fields(message: Message, types: Container[str]) -> dict[str, Any]:
 
 
 def _time(message: Message) -> str:
-    """The record's timestamp; the present when it has none, or an impossible one."""
+    """Return the record's timestamp, or the current time if it has none or one in the future."""
     now, milliseconds = datetime.now(UTC), message.timestamp()[1]
     is_possible = 0 < milliseconds <= now.timestamp() * 1000
     return format_time(datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=milliseconds) if is_possible else now)

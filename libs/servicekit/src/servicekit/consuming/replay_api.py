@@ -1,4 +1,4 @@
-"""`POST /v1/replays`: the service's group handles one record of the log again. For staff."""
+"""`POST /v1/replays` lets staff have the service's consumer group handle one record of the log again."""
 
 from typing import Any
 
@@ -51,7 +51,7 @@ class ReplaysView(APIView):
         projection = import_string(self.make_projection)()
         if address["topic"] not in projection.topics:
             raise NotFound(f"the group {settings.GROUP or inbox_group()} does not read {address['topic']}")
-        # Those who only read the projection need no client of Kafka.
+        # Imported here, so that a web process loads the Kafka client only when it replays a record.
         from servicekit.consuming.replaying import NoRecord, StillFails, replay  # noqa: PLC0415
 
         try:

@@ -1,7 +1,7 @@
-"""Handling one record again, after it has become a dead letter and what was wrong has been mended.
+"""Handles one record again, after it has become a dead letter and the cause has been fixed.
 
-The group's position stays as it is, and no other group reads the record. Versions in the documents make sure that an event which
-took effect before, or is older than what is known, changes nothing (`docs/adr/0034`).
+The group's position stays as it is, and no other group reads the record. The versions in the documents ensure that an event
+changes nothing if it has taken effect before, or is outdated (ADR 0034).
 """
 
 import logging
@@ -16,7 +16,7 @@ from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 from servicekit.runtime.correlation import correlated
 
 log = logging.getLogger(__name__)
-# How a client says that a partition has no record at an offset: others of its errors are those of brokers.
+# The errors that mean that a partition has no record at an offset. Any other error counts as an outage.
 NOT_THERE = (KafkaError._PARTITION_EOF, KafkaError._AUTO_OFFSET_RESET)
 
 
@@ -29,14 +29,18 @@ class StillFails(Exception):
 
 
 def replay(bootstrap_servers: str, projection: Projection, topic: str, partition: int, offset: int) -> Envelope:
-    """The event, which has taken effect. NoRecord, StillFails, DependencyDown."""
+    """Read the record at this offset, apply it to the projection, and return its event.
+
+    Raises NoRecord if the log does not have it, StillFails if it is unreadable or fails again, and DependencyDown if Kafka or the
+    store is not available.
+    """
     envelope = open_again(read_record(bootstrap_servers, topic, partition, offset), projection)
     apply_again(projection, Step(topic, partition, offset, offset + 1, is_repeated=True), envelope)
     return envelope
 
 
 def open_again(message: Message, projection: Projection) -> Envelope:
-    """The event in a record. StillFails."""
+    """Return the event in a record. Raises StillFails if the projection cannot read it."""
     try:
         return open_record(message, projection.types)
     except (BadEvent, UnknownType, NewerVersion) as error:
@@ -44,7 +48,7 @@ def open_again(message: Message, projection: Projection) -> Envelope:
 
 
 def apply_again(projection: Projection, step: Step, envelope: Envelope) -> None:
-    """Try the event once. StillFails, DependencyDown."""
+    """Apply the event, without retries. Raises StillFails if it fails, and DependencyDown if the store is not available."""
     try:
         with correlated(envelope.correlationid):
             projection.apply(step, envelope)
@@ -57,7 +61,7 @@ def apply_again(projection: Projection, step: Step, envelope: Envelope) -> None:
 
 
 def read_record(bootstrap_servers: str, topic: str, partition: int, offset: int) -> Message:
-    """The record at this offset. NoRecord, DependencyDown."""
+    """Return the record at this offset. Raises NoRecord if there is none, and DependencyDown if Kafka does not respond."""
     address = f"{topic}-{partition}"
     consumer = reader(bootstrap_servers, "replay", tells_end=True)
     try:

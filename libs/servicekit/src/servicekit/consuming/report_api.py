@@ -1,4 +1,4 @@
-"""`GET /v1/comparison`: what the last comparison of the projection with its origins has seen."""
+"""`GET /v1/comparison` returns the report of the last comparison of the projection with its owning services."""
 
 from typing import Any
 

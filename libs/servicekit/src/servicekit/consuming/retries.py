@@ -1,7 +1,7 @@
-"""When an event whose effect has failed is tried again, and when it becomes a dead letter instead.
+"""Schedules the retries of an event whose effect has failed, and decides when it becomes a dead letter instead.
 
-The record waits in memory while its partition is paused, which keeps the order of its key and lets other partitions continue.
-Tries are counted in memory too, so a restarted worker counts from zero (docs/adr/0074).
+The record waits in memory while its partition is paused. That keeps the order of its key, and lets other partitions continue.
+Tries are counted in memory too, so a restarted worker counts from zero (ADR 0074).
 """
 
 import math
@@ -21,9 +21,13 @@ LATER_BACKOFF_MAX_SECONDS = 60.0
 
 
 class RetryLater(Exception):
-    """Raised by a handler that cannot handle its event yet. Its writes are rolled back, and it is called again after `delay`.
+    """Raise this in a handler that cannot handle its event yet. Its writes are rolled back, and it is called again later.
 
-    `delay` is in seconds or a timedelta; without it, exponential backoff applies. ValueError for anything else.
+    `delay` is a number of seconds or a timedelta. Without it, the delay is one second at first and doubles up to a minute. Later
+    events of the same partition wait meanwhile. An event that has been postponed for `RetryPolicy.later_seconds` in all
+    (INBOX_RETRY_LATER_SECONDS in the inbox) becomes a dead letter.
+
+    Raises ValueError if `delay` has another type, or is passed as the first argument.
     """
 
     def __init__(self, reason: object = "", *, delay: float | timedelta | None = None) -> None:
@@ -43,9 +47,11 @@ def _seconds(delay: object) -> float:
 
 @dataclass(frozen=True)
 class RetryPolicy:
-    """`delays`: the seconds before each retry of a failed event. `later_seconds`: how long `RetryLater` may delay it in all.
+    """How a `GroupConsumer` retries an event before it becomes a dead letter.
 
-    The default suits a projection that depends on nothing but its store, whose outages are waited out without counting.
+    `delays` has the seconds to wait before each retry of a failed event. `later_seconds` limits how long `RetryLater` may
+    postpone one event in all. The default suits a projection that depends on nothing but its store, because an outage of the
+    store is waited out and uses up no retries.
     """
 
     delays: Sequence[float] = (0.1, 0.2)
@@ -109,17 +115,17 @@ class Retries:
         return float(min(wanted, left))
 
     def count(self, partition: Partition) -> int:
-        """How often the event that failed last in this partition was tried."""
+        """Return how often the event that failed last in this partition was tried."""
         return self._tries[partition].failures + self._tries[partition].postponements
 
     def due(self) -> list[Partition]:
-        """The partitions whose records have waited long enough."""
+        """Return the partitions whose waiting records are due for their retry."""
         return [partition for partition, one in self.waiting.items() if one.due <= time.monotonic()]
 
     def seconds_until_due(self) -> float:
-        """Infinite when no record waits."""
+        """Return the time until the next retry, which is infinite if no record waits."""
         return max(0.0, min((one.due for one in self.waiting.values()), default=math.inf) - time.monotonic())
 
     def describe(self) -> str | None:
-        """What waits, for /readyz. Any thread may call this."""
+        """Describe the waiting records for /readyz. Any thread may call this."""
         return "; ".join(one.description for one in self.waiting.copy().values()) or None

@@ -1,12 +1,16 @@
-"""The consumer of one group: reads, applies each event to its projection, and commits the offset after the effect.
+"""The consumer loop of one group: it polls Kafka, applies each event to a projection, and then commits the offset.
 
-Invariants: the projection's own position decides where reading continues; Kafka's committed offset follows it, also backwards
-when the projection was emptied, rebuilt, or restored from an older state, which an idle consumer checks as well. A record is
-done when its effect, or its dead letter, is stored. While the store fails, reading pauses. An unreadable record becomes a dead
-letter at once. One whose effect fails pauses its partition, and becomes a dead letter when its `RetryPolicy` allows no further
-try. DEAD_IN_A_ROW_MAX dead letters in a row stop the consumer, because it is probably wrong itself. An event of a newer
-version stops it as well: it leaves the group, so that a worker of a newer release takes over the partitions, and no event becomes
-a dead letter.
+The position in the projection's store decides where reading continues. Kafka's committed offset only follows it, so that tools
+can show the lag. It also follows backwards, if the store was emptied, rebuilt or restored. A record is done when its effect, or
+its dead letter, is stored.
+
+Failures are handled by kind:
+
+- While the store is down, all partitions are paused, and the consumer stays in its group.
+- An unreadable record becomes a dead letter at once.
+- A record whose effect fails pauses its partition, and becomes a dead letter when its `RetryPolicy` allows no more tries.
+- After DEAD_IN_A_ROW_MAX dead letters in a row the consumer stops, because it is probably at fault itself.
+- At an event with a newer data version the consumer leaves its group, so that a worker of a newer release can take over.
 """
 
 import logging
@@ -48,9 +52,9 @@ from servicekit.runtime.project import bootstrap_servers, consumer_stall_seconds
 log = logging.getLogger(__name__)
 BATCH = 200
 POLL_SECONDS = 0.2
-# How often an idle consumer checks the projection's position.
+# How often the consumer reports its progress and, when idle, compares its positions with the stored ones.
 CHECK_SECONDS = 1.0
-# After so long without a record, a consumer wakes only for that check. A record ends its wait at once all the same.
+# After this long without a record, a poll lasts until the next such check, which saves CPU time. A record still ends it at once.
 QUIET_SECONDS = 5.0
 # librdkafka counts whole milliseconds, so a wait may end a little before its time.
 EARLY_SECONDS = 0.01
@@ -62,23 +66,27 @@ _NOT_STARTED = "it has not started yet"
 
 
 class Projection(Protocol):
-    """The effects of events in one service."""
+    """What a `GroupConsumer` applies events to. Implement it to keep the effects of events in a store of your own."""
 
     @property
     def store(self) -> Positions:
-        """The store of its positions and effects."""
+        """The store of the projection's positions."""
 
     # Events of other types are skipped, whatever their contents.
     types: Container[str]
 
     def apply(self, step: Step, envelope: Envelope) -> None:
-        """Apply the event and advance the position in one transaction. PositionMoved, DependencyDown."""
+        """Apply the event, and move the position from `step.expected` to `step.next`, in one transaction.
+
+        Raises PositionMoved if another position is stored, and DependencyDown if the store is not available. Any other exception
+        counts as a failure of this event, which the consumer retries.
+        """
 
 
 def read(consumer: Consumer, timeout_seconds: float) -> list[Message]:
-    """Up to BATCH records, as soon as any are available; none after the time-out."""
+    """Return up to BATCH messages as soon as one is available, or an empty list after the timeout."""
     first = consumer.poll(timeout_seconds)
-    # With a time-out of its own, consume() would wait for a full batch.
+    # With a timeout, consume() would wait for a full batch. So poll() waits for the first message, and consume() adds the rest.
     return [first, *consumer.consume(BATCH - 1, timeout=0)] if first is not None else []
 
 
@@ -87,17 +95,22 @@ def _partition_of(message: Message) -> Partition:
 
 
 def _known_ends(consumer: Consumer, messages: Sequence[Message]) -> dict[Partition, int]:
-    """Where the logs of these records ended when they were last fetched."""
+    """Return the end offsets of these records' partitions, as the client has cached them from its last fetch."""
     partitions = {_partition_of(one) for one in messages if one.error() is None}
     return {partition: consumer.get_watermark_offsets(TopicPartition(*partition), cached=True)[1] for partition in partitions}
 
 
 class TooManyDeadLetters(Exception):
-    """Too many dead letters in a row."""
+    """So many records in a row became dead letters that the consumer stops until its process is restarted."""
 
 
 class GroupConsumer:
-    """A component of a worker."""
+    """The component of a worker that reads `topics` as a member of `group`, and applies their events to `projection`.
+
+    Return one from a function that an app lists in `worker_components`. `overrides` are settings of librdkafka that replace the
+    defaults of this class, and `retries` says how failed events are retried. With `needs_all_topics`, nothing is read while a
+    topic is missing. Without it, the other topics are read, and /readyz has a warning.
+    """
 
     def __init__(
         self,
@@ -110,10 +123,6 @@ class GroupConsumer:
         retries: RetryPolicy = DEFAULT_RETRIES,
         needs_all_topics: bool = True,
     ) -> None:
-        """`overrides`: settings of librdkafka that differ from ours.
-
-        With `needs_all_topics`, nothing is read while a topic is missing. Without it, the others are read, with a warning.
-        """
         self.name = f"consumer of {group}"
         self._bootstrap_servers, self._group, self._topics = bootstrap_servers, group, list(topics)
         self._overrides = dict(overrides or {})
@@ -136,35 +145,39 @@ class GroupConsumer:
         self._next: dict[Partition, int] = {}
         # Partitions whose position is not committed yet.
         self._uncommitted: set[Partition] = set()
-        # Whether a commit is in flight. While a coordinator is moving, librdkafka queues all commits and sends them one by one,
-        # half a second apart; so the next commit waits for the response, and has the latest positions.
+        # Whether an asynchronous commit is in flight. While the coordinator moves, librdkafka queues commits and sends them half
+        # a second apart. So the next commit waits for the response, and then has the latest positions.
         self._committing = False
-        # The offset of a record that was read instead of the expected one.
+        # The offset that was last read instead of the expected one, for `_check_gap`.
         self._gaps: dict[Partition, int] = {}
         self._lost_the_store = False
         self._checked_at = 0.0
         self._linger = Linger(BATCH // 2)
         self._read_at = time.monotonic()
-        # Partitions read to their end, and whether that is uncertain because a broker did not answer.
+        # The partitions that were read to their end, and whether a broker error has made that uncertain.
         self._at_end: set[Partition] = set()
         self._in_doubt = False
-        # Under steady traffic no end is reported: partitions without further known records after a batch, since the last check.
+        # Under steady traffic librdkafka reports no ends. These partitions have reached their known end since the last check.
         self._caught_up: set[Partition] = set()
 
     def subscription(self) -> tuple[str, Sequence[str]]:
+        """Return the group and its topics, for the worker's check of ACLs."""
         return self._group, self._topics
 
     def problem(self) -> str | None:
+        """Return why the consumer is not ready, or None. The health server's thread calls this."""
         # A known cause says more than the stall that follows from it.
         if self._problem not in (None, _NOT_STARTED):
             return self._problem
         return self._stalls.problem() or self._problem or (self._continuity.problem() if self._continuity is not None else None)
 
     def warning(self) -> str | None:
+        """Return which records wait for a retry and which topics are missing, or None."""
         found = self._retries.describe(), self._missing.warning() if self._missing is not None else None
         return "; ".join(filter(None, found)) or None
 
     def run(self, stop: threading.Event) -> None:
+        """Consume until `stop` is set. After a temporary error, leave the group and join it again with backoff."""
         while not stop.is_set():
             try:
                 self._consume(stop)
@@ -184,8 +197,8 @@ class GroupConsumer:
     # Membership.
 
     def _consume(self, stop: threading.Event) -> None:
-        """Join the group, and consume until leaving it."""
-        # Without its store a member would only hold partitions that another could read.
+        """Join the group with a new client, and poll until the worker stops or the group protocol should change."""
+        # Check the store before joining. Without it, this member would only hold partitions that another one could read.
         self._projection.store.adopt()
         options = {"bootstrap.servers": self._bootstrap_servers, **kafka_options()}
         overrides = {**self._overrides, **kafka_config.for_consumer()}
@@ -226,14 +239,14 @@ class GroupConsumer:
             consumer.subscribe(self._subscribed, on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._lost)
 
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        """Continue from the projection's position, not from the committed offset."""
+        """Rebalance callback: start each new partition at the projection's position, and not at the committed offset."""
         self._protocol.assigned()
         try:
             stored = self._projection.store.begin([(p.topic, p.partition) for p in partitions])
             self._uncommitted |= stored.keys()
         except DependencyDown as error:
             log.warning("no positions: %s", error)
-            # The next turn drops the read records, and waits for the store.
+            # The assignment has to be accepted anyway. `_poll_once` then drops what was read, and waits for the store.
             self._lost_the_store = True
             stored = {(p.topic, p.partition): 0 for p in partitions}
         for partition in partitions:
@@ -243,10 +256,12 @@ class GroupConsumer:
         log.info("assigned %s", ", ".join(f"{t}-{p} from {offset}" for (t, p), offset in stored.items()) or "nothing")
 
     def _revoked(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        """Rebalance callback: commit the positions while this member still owns the partitions, and then forget them."""
         self._commit(consumer, [(p.topic, p.partition) for p in partitions], asynchronous=False)
         self._lost(consumer, partitions)
 
     def _lost(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        """Rebalance callback: forget partitions that may already belong to another member."""
         self._protocol.revoked()
         for partition in partitions:
             self._next.pop((partition.topic, partition.partition), None)
@@ -260,11 +275,11 @@ class GroupConsumer:
 
     def _commit(self, consumer: Consumer, partitions: Iterable[Partition], *, asynchronous: bool) -> None:
         """Commit the positions of these partitions, unless they are committed already."""
-        told = self._uncommitted & set(partitions) & self._next.keys()
-        if not told or (asynchronous and self._committing):
+        pending = self._uncommitted & set(partitions) & self._next.keys()
+        if not pending or (asynchronous and self._committing):
             return
-        offsets = [TopicPartition(*partition, self._next[partition]) for partition in sorted(told)]
-        self._uncommitted -= told
+        offsets = [TopicPartition(*partition, self._next[partition]) for partition in sorted(pending)]
+        self._uncommitted -= pending
         try:
             if asynchronous:
                 self._committing = True
@@ -275,7 +290,7 @@ class GroupConsumer:
             self._on_commit(error.args[0], offsets)
 
     def _on_commit(self, error: KafkaError | None, partitions: list[TopicPartition]) -> None:
-        """Mark failed commits, so that they are repeated."""
+        """Receive the result of a commit. Partitions whose commit has failed are committed again later."""
         self._committing = False
         failed = {(p.topic, p.partition): error or p.error for p in partitions if error is not None or p.error is not None}
         if failed:
@@ -285,6 +300,7 @@ class GroupConsumer:
     # Records.
 
     def _poll_once(self, consumer: Consumer, stop: threading.Event) -> None:
+        """Poll for one batch of records, apply them, and commit the new positions."""
         is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
         timeout_seconds = max(POLL_SECONDS, self._checked_at + CHECK_SECONDS - time.monotonic() if is_quiet else 0)
         messages = read(consumer, min(timeout_seconds, self._retries.seconds_until_due()))
@@ -293,7 +309,7 @@ class GroupConsumer:
             messages = without_unmatched_patterns(messages)
         if messages:
             self._read_at = time.monotonic()
-        # Before the effects: meanwhile the client fetches on, and learns of later ends.
+        # Take the ends before applying the records, because the client keeps fetching meanwhile and learns of later ends.
         ends = _known_ends(consumer, messages)
         # After a rebalance: commit the projection's position before any new effect, even if it is lower.
         self._commit(consumer, self._next, asynchronous=True)
@@ -322,7 +338,7 @@ class GroupConsumer:
         for message in messages[self._take_batch(messages) :]:
             if stop.is_set():
                 return
-            # What follows a waiting record is fetched again when that one is done.
+            # Drop the records after one that waits for a retry. They are fetched again when that one is done.
             if _partition_of(message) not in self._retries.waiting:
                 self._check_range(consumer, message)
                 self._pass_markers(consumer, message)
@@ -345,13 +361,17 @@ class GroupConsumer:
         self._paused = waiting
 
     def _advance(self, partition: Partition, position: int) -> None:
-        """The store has this new position."""
+        """Note that the store now has this position, so that it is committed to Kafka as well."""
         self._next[partition] = position
         self._uncommitted.add(partition)
         self._stalls.advanced(partition)
 
     def _check_progress(self, consumer: Consumer, *, is_idle: bool) -> None:
-        """Mark partitions that are up to date; when idle, check the projection's position. PositionMoved, DependencyDown."""
+        """About once a second, report the progress to the store and to the stall detector.
+
+        An idle consumer writes no position, so it would not notice that its store was emptied or swapped. It therefore compares
+        the positions here, and raises PositionMoved if they differ.
+        """
         if time.monotonic() - self._checked_at < CHECK_SECONDS - EARLY_SECONDS:
             return
         self._checked_at = time.monotonic()
@@ -360,10 +380,11 @@ class GroupConsumer:
                 if stored != self._next[topic, number]:
                     raise PositionMoved(f"{topic}-{number}: stored {stored}, expected {self._next[topic, number]}")
         if self._in_doubt:
-            # The end of a partition is reported once, and again after a seek, when its leader has responded.
+            # After a broker error, the known ends may be outdated. librdkafka reports an end only once, but a seek makes it
+            # report the end again as soon as the leader responds.
             for topic, number in self._at_end:
                 consumer.seek(TopicPartition(topic, number, self._next[topic, number]))
-            self._uncommitted |= self._at_end  # see `_reposition`
+            self._uncommitted |= self._at_end  # `_reposition` explains why a seek needs a commit.
             self._at_end, self._in_doubt = set(), False
         store, ended = self._projection.store, self._at_end | (self._caught_up & self._next.keys())
         store.mark_ends(ended)
@@ -381,14 +402,17 @@ class GroupConsumer:
         self._in_doubt = True
 
     def _check_range(self, consumer: Consumer, message: Message) -> None:
-        """A record, or the end of a log, at another offset than expected may mean that records are lost."""
+        """If a record or a partition's end has an unexpected offset, check whether records were deleted unread."""
         partition, error = _partition_of(message), message.error()
         has_offset = error is None or error.code() == KafkaError._PARTITION_EOF
         if self._continuity is not None and has_offset and self._next.get(partition) not in (None, message.offset()):
             self._continuity.check_range(consumer, partition, self._next[partition])
 
     def _pass_markers(self, consumer: Consumer, message: Message) -> None:
-        """At the end of a log: go past markers and aborted records, or the position would never reach it."""
+        """At the end of a partition, advance the position past transaction markers and aborted records.
+
+        They take up offsets but are never delivered, so the position would otherwise stay below the end and look like lag.
+        """
         if not is_end(message):
             return
         partition, end = _partition_of(message), int(message.offset() or 0)
@@ -400,7 +424,7 @@ class GroupConsumer:
             self._advance(partition, end)
 
     def _take_batch(self, messages: Sequence[Message]) -> int:
-        """How many of the first records have taken effect together."""
+        """Apply the leading records in one transaction if the projection can, and return how many those were."""
         ready = {partition: at for partition, at in self._next.items() if partition not in self._retries.waiting}
         batch = apply_batch(self._projection, messages, ready)
         if batch:
@@ -414,12 +438,14 @@ class GroupConsumer:
         return len(batch)
 
     def _take(self, message: Message) -> None:
+        """Process one message from the client, which is a record, the end of a partition, or an error."""
         topic, number, offset = message.topic(), message.partition(), message.offset()
         error = message.error()
         if error is not None and error.code() != KafkaError._PARTITION_EOF:
             raise KafkaException(error)
         assert topic is not None and number is not None and offset is not None
         partition = (topic, number)
+        # The partition was revoked after this message was fetched.
         if partition not in self._next:
             return
         if error is not None:
@@ -435,8 +461,11 @@ class GroupConsumer:
             crash_points.reach("consumer.after-effect-before-commit")
 
     def _check_gap(self, partition: Partition, offset: int) -> None:
-        """A record of another offset than expected was read before a seek, and PositionMoved reads it again; when it comes
-        again, there is nothing between: the log begins behind the position, or ends before it."""
+        """Raise PositionMoved the first time that `offset` is read instead of the expected one.
+
+        The record may have been fetched before a seek, so the consumer seeks and reads again. If the same offset comes again, the
+        gap is real and is accepted: records were deleted or compacted, or the log ends before the position.
+        """
         if offset != self._next[partition] and self._gaps.get(partition) != offset:
             self._gaps[partition] = offset
             raise PositionMoved(f"{partition[0]}-{partition[1]}: expected {self._next[partition]}, read {offset}")
@@ -476,6 +505,10 @@ class GroupConsumer:
             self._dead_letter(message, step, f"the effect failed {self._retries.count(partition)} times: {error!r}")
 
     def _dead_letter(self, message: Message, step: Step, reason: str) -> None:
+        """Send the record to the dead letter topic, and then advance the position.
+
+        A crash between the two repeats the dead letter, but never loses it.
+        """
         if self._dead_in_a_row >= DEAD_IN_A_ROW_MAX:
             raise TooManyDeadLetters(
                 f"{DEAD_IN_A_ROW_MAX} records in a row became dead letters, and the next would too, at "
@@ -487,12 +520,13 @@ class GroupConsumer:
         self._projection.store.skip(step)
         self._dead_in_a_row += 1
 
-    # Trouble.
+    # Recovery.
 
     def _reposition(self, consumer: Consumer) -> None:
-        """Seek to the projection's position in every partition. DependencyDown."""
+        """Seek to the projection's position in every partition. Raises DependencyDown if the store is not available."""
         stored = self._projection.store.begin(self._next)
-        # Also those that stay: a seek waits for the Fetch under way, and a commit ends a long one (ADR 0060).
+        # Commit even unchanged positions. A seek waits for the Fetch in progress, and on tinykraft a commit ends a long one (ADR
+        # 0060).
         self._uncommitted |= stored.keys()
         self._retries.waiting = {key: one for key, one in self._retries.waiting.items() if stored[key] == self._next[key]}
         self._next, self._lost_the_store = stored, False
@@ -501,10 +535,11 @@ class GroupConsumer:
             consumer.seek(TopicPartition(topic, number, offset))
 
     def _pause_until_recovered(self, consumer: Consumer, error: DependencyDown, stop: threading.Event) -> None:
-        """Read nothing until the store answers, but stay a member."""
+        """Pause all partitions until the store responds again, and keep polling to stay a member of the group."""
         self._problem = str(error)
         log.warning("paused: %s", error)
-        # librdkafka keeps a partition paused that is taken away meanwhile, also when it is assigned again.
+        # librdkafka keeps a partition paused even if it is revoked and assigned again, so remember all that were ever paused
+        # here.
         paused: set[Partition] = set()
         while not stop.is_set():
             # Paused partitions return no records; rebalances are still handled, and may assign other partitions.
@@ -522,6 +557,6 @@ class GroupConsumer:
 
 
 def make_consumer() -> GroupConsumer:
-    """For the worker: the consumer of the service's projection."""
+    """Create the worker's consumer for the projection that the settings PROJECTION and GROUP describe."""
     projection = configured_projection()
     return GroupConsumer(bootstrap_servers(), settings.GROUP, projection.topics, projection.into(live_store()))

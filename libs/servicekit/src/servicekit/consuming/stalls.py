@@ -31,20 +31,20 @@ class StallWatch:
         self._unfinished: dict[Partition, _Unfinished] = {}
 
     def trying(self, partition: Partition, position: int) -> None:
-        """The record at this position is about to be handled, perhaps not for the first time."""
+        """Note that the record at this position is about to be handled, perhaps not for the first time."""
         now, known = self._now(), self._unfinished.get(partition)
         first_try = known.first_try if known is not None and known.position == position else now
         self._unfinished[partition] = _Unfinished(position, first_try, now)
 
     def advanced(self, partition: Partition) -> None:
-        """A record of this partition is finished."""
+        """Note that a record of this partition is finished."""
         self._unfinished.pop(partition, None)
         self._well_at = self._now()
 
     def observe(self, positions: Mapping[Partition, int], *, has_lag: bool) -> None:
-        """Called regularly by a member of the group, with the positions of all its partitions."""
+        """Note the positions of all assigned partitions. A consumer calls this regularly while it is a member of its group."""
         now = self._now()
-        # A consumer that rejoins its group after each failure gets its partitions back, so those are remembered for a while.
+        # A consumer that rejoins its group after each failure gets its partitions back, so those are tracked for a while.
         self._unfinished = {
             partition: one
             for partition, one in self._unfinished.items()
@@ -54,7 +54,7 @@ class StallWatch:
             self._well_at = now
 
     def problem(self) -> str | None:
-        """Any thread may call this."""
+        """Describe the stall, or return None if there is none. Any thread may call this."""
         now = self._now()
         for (topic, number), (position, since, _) in sorted(self._unfinished.copy().items()):
             if now - since > self._limit_seconds:

@@ -1,8 +1,11 @@
-"""A projection in Valkey: one JSON document per aggregate, sorted indexes, and the positions, changed in one transaction.
+"""Stores a projection in Valkey: one JSON document for each aggregate, sorted indexes, and the consumer's positions.
 
-Invariants: a document changes only together with the position of the record that changed it, and only when the position was
-the expected one, so nothing is applied twice by two consumers, skipped, or lost with an emptied or older Valkey. All keys
-belong to a generation; a rebuilt one replaces the live one with a single write of the pointer.
+An event changes a document, its places in the indexes and the position in one optimistic transaction (WATCH and MULTI), and only
+if the stored position is the expected one. So two consumers cannot both apply a record, and an emptied or restored Valkey takes
+its positions back along with its documents.
+
+These keys belong to a generation, and the key `NAME:live` points to the live one. A rebuild fills a new generation, and then
+switches to it with a single write of that pointer.
 """
 
 import json
@@ -33,20 +36,27 @@ Document = reads.Document
 
 @dataclass
 class Change:
-    """The effect of an event: the aggregate's new document, or an empty one to remove it, and its places in sorted indexes."""
+    """The effect of an event: the aggregate's new document, and its places in sorted indexes.
+
+    An empty `document` deletes the stored one. `places` maps the name of an index to the document's score there, or to None to
+    remove it from that index.
+    """
 
     document: Document
-    # Index name -> score, or None to have no place there.
     places: dict[str, float | None] = field(default_factory=dict)
 
 
+# Computes a change from the stored document, or returns None to change nothing. It is called again if the transaction is retried.
 Decide = Callable[[Document | None], Change | None]
-# The message for subscribers of the projection, made from a document after an event; None if nothing changed for them.
+# Builds the update that subscribers get from a document after an event, or returns None to publish nothing.
 Tell = Callable[[Document], Document | None]
 
 
 def replace_document(change: Callable[[Document], Change], before: Document | None, after: Document) -> Change:
-    """`change(after)`, which also leaves the indexes where only `before` had a place, such as the lists of a former board."""
+    """Return `change(after)`, extended to leave the indexes in which only `before` had a place.
+
+    For example, an article that has moved must leave the lists of its former board.
+    """
     former: Iterable[str] = ()
     # A damaged document says nothing about its places, and has to be replaced all the same.
     with suppress(LookupError, TypeError, ValueError, AttributeError):
@@ -56,7 +66,7 @@ def replace_document(change: Callable[[Document], Change], before: Document | No
 
 
 def connect(url: str) -> "Redis":
-    """A client with short time-outs: its callers handle an unavailable Valkey."""
+    """Create a Valkey client with short timeouts, because the callers handle an outage themselves."""
     return Redis.from_url(
         url, decode_responses=True, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS, retry_on_timeout=False
     )
@@ -64,6 +74,7 @@ def connect(url: str) -> "Redis":
 
 @contextmanager
 def _guarded() -> Iterator[None]:
+    """Translate the errors of redis-py into DependencyDown, or StoreFull."""
     try:
         yield
     except OutOfMemoryError as error:
@@ -73,11 +84,15 @@ def _guarded() -> Iterator[None]:
 
 
 class ProjectionStore:
-    """See the module.
+    """The documents, indexes and positions of one projection in Valkey. `live_store` returns that of the running service.
 
-    `shape`: of the documents that are written here. `apart`: parts of a document that have a key of their own, because most who
-    read the document do without. `tell`: its news are published after each event, on the channel `NAME:news`, for pages that are
-    open. `generation`: a fixed one while it is being built; else the live one, whatever it is then.
+    - `name` is the prefix of all its keys.
+    - `shape` is the version of the document format that this release writes.
+    - `apart` names large parts of a document that get a key of their own, because most reads do not need them.
+    - `tell` builds an update from a document after each event. It is published on the channel `NAME:news`, for live pages.
+    - `generation` pins the store to one generation, for a rebuild. Without it, the store follows the live generation.
+
+    The methods raise DependencyDown if Valkey is not available.
     """
 
     def __init__(
@@ -97,7 +112,7 @@ class ProjectionStore:
         self._apart = tuple(apart)
         self._tell = tell
         self._generation = generation
-        # The live one when it was last looked at.
+        # The live generation as of the last write. The next write assumes it, and is retried if the pointer has changed.
         self._known = Generation(shape, 1)
 
     # Names.
@@ -107,11 +122,14 @@ class ProjectionStore:
         return f"{self._name}:live"
 
     def adopt(self) -> None:
-        """Write the pointer where there is none: to the projection that a release before wrote, or to a new one. NewerShape."""
+        """Create the pointer to the live generation if it is missing. Raises NewerShape if a newer release has built that one.
+
+        The pointer then leads to the data that an earlier release has written, if there is any, or else to a new generation.
+        """
         with _guarded():
             if self._client.get(self._pointer) is None:
                 former = [Generation(shape, 1) for shape in range(self._shape - 1, OLDEST_SHAPE, -1)]
-                # Before there were shapes the pointer was a number with another name.
+                # Releases without shapes stored only the generation's number, under another key.
                 former.append(Generation(OLDEST_SHAPE, int(self._client.get(f"{self._name}:generation") or 1)))
                 found = [one for one in former if self._client.exists(f"{self._name}:{one}:last-event-ms")]
                 self._client.set(self._pointer, str(found[0] if found else Generation(self._shape, 1)), nx=True)
@@ -126,7 +144,7 @@ class ProjectionStore:
         return Generation.parse(label) if label is not None else Generation(self._shape, 1)
 
     def is_current(self) -> bool:
-        """Whether the live generation has the present shape."""
+        """Return whether the live generation has at least this release's shape, so that it needs no rebuild."""
         return self.live_generation().shape >= self._shape
 
     def _current(self) -> Generation:
@@ -136,12 +154,12 @@ class ProjectionStore:
         return f"{self._name}:{self._current()}"
 
     def _document_keys(self, generation: Generation, kind: str, aggregate_id: str) -> list[str]:
-        """Of the document, and of its parts that are apart."""
+        """Return the key of the document, followed by the keys of its separately stored parts."""
         parts = ("document", *self._apart)
         return [f"{self._name}:{generation}:{generation.key(part, kind, aggregate_id)}" for part in parts]
 
     def _join(self, texts: Sequence[str | None]) -> Document | None:
-        """The document in the texts of its keys."""
+        """Assemble a document from the values of the keys that `_document_keys` returns."""
         document, *apart = reads.parse(texts)
         return reads.complete(document, self._apart, apart)
 
@@ -152,7 +170,7 @@ class ProjectionStore:
     # Writing.
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
-        """The stored positions; those that have none begin at 0."""
+        """Return the positions of these partitions, after storing 0 for those that have none."""
         with _guarded():
             prefix = self._prefix()
             keys = {partition: self._position_key(prefix, partition) for partition in partitions}
@@ -160,15 +178,15 @@ class ProjectionStore:
             for key in keys.values():
                 pipe.setnx(key, 0)
                 pipe.get(key)
-            answers = pipe.execute()
-            begun = [f"{topic}:{number}" for (topic, number), is_new in zip(keys, answers[::2], strict=True) if is_new]
+            replies = pipe.execute()
+            begun = [f"{topic}:{number}" for (topic, number), is_new in zip(keys, replies[::2], strict=True) if is_new]
             if begun:
-                # An emptied Valkey was marked as read to the end before the loss was noticed.
+                # After Valkey was emptied, the consumer may have marked these ends before it noticed the loss.
                 self._client.hdel(f"{prefix}:ends", *begun)
-        return {partition: int(position) for partition, position in zip(keys, answers[1::2], strict=True)}
+        return {partition: int(position) for partition, position in zip(keys, replies[1::2], strict=True)}
 
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
-        """The stored positions as they are; None where there is none."""
+        """Return the positions of these partitions without writing anything, with None for those that have none."""
         if not partitions:
             return {}
         with _guarded():
@@ -177,32 +195,37 @@ class ProjectionStore:
         return {partition: int(text) if text is not None else None for partition, text in zip(partitions, found, strict=True)}
 
     def apply(self, step: Step, kind: str, aggregate_id: str, decide: Decide, event_ms: int) -> None:
-        """Change a document and take the step. PositionMoved when the position is not the expected one."""
+        """Change one document as `decide` says, and advance the position, in one transaction. `event_ms` is the event's time.
+
+        Raises PositionMoved if the stored position is not `step.expected`, and NewerShape if a newer release has rebuilt the
+        projection.
+        """
         self._transact((kind, aggregate_id), decide, step, event_ms)
 
     def skip(self, step: Step) -> None:
-        """Take the step without any effect."""
+        """Advance the position without changing a document. It raises the same errors as `apply`."""
         self._transact(None, None, step, None)
 
     def merge(self, kind: str, aggregate_id: str, decide: Decide) -> Document | None:
-        """Change a document without a record, from an origin's response; returns the resulting document."""
+        """Change a document without an event, for example from a response of its owning service, and return the result."""
         try:
             return self._transact((kind, aggregate_id), decide, None, None)
         except (NewerShape, StoreFull):
-            # Return the document without storing it.
+            # Nothing can be stored now, but the caller can still use the document.
             change = decide(None)
             return change.document if change is not None else None
 
     def _transact(
         self, aggregate: tuple[str, str] | None, decide: Decide | None, step: Step | None, event_ms: int | None
     ) -> Document | None:
+        """Run `_attempt` until no other writer has changed the watched keys meanwhile, and return the resulting document."""
         with _guarded():
             for tried in range(TRIES_MAX):
                 with self._client.pipeline(transaction=True) as pipe:
                     try:
                         return self._attempt(pipe, aggregate, decide, step, event_ms)
                     except WatchError:
-                        # A random pause separates two writers that keep overtaking each other.
+                        # Backoff with jitter separates two writers that keep conflicting.
                         time.sleep(random.random() * YIELD_SECONDS * tried)
         raise DependencyDown(f"valkey: {TRIES_MAX} transactions in a row were overtaken by others")
 
@@ -214,16 +237,18 @@ class ProjectionStore:
         step: Step | None,
         event_ms: int | None,
     ) -> Document | None:
+        """Watch and read the keys, check them, and write. Raises WatchError if the attempt has to be repeated."""
         generation = self._generation or self._known
         prefix = f"{self._name}:{generation}"
         moves = step is not None and not step.is_repeated
-        # The live consumer changes this key with each record, so a repeated step does not watch it.
+        # The consumer changes the position with each record, so a replay or a merge must not watch it. They name the pointer in
+        # its place, which is watched anyway.
         position_key = self._position_key(prefix, (step.topic, step.partition)) if step is not None and moves else self._pointer
         document_keys = self._document_keys(generation, *aggregate) if aggregate is not None else []
         pipe.watch(self._pointer, position_key, *document_keys)  # type: ignore[no-untyped-call]
         # While watching, commands return their results at once.
-        answers = cast("list[str | None]", pipe.mget(self._pointer, position_key, *document_keys))
-        pointer, position, *texts = answers
+        replies = cast("list[str | None]", pipe.mget(self._pointer, position_key, *document_keys))
+        pointer, position, *texts = replies
         self._known = self._parse_pointer(pointer)
         if self._generation is None and self._known.shape > self._shape:
             raise NewerShape
@@ -241,7 +266,8 @@ class ProjectionStore:
             if event_ms is not None:
                 pipe.set(f"{prefix}:last-event-ms", event_ms)
         if step is not None and aggregate is not None and (change is not None or document is not None):
-            # Also when it changes nothing, because its origin was asked before it came. A repeated one is hardly the last.
+            # Store the address of the aggregate's last event, even if a merge had already made its change. A replayed event is
+            # rarely the last, so it does not overwrite an address.
             address = f"{step.topic}:{step.partition}:{step.next - 1}"
             pipe.set(f"{prefix}:{generation.key('event', *aggregate)}", address, nx=step.is_repeated)
             if change is not None or not step.is_restated:
@@ -250,13 +276,14 @@ class ProjectionStore:
         return change.document if change is not None else document
 
     def _publish(self, pipe: "Pipeline", aggregate_id: str, document: Document) -> None:
-        news = self._tell(document) if self._tell is not None else None
-        if news is not None:
-            pipe.publish(f"{self._name}:news", _text({"id": aggregate_id, **news}))
+        update = self._tell(document) if self._tell is not None else None
+        if update is not None:
+            pipe.publish(f"{self._name}:news", _text({"id": aggregate_id, **update}))
 
     def _write(
         self, pipe: "Pipeline", generation: Generation, aggregate: tuple[str, str], before: Document, change: Change
     ) -> None:
+        """Queue the commands that store a change. A separately stored part is written only if it has changed."""
         document_key, *apart_keys = self._document_keys(generation, *aggregate)
         if change.document:
             pipe.set(document_key, _text({part: value for part, value in change.document.items() if part not in self._apart}))
@@ -277,7 +304,7 @@ class ProjectionStore:
                 pipe.zadd(index_key, {member: score})
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
-        """The consumer is at the end of these partitions: the projection has all present events."""
+        """Record that the consumer is at the end of these partitions now. `ReadResult.lag_ms` is computed from this."""
         marks: dict[Any, Any] = {f"{topic}:{number}": reads.now_ms() for topic, number in partitions}
         if marks:
             with _guarded():
@@ -288,7 +315,11 @@ class ProjectionStore:
     def read(
         self, kind: str, wanted: Sequence[str] | Ranking, *, reference: Reference | None = None, whole: bool = False
     ) -> ReadResult:
-        """Documents by ids or places, each with the one it refers to. `whole`: with all separately stored parts."""
+        """Read documents of one kind atomically and in one round trip. `wanted` is a list of ids, or a page of an index.
+
+        With `reference`, each document comes with the one that it refers to. With `whole`, it has its separately stored parts.
+        Results are cached and shared between callers, so do not modify them.
+        """
         ask: dict[str, Any] = {"name": self._name, "fresh": str(Generation(self._shape, 1)), "kind": kind}
         ask["parts"] = self._apart if whole else ()
         if reference is not None:
@@ -298,17 +329,18 @@ class ProjectionStore:
             if wanted.beside is not None:
                 ask |= {"beside": wanted.beside, "beside_limit": reads.BESIDE_MAX}
             if wanted.before is not None:
-                # In Lua a large number loses digits when it becomes a text.
+                # Lua loses digits when it turns a large number into a string, so the score is passed as a string.
                 ask |= {"before": _member(wanted.before), "score": str(wanted.score)}
         else:
             ask["ids"] = list(wanted)
         with _guarded():
-            answer = self._reader.read(ask)
-        take_apart = reads.take_apart if len(answer) <= reads.CACHED_LENGTH_MAX else reads.take_apart.__wrapped__
-        return take_apart(answer, self._shape, ask["parts"], refers=reference is not None)
+            reply = self._reader.read(ask)
+        # Long replies bypass the cache of parsed results.
+        take_apart = reads.take_apart if len(reply) <= reads.CACHED_LENGTH_MAX else reads.take_apart.__wrapped__
+        return take_apart(reply, self._shape, ask["parts"], refers=reference is not None)
 
     def documents(self, kind: str, aggregate_ids: Sequence[str]) -> list[Document | None]:
-        """Whole documents."""
+        """Return these documents with all their parts, and None for each missing one."""
         if not aggregate_ids:
             return []
         with _guarded():
@@ -321,7 +353,7 @@ class ProjectionStore:
     # Comparing and pruning.
 
     def drop_parts(self, part: str, kind: str, index: str, keep: int) -> int:
-        """Remove a separately stored part of all documents except the newest `keep` of an index; returns how many had it."""
+        """Delete a separately stored part of all documents older than the newest `keep` of an index, and return how many had it."""
         with _guarded():
             prefix = self._prefix()
             last = cast("list[str]", self._client.zrevrange(f"{prefix}:index:{index}", keep - 1, keep - 1))
@@ -334,42 +366,43 @@ class ProjectionStore:
         return dropped
 
     def scan(self, kind: str, cursor: str | None, count: int) -> tuple[list[str], str | None]:
-        """Ids of some documents of a kind, about `count` keys of Valkey further on, and the next cursor; None at both ends.
+        """Scan about `count` keys of Valkey, and return the ids of the documents among them, with the next cursor.
 
-        A document that exists all the time is returned at least once.
+        The cursor is None at the start and at the end. A document that exists throughout a scan is returned at least once.
         """
         with _guarded():
             prefix = f"{self._prefix()}:document:{kind}:"
-            answer = self._client.scan(int(cursor or 0), match=f"{prefix}*", count=count)
-        following, keys = cast("tuple[int, list[str]]", answer)
+            reply = self._client.scan(int(cursor or 0), match=f"{prefix}*", count=count)
+        following, keys = cast("tuple[int, list[str]]", reply)
         return [key.removeprefix(prefix) for key in keys], str(following) if following else None
 
     def misplaced(self, kind: str, changes: Mapping[str, Change]) -> set[str]:
-        """Ids of unchanged documents whose places in the indexes are wrong."""
+        """Return the ids whose stored document equals the one in `changes`, but has other places in the indexes."""
         if not changes:
             return set()
         with _guarded():
             generation = self._current()
-            # In one step: a document and its places always change together.
+            # Read in one transaction, or a concurrent event could make a document and its places seem to disagree.
             pipe = self._client.pipeline(transaction=True)
             for aggregate_id, change in changes.items():
                 pipe.mget(self._document_keys(generation, kind, aggregate_id))
                 for index in change.places:
                     pipe.zscore(f"{self._name}:{generation}:index:{index}", _member(aggregate_id))
-            answers = iter(pipe.execute())
+            replies = iter(pipe.execute())
         found = set()
         for aggregate_id, change in changes.items():
-            texts, scores = next(answers), {index: next(answers) for index in change.places}
+            texts, scores = next(replies), {index: next(replies) for index in change.places}
             if self._join(texts) == change.document and scores != change.places:
                 found.add(aggregate_id)
         return found
 
     def note(self, name: str, value: Document) -> None:
-        """Store data about the projection outside its generations."""
+        """Store metadata about the projection. It belongs to no generation, so it survives a rebuild."""
         with _guarded():
             self._client.set(f"{self._name}:{name}", json.dumps(value, ensure_ascii=False))
 
     def noted(self, name: str) -> Document | None:
+        """Return what `note` has stored under this name, or None."""
         with _guarded():
             text = self._client.get(f"{self._name}:{name}")
         return json.loads(text) if text is not None else None
@@ -378,7 +411,10 @@ class ProjectionStore:
 
     @contextmanager
     def rebuild_lock(self, seconds: float, wait_seconds: float = 0) -> Iterator[Lock | None]:
-        """The lock of the worker that builds the next generation; it expires unless extended in time. None: taken."""
+        """Hold the lock that allows one rebuild at a time. It expires after `seconds`, unless the holder extends it.
+
+        Yields None if another process still has it after `wait_seconds`.
+        """
         with _guarded():
             lock = self._client.lock(f"{self._name}:rebuild", timeout=seconds, blocking_timeout=wait_seconds)
             if not lock.acquire():
@@ -391,13 +427,13 @@ class ProjectionStore:
                     lock.release()
 
     def next_generation(self) -> "ProjectionStore":
-        """An empty generation next to the live one."""
+        """Return a store for the generation after the live one, cleared of what an aborted rebuild may have left."""
         built = self.generation(Generation(self._shape, self.live_generation().number + 1))
         built.clear()
         return built
 
     def swap(self) -> Generation:
-        """Make this generation the live one; returns the previous one."""
+        """Make this store's generation the live one, and return the previous one."""
         assert self._generation is not None
         before = self.live_generation()
         with _guarded():
@@ -405,7 +441,7 @@ class ProjectionStore:
         return before
 
     def clear(self) -> None:
-        """Remove everything of this generation."""
+        """Delete all keys of this store's generation."""
         assert self._generation is not None
         with _guarded():
             self._unlink(self._client.scan_iter(match=f"{self._name}:{self._generation}:*", count=DELETE_BATCH))
@@ -429,15 +465,15 @@ class ProjectionStore:
             self._client.unlink(*batch)
 
     def generation(self, generation: Generation) -> "ProjectionStore":
-        """A store for a fixed generation, whose changes are not published."""
+        """Return a store that is pinned to one generation, and publishes no updates."""
         return ProjectionStore(self._client, self._name, self._shape, self._apart, generation=generation)
 
 
 def _text(value: Document) -> str:
-    """One form for one content: a rebuilt projection can be compared byte by byte."""
+    """Serialize to canonical JSON, so that a rebuilt projection can be compared with the live one byte by byte."""
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"), sort_keys=True)
 
 
 def _member(aggregate_id: str) -> str:
-    """Ids in an index have one length, so that their order as texts is their order as numbers."""
+    """Pad an id with zeros. Valkey orders members of equal score as strings, and this makes that their numeric order."""
     return f"{int(aggregate_id):019d}"

@@ -1,7 +1,7 @@
-"""Watches the topics of a projection, and names one that is missing or has another number of partitions than its events need.
+"""Checks the topics of a projection in Valkey periodically, and reports one that is missing or has the wrong partition count.
 
-A topic that was created again is read from its beginning. That repeats no effect, because documents have versions; so this can
-run beside the consumer, which then never waits for it.
+A topic that was deleted and created again is read from its beginning. That repeats no effect, because documents have versions. So
+this check can run beside the consumer, which never has to wait for it.
 """
 
 import logging
@@ -24,7 +24,7 @@ NOTE, REPLACED = "topic-ids", "replaced-topics"
 
 
 class TopicWatch(Periodic):
-    """A component of a worker."""
+    """The component of a worker that checks the projection's topics, and rewinds the positions in a recreated one."""
 
     name = "topics"
 
@@ -44,7 +44,10 @@ class TopicWatch(Periodic):
         log.debug("the topics were not checked: %s", error)
 
     def check(self) -> None:
-        """KafkaException, and the errors of the store."""
+        """Compare the topics with what the projection needs, and their ids with the stored ones.
+
+        Raises KafkaException if the cluster does not respond. The errors of the store propagate.
+        """
         needed = Counter(topic for topic, _ in self._partitions)
         found = self._topics.describe(needed)
         problem = "; ".join(text for name, count in needed.items() if (text := _fault(name, count, found.get(name)))) or None
@@ -64,14 +67,14 @@ class TopicWatch(Periodic):
             self._store.note(NOTE, ids)
 
     def _rewind(self, name: str) -> None:
-        """The consumer finds the other positions, and continues from them."""
+        """Set the topic's positions to 0. The consumer notices that they have moved, and continues from there."""
         for partition, position in self._store.positions([one for one in self._partitions if one[0] == name]).items():
             if position:
                 self._store.skip(Step(*partition, position, 0))
 
 
 def replaced_topics(found: Mapping[str, Topic], store: ProjectionStore) -> set[str]:
-    """Those of them that this projection has read in a former life of theirs. DependencyDown."""
+    """Return the topics that were recreated since this projection first read them. Raises DependencyDown if Valkey is down."""
     known, noticed = store.noted(NOTE) or {}, store.noted(REPLACED) or {}
     return {name for name, topic in found.items() if name in noticed or known.get(name, topic.id) != topic.id}
 
@@ -87,6 +90,6 @@ def _fault(name: str, partitions: int, topic: Topic | None) -> str | None:
 
 
 def make_topic_watch() -> TopicWatch:
-    """For the worker."""
+    """Create the component for the worker."""
     topics = Topics(settings.KAFKA_BOOTSTRAP_SERVERS, f"{settings.GROUP}-topics")
     return TopicWatch(topics, configured_projection().partitions, live_store())

@@ -1,4 +1,4 @@
-"""What the cluster says about topics: whether they exist, which life of a topic this is, and its partitions."""
+"""Queries the cluster about topics: whether they exist, their ids, their partitions and their offsets."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -21,7 +21,7 @@ class Topic:
 
 
 class Topics:
-    """Asks one cluster, and never makes it create a topic."""
+    """An admin client for one cluster. Its requests never make the broker create a topic."""
 
     def __init__(self, bootstrap_servers: str, client_id: str) -> None:
         self._admin = AdminClient(
@@ -37,7 +37,7 @@ class Topics:
         )
 
     def describe(self, names: Iterable[str]) -> dict[str, Topic]:
-        """Those of them that exist. KafkaException."""
+        """Return those of the topics that exist. Raises KafkaException if the request fails."""
         # Events about connections queue up in the client until it is polled.
         self._admin.poll(0)
         found = {}
@@ -53,12 +53,12 @@ class Topics:
         return found
 
     def offsets(self, topic: str, number: int) -> range:
-        """From the start of a log to its end. A consumer's own request would wait behind its Fetch. KafkaException."""
+        """Return a partition's range of offsets. Raises KafkaException if the request fails."""
         partition = TopicPartition(topic, number)
         specs = OffsetSpec.earliest(), OffsetSpec.latest()
         asked = [self._admin.list_offsets({partition: spec}, request_timeout=TIMEOUT_SECONDS) for spec in specs]
         return range(*(future.result().offset for futures in asked for future in futures.values()))
 
     def _cluster_id(self) -> str:
-        """Brokers before Kafka 2.8 have no topic ids; another cluster can still be told."""
+        """Return a substitute for the topic id, which brokers before Kafka 2.8 lack. It still reveals a change of cluster."""
         return f"cluster {self._admin.describe_cluster(request_timeout=TIMEOUT_SECONDS).result().cluster_id}"

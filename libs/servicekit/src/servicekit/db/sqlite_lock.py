@@ -1,4 +1,4 @@
-"""Writers of an SQLite database take turns, across threads and processes.
+"""A write lock for an SQLite database, for which writers queue across threads and processes.
 
 SQLite allows one writer at a time; the others retry after pauses, and any of them may be next. At 50 writes a second some waited
 for seconds. Here they queue in the kernel, for WAIT_SECONDS at most. A writer that skips the queue does no harm: SQLite's own
@@ -32,13 +32,13 @@ class _Queue:
         with suppress(BlockingIOError):
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return True
-        # Behind a writer that has waited in vain nobody waits: writers would take all threads of a server, also from readers.
+        # Once one writer has timed out, the others fail at once, so that waiting writers cannot fill the server's thread pool.
         deadline = min(time.monotonic(), self._head_since) + WAIT_SECONDS
         if not self._head.acquire(timeout=max(0.0, deadline - time.monotonic())):
             return False
         self._head_since = time.monotonic()
         try:
-            waiter = threading.Thread(target=self._wait, args=(os.dup(descriptor),), name="sqlite turn", daemon=True)
+            waiter = threading.Thread(target=self._wait, args=(os.dup(descriptor),), name="sqlite write lock", daemon=True)
             waiter.start()
         except (OSError, RuntimeError):
             self._leave()
@@ -62,9 +62,9 @@ _queues: dict[Path, _Queue] = {}
 
 @contextmanager
 def write_lock(using: str | None = None) -> Iterator[None]:
-    """Use it around a transaction that writes. Other databases and nested transactions do not need it.
+    """Hold the write lock around a transaction that writes. For other databases and nested transactions this does nothing.
 
-    OperationalError when the turn does not come in time.
+    Raises OperationalError if the lock does not become free within WAIT_SECONDS.
     """
     connection = connections[using or DEFAULT_DB_ALIAS]
     database = Path(str(connection.settings_dict["NAME"]))

@@ -36,7 +36,10 @@ def wall_ms() -> int:
 
 
 class Generator:
-    """See the module. `take` and `renew` are those of `leases`; `clock` gives wall time in milliseconds."""
+    """Makes snowflake ids with a leased worker number.
+
+    `take` and `renew` are the functions of `leases`, and `clock` gives the wall time in milliseconds.
+    """
 
     def __init__(
         self,
@@ -53,7 +56,7 @@ class Generator:
         self._sequence = 0
 
     def next_id(self) -> int:
-        """A new id. ClockWentBack, LeaseLost."""
+        """Return a new id. Raises ClockWentBack if the clock was set back, and LeaseLost without a worker number."""
         with self._lock:
             now = self._clock()
             self._check(now)

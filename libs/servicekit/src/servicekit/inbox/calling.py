@@ -22,7 +22,7 @@ class HandlerFailed(Exception):
 
 
 def check_handler(handler: Handler) -> None:
-    """TypeError for what cannot be a handler."""
+    """Raises TypeError if `handler` is not callable, or is a generator function."""
     if not callable(handler):
         raise TypeError(f"a handler must be callable, found {handler!r}")
     for function in (handler, type(handler).__call__):
@@ -31,7 +31,11 @@ def check_handler(handler: Handler) -> None:
 
 
 def call(handler: Handler, envelope: Envelope) -> None:
-    """Run the handler to its end, also an async one. HandlerFailed, and whatever the handler raises."""
+    """Run the handler to its end, even if it is async. The handler's own exceptions propagate.
+
+    Raises HandlerFailed if it exits or is cancelled, returns a generator, closes the database connection, or leaves its
+    transaction marked for rollback.
+    """
     connection = connections[database()]
     try:
         result = handler(envelope)

@@ -31,7 +31,7 @@ def note(envelope: Envelope) -> str | None:
 
 
 def note_all(envelopes: Sequence[Envelope]) -> list[str | None]:
-    """`note` for each event. Mostly all are new, which takes only two statements."""
+    """Do `note` for each event. Usually all of them are new, and that takes only two statements."""
     ids = {one.id for one in envelopes if len(one.id) <= EVENT_ID_MAX}
     if len(ids) < len(envelopes) or _events().filter(event_id__in=[*ids, *map(_digest, envelopes)]).exists():
         return [note(one) for one in envelopes]
@@ -45,7 +45,7 @@ def note_topic(envelope: Envelope, topic: str) -> str:
 
 
 def noted_topics(envelope: Envelope, topics: Iterable[str]) -> set[str]:
-    """Those of the topics for which `note_topic` was called."""
+    """Return those of the topics for which `note_topic` was called with this event."""
     keys = {_digest(envelope, topic): topic for topic in topics}
     return {keys[key] for key in _events().filter(event_id__in=keys).values_list("event_id", flat=True)}
 

@@ -1,7 +1,7 @@
-"""Functions that handle events: `@handles("order.placed", topic="orders")` in the module `consumers` of an installed app.
+"""Registers the inbox's handlers, and calls them for each event.
 
-Invariant: what a function writes to the inbox's database, the id of the event and the position of its record are committed in one
-transaction. So an event has its effect once, wherever a process dies, and also when the relay has sent it twice.
+A handler's writes to the inbox's database, the event's id and the position after its record are committed in one transaction. So
+an event takes effect once, wherever a process dies, and also if the relay has sent it twice.
 """
 
 import logging
@@ -54,9 +54,19 @@ _topics: set[str] = set()
 
 
 def handles(event_type: str, *, topic: str | None = None) -> Callable[[H], H]:
-    """The function, which may be async, is called with each event of this type on this topic. TypeError, ValueError.
+    """Register the decorated function as a handler for events of this type on this topic.
 
-    `topic`: see `servicekit.outbox.publishing.NewEvent`.
+    Put it in the module `consumers` of an installed app, where `manage.py worker` finds it. The function may be async, and gets
+    the event as an `Envelope`. It runs in a transaction that also records the event as handled, so its database writes happen
+    once. Other effects, such as sending a mail, can be repeated.
+
+    If it raises an exception, its writes are rolled back and the event is retried after each of INBOX_RETRY_DELAYS. Then the
+    event becomes a dead letter. Raise `RetryLater` to postpone an event without using up those retries.
+
+    `topic` is required unless the type is described in `servicekit.envelope.KINDS`. A name that begins with `^` is a regular
+    expression.
+
+    Raises ValueError if the topic is missing. Raises TypeError if an argument is not a string, or the function is a generator.
     """
     if not all(isinstance(name, str) for name in (event_type, topic or "")):
         raise TypeError(f'write @handles("TYPE", topic="TOPIC"), once for each type and topic; found {event_type!r}, {topic!r}')
@@ -77,7 +87,7 @@ def _matches(named: str | None, topic: str) -> bool:
 
 
 class Inbox:
-    """The effects of these functions: see `servicekit.consuming.runner.Projection`."""
+    """Calls handlers for events, in transactions of the inbox's database. It implements `servicekit.consuming.Projection`."""
 
     def __init__(self, handlers: Mapping[str, Sequence[Handler | Subscription]], topics: Iterable[str] = ()) -> None:
         self.store = TablePositions()
@@ -90,19 +100,20 @@ class Inbox:
         return any(_matches(named, topic) for named in self.topics)
 
     def subscriptions(self, event_type: str, topic: str | None = None) -> list[Subscription]:
-        """Those that get this type on this topic; without a topic, on any.
+        """Return the subscriptions that get this type on this topic, or on any topic if `topic` is None.
 
-        A topic that no name matches counts as none, so that its events are not dropped. A project's tests make such topics up,
-        and librdkafka reads some regular expressions differently than Python.
+        A topic that no subscription matches is treated like None, so that its events are not dropped. A project's tests make such
+        topics up, and librdkafka reads some regular expressions differently than Python.
         """
         found = [one if isinstance(one, Subscription) else Subscription(one) for one in self._handlers[event_type]]
         return [one for one in found if topic is None or _matches(one.topic, topic) or not self.reads(topic)]
 
     def apply(self, step: Step, envelope: Envelope) -> None:
+        """Handle one event and advance the position in one transaction. A replayed event leaves the position as it is."""
         self._transact([] if step.is_repeated else [step], [replace(envelope, topic=step.topic)], nullcontext())
 
     def _transact(self, steps: Sequence[Step], envelopes: Sequence[Envelope], lock: AbstractContextManager[None]) -> None:
-        """Take the steps and handle the events in one transaction. It is committed unless this raises an exception."""
+        """Advance the positions and handle the events in one transaction. It is committed unless this raises an exception."""
         close_broken_connections()
         is_in_handler, committed = False, list[bool]()
         # Inside a test's transaction nothing is committed, and the test may count the callbacks of its handlers.
@@ -123,11 +134,12 @@ class Inbox:
             except Exception:
                 if not committed:
                     raise
+                # The effect is committed, so the failure of a callback must not cause a retry or a dead letter.
                 ids = ", ".join(one.id for one in envelopes)
                 log.exception("an on_commit callback failed, and it and later ones are not retried; committed events: %s", ids)
 
     def _claim(self, envelopes: Sequence[Envelope]) -> tuple[list[tuple[Envelope, Handler]], list[str]]:
-        """Record the events. Returns the calls that are to be made, and the keys of the new rows."""
+        """Record the events as handled. Return the calls that are to be made, and the keys of the new rows."""
         # An event that nobody takes from this topic is not recorded, since it may still arrive on the right one.
         wanted = [one for one in envelopes if self.subscriptions(one.type, one.topic)]
         noted = deduplication.note_all(wanted) if len(wanted) > 1 else [deduplication.note(one) for one in wanted]
@@ -149,17 +161,20 @@ class Inbox:
 
 
 class BatchInbox(Inbox):
-    """With the setting INBOX_IN_BATCHES: see `servicekit.consuming.batches`. A function may run again after a rollback."""
+    """An inbox that handles all events of one poll in one transaction, for the setting INBOX_IN_BATCHES.
+
+    If a batch fails, it is rolled back and its events are handled one by one, so a handler may run again for the same event.
+    """
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         self._transact(steps, envelopes, write_lock(database()))
 
 
 def _check_transaction(key: str) -> None:
-    """HandlerFailed unless the row that the transaction has written before its handlers can still be read.
+    """Raise HandlerFailed unless the row that was written before the handlers ran can still be read.
 
-    Django does not notice when raw SQL aborts or ends a transaction, and PostgreSQL answers the COMMIT of an aborted one with a
-    silent rollback.
+    Django does not notice when raw SQL aborts or ends a transaction, and PostgreSQL turns the COMMIT of an aborted transaction
+    into a silent rollback.
     """
     try:
         is_intact = deduplication.exists(key)
@@ -170,19 +185,22 @@ def _check_transaction(key: str) -> None:
 
 
 def make_inbox() -> Inbox:
-    """With the functions of all installed apps."""
+    """Import the module `consumers` of every installed app, and return an inbox with their handlers."""
     autodiscover_modules("consumers")
     return (BatchInbox if getattr(settings, "INBOX_IN_BATCHES", False) else Inbox)(_handlers, _topics)
 
 
 def make_consumer() -> GroupConsumer | None:
-    """For the worker; None when no function handles events. ImproperlyConfigured."""
+    """Create the inbox's consumer for the worker, or return None if there are no handlers.
+
+    Raises ImproperlyConfigured if a setting is missing or invalid, or if the inbox's database has AUTOCOMMIT off.
+    """
     inbox = make_inbox()
     if not inbox.topics:
         return None
     if not connections[database()].settings_dict["AUTOCOMMIT"]:
         raise ImproperlyConfigured(f"the inbox needs AUTOCOMMIT in the database {database()}: Django commits nothing without it")
-    # The broker creates a topic without any events yet, if its settings allow that.
+    # Let the broker create a topic that nobody has published to yet, if its own settings allow that.
     overrides = {"allow.auto.create.topics": "true" if outbox_creates_topics() else "false"}
     retries = RetryPolicy(inbox_retry_delays(), inbox_retry_later_seconds())
     needs_all = bool(getattr(settings, "INBOX_NEEDS_ALL_TOPICS", False))

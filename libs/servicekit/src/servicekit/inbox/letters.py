@@ -60,13 +60,13 @@ def _letter(message: Message, topic: str) -> Letter:
 
 
 class Letters:
-    """The dead letters of one inbox. All methods raise DependencyDown when Kafka or the database does not answer."""
+    """The dead letters of one inbox. All methods raise DependencyDown if Kafka or the database does not respond."""
 
     def __init__(self, bootstrap_servers: str, group: str, inbox: Inbox) -> None:
         self._bootstrap_servers, self._group, self._inbox = bootstrap_servers, group, inbox
 
     def open(self) -> Iterator[Letter]:
-        """Those that were neither replayed nor dropped. Letters of one key come in the order in which they failed."""
+        """Yield the letters that were neither replayed nor dropped. Those of one key come in the order in which they failed."""
         with guarded():
             # The positions have the topics that a regular expression stands for.
             read = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
@@ -106,7 +106,11 @@ class Letters:
                     position, heard_at = int(message.offset() or 0) + 1, time.monotonic()
 
     def replay(self, letter: Letter) -> None:
-        """Handle the event, unless it has taken effect already, and close the letter. StillFails, NoRecord."""
+        """Handle the event, unless it has taken effect already, and close the letter.
+
+        Raises StillFails if the event is unreadable, has no handler, or fails again. Raises NoRecord if the letter was too large
+        to hold the event, and the original record is gone.
+        """
         message = letter.message
         if not letter.has_value:
             message = replaying.read_record(self._bootstrap_servers, letter.topic, letter.partition, letter.offset)
@@ -119,6 +123,6 @@ class Letters:
         self.close(letter)
 
     def close(self, letter: Letter) -> None:
-        """The letter is no longer listed or replayed."""
+        """Mark the letter as done, so that it is no longer listed or replayed."""
         with guarded():
             ClosedLetter.objects.using(database()).get_or_create(digest=letter.digest)

@@ -1,4 +1,4 @@
-"""The positions in the topics, and the events that have taken effect."""
+"""The inbox's tables: its positions in the topics, the events that have taken effect, and the closed dead letters."""
 
 from django.db import models, router
 

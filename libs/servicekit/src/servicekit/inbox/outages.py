@@ -1,7 +1,7 @@
-"""Which errors of a database pass by waiting.
+"""Tells a database outage, which the consumer waits out, from an error that an event has caused.
 
-The class of an error does not tell: both drivers raise OperationalError also for bad data, such as an integer overflow or a value
-that is too large for an index. Its code does.
+The exception's class is not enough: both drivers raise OperationalError also for bad data, such as an integer overflow or a value
+that is too large for an index. So this module goes by the error code.
 """
 
 import re
@@ -26,15 +26,19 @@ MISTAKE = re.compile("no such|has no column|syntax error")
 
 
 def is_outage(error: Error, *, of_handler: bool) -> bool:
-    """`of_handler`: a statement's time-out then counts as caused by the event. The inbox's own statements are never slow."""
+    """Return whether waiting may help.
+
+    `of_handler` says that a handler raised the error. A statement timeout then counts as the event's fault, whereas the inbox's
+    own statements are never slow.
+    """
     cause = error.__cause__
     if isinstance(cause, sqlite3.Error):
         # An extended code, such as SQLITE_IOERR_WRITE, begins with its primary one.
         return "_".join(getattr(cause, "sqlite_errorname", "").split("_")[:2]) in _SQLITE
-    # psycopg and psycopg2.
+    # psycopg calls the code `sqlstate`, and psycopg2 calls it `pgcode`.
     if state := getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None):
         return str(state).startswith(_POSTGRESQL) or (state == _QUERY_CANCELED and not of_handler)
-    # No server has answered.
+    # Without a code, the error comes from the driver and not from a server.
     if isinstance(error, InterfaceError):
         return "connection" in str(error)
     return isinstance(error, OperationalError) and not MISTAKE.search(str(error))

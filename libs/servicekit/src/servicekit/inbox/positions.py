@@ -1,4 +1,4 @@
-"""Positions in tables of the service's database, so that they change in one transaction with the rows that events make."""
+"""Stores the inbox's positions in the service's database, so that they change in one transaction with the handlers' rows."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
@@ -11,20 +11,20 @@ from servicekit.db.pruning import Pruning
 from servicekit.inbox.models import ConsumedEvent, ConsumedPosition, database
 from servicekit.inbox.outages import guarded
 
-# An event that arrives again later takes effect again, which can happen if no relay ran for this long.
+# How long the ids of handled events are stored. A duplicate that arrives later than this takes effect again.
 KEEP = timedelta(days=30)
-# Sent by the consumer about once a second, with `progress`: how far it is in each of its partitions.
 progressed = Signal()
+"""The Django signal that the inbox sends about once a second. `progress` maps each assigned partition to its `Progress`."""
 
 
 class TablePositions:
-    """See `servicekit.consuming.positions.Positions` and `servicekit.consuming.continuity.PositionsWithIds`."""
+    """The table `consumed_position` as a consumer's store. It implements `Positions`, `PositionsWithIds` and `KeepsProgress`."""
 
     def __init__(self) -> None:
         self._pruning = Pruning(KEEP, {ConsumedEvent: "consumed_at"}, database())
 
     def adopt(self) -> None:
-        """There is one shape, that of the migrations."""
+        """Do nothing, because migrations take care of the tables' layout."""
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         with guarded():
@@ -47,17 +47,20 @@ class TablePositions:
         return {partition: found[partition] for partition in partitions if partition in found}
 
     def take(self, step: Step, **changes: str) -> None:
-        """Inside of the transaction that the step belongs to, and first: SQLite then waits for its turn to write."""
+        """Advance the position with a compare-and-set. Raises PositionMoved if another one than `step.expected` is stored.
+
+        Call it first in the step's transaction: SQLite waits for its write lock only in a transaction that has not read yet.
+        """
         stored = ConsumedPosition.objects.using(database()).filter(topic=step.topic, partition=step.partition, next=step.expected)
         if not stored.update(next=step.next, **changes):
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 
     def take_all(self, steps: Sequence[Step]) -> None:
-        """`take` for each step. A replay has none, but must begin with a write as well."""
+        """Call `take` for each step. A replay has no steps, but its transaction must begin with a write as well."""
         for step in steps:
             self.take(step)
         if not steps and connections[database()].vendor == "sqlite":
-            # This changes no row. SQLite waits for the write lock only in a transaction that has not read yet.
+            # This changes no row. It only makes SQLite take the write lock.
             ConsumedPosition.objects.using(database()).filter(topic="").update(next=0)
 
     def bind(self, step: Step, topic_id: str) -> None:
@@ -72,6 +75,6 @@ class TablePositions:
         progressed.send(type(self), progress=progress)
 
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
-        """The lag of rows is not reported. The call comes every second, which is often enough to remove old rows."""
+        """Prune the ids of old events. The inbox does not record ends, but this call comes about once a second."""
         with guarded():
             self._pruning.prune_if_due()

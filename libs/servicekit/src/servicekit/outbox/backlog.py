@@ -1,4 +1,4 @@
-"""How the outbox is doing: what waits, and when the latest events were written and sent. Never what is in them."""
+"""Queries for monitoring the outbox: how many rows wait, and when recent events were sent. They never read a payload."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -7,13 +7,13 @@ from django.db.models import Count, Max, Min
 
 from servicekit.outbox.models import OutboxEvent
 
-# Of the latest rows: the table has no index by key.
+# `events_of` searches only this many of the newest rows, because the table has no index by key.
 LATEST_ROWS = 5000
 
 
 @dataclass(frozen=True)
 class Waiting:
-    """The unsent events; `oldest_at` is None when all are sent."""
+    """The number of unsent rows, and when the oldest was written. `oldest_at` is None if all are sent."""
 
     unsent: int
     oldest_at: datetime | None
@@ -25,7 +25,7 @@ def waiting() -> Waiting:
 
 
 def events_of(key: str) -> list[OutboxEvent]:
-    """The events of a key among the latest ones, oldest first, without their values."""
+    """Return the recent events with this key, oldest first, with only their times loaded."""
     newest = OutboxEvent.objects.aggregate(newest=Max("id"))["newest"] or 0
     latest = OutboxEvent.objects.filter(id__gt=newest - LATEST_ROWS, key=key)
     return list(latest.only("created_at", "sent_at").order_by("id"))

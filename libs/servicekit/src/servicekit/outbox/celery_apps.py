@@ -1,4 +1,4 @@
-"""Finding a project's own Celery app, in the process that enqueues a task and again in the worker that sends it."""
+"""Finds a project's own Celery app, both in the process that enqueues a task and in the worker that sends it."""
 
 import os
 import sys
@@ -19,13 +19,13 @@ NO_APP = (
 
 
 def of_project() -> Celery | None:
-    """The app that `celery -A PACKAGE` finds in a package of the settings module, or else Celery's current app."""
+    """Return the app that `celery -A PACKAGE` finds in a package around the settings, or else Celery's current app, or None."""
     found = _in_packages(os.environ.get(ENVIRONMENT_VARIABLE, "")) or celery.current_app._get_current_object()
     return found if is_real(found) else None
 
 
 def is_real(app: Celery) -> bool:
-    """Without an app Celery makes up one, which would send to a RabbitMQ on this machine."""
+    """Return False for the fallback app that Celery creates by itself, which would send to a RabbitMQ on this machine."""
     return bool(app.main != "default" or app.set_as_current)
 
 
@@ -41,7 +41,7 @@ def _in_packages(settings_module: str) -> Celery | None:
 
 @cache
 def path_of(app: Celery) -> str | None:
-    """`module:variable`, by which another process can import the app; None if no module has it in a variable."""
+    """Return the `module:variable` by which another process can import the app, or None if no module has it in a variable."""
     modules = {name: module for name, module in list(sys.modules.items()) if name.partition(".")[0] not in ("celery", "__main__")}
     paths = [
         f"{name}:{variable}"
@@ -54,7 +54,10 @@ def path_of(app: Celery) -> str | None:
 
 
 def at(path: str | None) -> Celery:
-    """The app at a path of `path_of`. Without a path, or if the app has moved since, the project's. ImproperlyConfigured."""
+    """Import the app at a path from `path_of`. Without a path, or if the app has moved since, return the project's app.
+
+    Raises ImproperlyConfigured if there is no app.
+    """
     if path is not None:
         module, _, variable = path.partition(":")
         with suppress(ModuleNotFoundError, AttributeError):

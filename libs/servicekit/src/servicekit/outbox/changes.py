@@ -1,7 +1,8 @@
-"""Short-lived notes in Valkey that something has changed: for who keeps an answer of a service, and cannot wait for the event.
+"""Cache invalidation that is faster than events: a short-lived key in Valkey says that a subject has just changed.
 
-With the setting OUTBOX_NOTES_CHANGES, the subject of each event is noted after its commit, and so before its writer is answered.
-A note is lost when the writer does not reach Valkey, or dies at that moment: so keep nothing for longer than NOTED_SECONDS.
+With the setting OUTBOX_NOTES_CHANGES, `publish` sets the key after the commit, and so before the writer gets its response. A
+cache of a service's responses checks the key before it serves an entry. The key is not set if Valkey is unreachable or the writer
+dies at that moment, so such a cache must not keep an entry for longer than NOTED_SECONDS.
 """
 
 import logging
@@ -15,25 +16,26 @@ from servicekit.runtime.project import valkey_url
 
 log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
-# The notes belong to no single service, so their keys do not begin with the name of one.
+# All services share these keys, so they do not begin with the name of a service.
 KEY_PREFIX = "changed"
 
 
 class Changes:
-    """The notes of all services that share a Valkey. After a failure it is left alone for a while."""
+    """Sets and checks the keys. After an error it leaves Valkey alone for QUIET_SECONDS, like a circuit breaker."""
 
     def __init__(self) -> None:
         self._quiet_until = 0.0
 
     def note(self, subject: str) -> None:
+        """Record that the subject has just changed."""
         self._send("SET", f"{KEY_PREFIX}:{subject}", "", "EX", NOTED_SECONDS)
 
     def is_quiet(self, subject: str) -> bool:
-        """Whether Valkey answers, and has no note about this subject."""
+        """Return True only if Valkey responds and has no recent change of this subject."""
         return self._send("EXISTS", f"{KEY_PREFIX}:{subject}") == 0
 
     def _send(self, *command: str | int) -> object:
-        """None without an answer."""
+        """Run a command and return its result, or None if Valkey is not available."""
         url = valkey_url()
         if url is None or time.monotonic() < self._quiet_until:
             return None

@@ -1,7 +1,7 @@
-"""Which of a project's databases have an outbox, and which of them a caller's transaction is on (ADR 0075).
+"""Decides which of a project's databases have an outbox, and which of them a caller's transaction is on (ADR 0075).
 
-The publisher and the relay use the same list, so nothing is written where no relay reads. The list follows from the settings
-alone. No query of the outbox asks the routers where to read, because a replica does not know yet what has been sent.
+`publish` and the relay use the same list, so nothing is written where no relay reads. The list depends only on the settings. The
+outbox never asks the routers where to read, because a replica may not know yet which rows have been sent.
 """
 
 import asyncio
@@ -26,7 +26,10 @@ SETTING = "OUTBOX_DATABASES"
 
 @cache
 def aliases() -> tuple[str, ...]:
-    """The databases with an outbox: OUTBOX_DATABASES, or those that the routers write to. ImproperlyConfigured."""
+    """Return the aliases of the databases with an outbox: OUTBOX_DATABASES, or else those that the routers write to.
+
+    Raises ImproperlyConfigured if the setting is invalid or conflicts with REPUBLISH, or if the routers allow no outbox.
+    """
     named, republishes = getattr(settings, SETTING, None), getattr(settings, "REPUBLISH", None)
     if named is None:
         named = [DEFAULT_DB_ALIAS] if republishes else _routed()
@@ -39,20 +42,22 @@ def aliases() -> tuple[str, ...]:
 
 
 def main() -> str:
-    """The database that is meant where none is named. ImproperlyConfigured."""
+    """Return the alias that is used where the caller names none: the first of `aliases`."""
     return aliases()[0]
 
 
 def is_presumed(alias: str) -> bool:
-    """Whether only the routers suggest an outbox in this further database. It may be a legacy one, or not even speak SQL."""
+    """Return whether only the routers suggest an outbox in this secondary database, which may be a legacy or non-SQL one."""
     return alias != main() and getattr(settings, SETTING, None) is None
 
 
 def of_transaction(using: str | None, what: str, *, is_needed: bool = True, function: str = "function") -> str:
-    """The database of the caller's transaction: `using`, or one that has a transaction open, by preference the main one.
+    """Return the alias of the caller's transaction: `using`, or a database with an open transaction, preferably the main one.
 
-    `what` begins the message of an error: "an event is published", and `function` is the caller's name in it. Unless `is_needed`,
-    there may be no transaction. TransactionManagementError, ImproperlyConfigured.
+    `what` ("an event is published") and `function` ("publish") are used in error messages.
+
+    Raises TransactionManagementError if `is_needed` and no transaction is open, or if it is ambiguous which one is meant. Raises
+    ImproperlyConfigured if the database is unknown or has no outbox.
     """
     if using is not None and using not in list(connections):
         raise ImproperlyConfigured(f"using must be a name in DATABASES ({', '.join(connections)}), found {using!r}")
@@ -78,17 +83,17 @@ def of_transaction(using: str | None, what: str, *, is_needed: bool = True, func
 
 
 def has_table(alias: str) -> bool:
-    """Whether the outbox's tables are in this database. Where they are not, nothing can have been published. DatabaseError."""
+    """Return whether this database has the outbox table. If it has not, nothing can have been published there."""
     return _event_model()._meta.db_table in connections[alias].introspection.table_names()
 
 
 def migrated() -> list[str]:
-    """The only database with an outbox, or those of several that have the tables. DatabaseError."""
+    """Return the aliases whose outbox table exists. If there is only one database with an outbox, it is not checked."""
     return [alias for alias in aliases() if len(aliases()) == 1 or has_table(alias)]
 
 
 def _is_async() -> bool:
-    """Whether an event loop runs in this thread. Django's connections, and so its transactions, belong to other threads."""
+    """Return whether an event loop runs in this thread. Django's transactions then belong to other threads."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:
@@ -97,9 +102,9 @@ def _is_async() -> bool:
 
 
 def _in_transaction(what: str) -> str:
-    """The alias of the open transaction that the caller means, or the main one if there is none."""
+    """Return the alias of the open transaction that the caller means, or the main alias if none is open."""
     opened = [one for one in connections.all(initialized_only=True) if one.in_atomic_block]
-    # One on a database without an outbox counts only if there is no other, so that it is refused by name.
+    # A transaction on a database without an outbox counts only if there is no other, so that the error can name that database.
     usable = [one for one in opened if one.alias in aliases()] or opened
     found = [one.alias for one in usable if _is_callers(one)] or [one.alias for one in usable]
     if not found or main() in found:
@@ -112,12 +117,16 @@ def _in_transaction(what: str) -> str:
 
 
 def _is_callers(connection: BaseDatabaseWrapper) -> bool:
-    """Django's TestCase opens a transaction on each database, which says nothing about the code under test."""
+    """Return False if the only open transactions are those that Django's TestCase opens on every database."""
     return any(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
 
 
 def _routed() -> list[str]:
-    """A router may answer by the current request or tenant, which the relay does not have. So a new thread asks it."""
+    """Return the databases that the routers write to.
+
+    A router may decide by the current request or tenant, which the relay does not have. So it is called in a new thread with an
+    empty context.
+    """
     found: list[str] = []
     if not router.routers:
         return [DEFAULT_DB_ALIAS]
@@ -142,11 +151,11 @@ def _ask_routers(found: list[str]) -> None:
 
 
 def _event_model() -> type[Model]:
-    """By name, because the models' manager imports this module."""
+    """Get the model by name, because `models` imports this module."""
     return apps.get_model("servicekit_outbox", "OutboxEvent")
 
 
 @receiver(setting_changed)
 def _forget(**_: Any) -> None:
-    """For tests that override settings."""
+    """Clear the cache when a test overrides settings."""
     aliases.cache_clear()

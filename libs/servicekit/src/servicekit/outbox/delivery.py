@@ -1,7 +1,7 @@
-"""One batch of rows on its way to Kafka.
+"""Produces one batch of outbox rows to Kafka, and keeps the order of each key.
 
-Invariant: a row is produced only after Kafka has acknowledged the one before it of the same topic and key, so none overtakes a
-row that fails. Rows of different keys travel together.
+A row is produced only after Kafka has acknowledged the previous row of the same topic and key, so no row overtakes one that
+fails. Rows of different keys are in flight at the same time.
 """
 
 from collections import defaultdict, deque
@@ -23,9 +23,13 @@ MoreHeaders = Callable[[OutboxEvent], list[tuple[str, str]]]
 
 
 class Delivery:
-    """Call `advance` until `is_done`. `refused`: rows with the name of their error. `errors`: those that may pass.
+    """The state of one batch. Call `advance` until `is_done`, and then read the outcome:
 
-    `placed`: acknowledged rows with their partition and offset. `failed`: the rows of `errors`.
+    - `acknowledged` has the ids of the rows that Kafka has stored, and `placed` has those rows with partition and offset.
+    - `refused` maps each row that an immediate retry would not help to the name of its error.
+    - `failed` has the rows with errors that are probably temporary, and `errors` has the messages of such errors.
+
+    A row that is blocked by a refused or failed row of its key is in none of these, and stays unsent.
     """
 
     def __init__(self, producer: Any, rows: Sequence[OutboxEvent], headers: MoreHeaders = lambda row: []) -> None:
@@ -39,7 +43,7 @@ class Delivery:
         for row in rows:
             by_key[row.topic, keys.for_order(row)].append(row)
         self._ready = deque(by_key.values())
-        # A broker refuses a whole record batch. Which of its rows is the cause shows when each is sent alone.
+        # A broker rejects a record batch as a whole. To find the row that is the cause, each of its rows is sent again alone.
         self._suspects: deque[Rows] = deque()
         self._in_flight = 0
 
@@ -47,7 +51,10 @@ class Delivery:
         return not (self._ready or self._suspects or self._in_flight)
 
     def advance(self) -> bool:
-        """Produce what may go now, and wait a moment; whether anything was reported. KafkaException after a fatal error."""
+        """Produce the rows that may go now, poll briefly, and return whether a delivery report has arrived.
+
+        Raises KafkaException after a fatal error of the producer.
+        """
         while self._ready:
             self._produce(self._ready.popleft(), is_alone=False)
         if self._suspects and not self._in_flight:
@@ -77,19 +84,21 @@ class Delivery:
             self._in_flight += 1
 
     def _reported(self, rows: Rows, is_alone: bool, error: KafkaError | None, message: Message | None) -> None:
+        """Handle the delivery report for the first of `rows`. After a success the next row of that key may go."""
         self._in_flight -= 1
         if error is not None:
             self._failed(rows, error, is_alone=is_alone)
             return
         row = rows.popleft()
         self.acknowledged.append(row.id)
-        # A broker that recognises a repeated batch may not know its offset any more.
+        # A broker that recognizes a duplicate batch may no longer know its offset.
         if message is not None and (offset := message.offset()) is not None and offset >= 0:
             self.placed.append((row, int(message.partition() or 0), offset))
         if rows:
             self._ready.append(rows)
 
     def _failed(self, rows: Rows, error: KafkaError, *, is_alone: bool) -> None:
+        """Classify an error. An error about a record is blamed on this row only if the row was sent alone."""
         name = error.name()
         if name in OF_TOPIC or (name in OF_EVENT and is_alone):
             self.refused[rows[0]] = name

@@ -1,10 +1,10 @@
-"""How a database and the log can stand to each other. Services without a database read it in `GET /v1/outbox`."""
+"""The ways in which a service's database and the Kafka log can disagree. `GET /v1/outbox` reports them to other services."""
 
 from enum import StrEnum
 
 
 class Fault(StrEnum):
-    """How log and database disagree. A later one replaces an earlier one."""
+    """A disagreement between log and database, from the mildest to the worst. A worse fault replaces a recorded one."""
 
     CUT_LOG = "cut log"
     OLDER_LOG = "older log"

@@ -1,7 +1,7 @@
-"""`Idempotency-Key`: a POST that is sent again creates nothing again.
+"""Implements the header `Idempotency-Key`, so that a client can retry a POST without creating a second object.
 
-The key is a row in the transaction that creates something, so one never exists without the other. Keys are kept for a day
-(the relay removes them), and are separate for each caller.
+The key is stored in the transaction that creates the object, so neither is committed without the other. Each caller has its own
+keys, and the relay deletes them after a day.
 """
 
 import hashlib
@@ -28,7 +28,7 @@ PARAMETER = OpenApiParameter(
 
 
 def key_of(request: Request) -> str | None:
-    """The request's key; None without one. BadInput."""
+    """Return the request's idempotency key, or None if it has none. Raises BadInput if the key is malformed."""
     key: str | None = request.headers.get(IDEMPOTENCY_HEADER)
     if key is not None and not _SHAPE.fullmatch(key):
         raise BadInput(IDEMPOTENCY_HEADER, "1 to 255 visible ASCII characters are needed")
@@ -44,16 +44,20 @@ def claim(
     find: Callable[[int], T | None],
     using: str | None = None,
 ) -> T | None:
-    """The object that the same request has created before, if `find` still finds it; else None: create `new_id`.
+    """Reserve the key for the object `new_id`, or return the object that an earlier request with this key has created.
 
-    Call it inside the unit of work; a concurrent request with the same key waits here until the other has ended.
-    FieldConflict when the key was used with other data than `given`. `using`: as for `publish`.
+    If it returns None, the caller must create the object with the id `new_id`. `given` is the request's data, and `find` loads an
+    object by its id. `using` is as for `publish`. Call it inside the transaction: a concurrent request with the same key then
+    waits here until the first one has ended.
+
+    Raises FieldConflict if the key was used before with other data than `given`.
     """
     if key is None:
         return None
     digest = hashlib.sha256(repr(given).encode()).hexdigest()
     row = IdempotencyKey(caller_id=caller_id, key=key, digest=digest, created_id=new_id)
     keys = IdempotencyKey.objects.using(databases.of_transaction(using, "a key is claimed", is_needed=False))
+    # Insert the key unless it exists, and then lock whichever row is there. Its id tells whether this request came first.
     keys.bulk_create([row], ignore_conflicts=True)
     known = keys.select_for_update().get(caller_id=caller_id, key=key)
     if known.created_id == new_id:
@@ -63,6 +67,6 @@ def claim(
         # The object was deleted since; the key now refers to the new one.
         known.digest, known.created_id = digest, new_id
         known.save(using=keys.db)
-    elif known.digest not in (digest, ""):  # a purge empties it
+    elif known.digest not in (digest, ""):  # A purge empties the digest.
         raise FieldConflict(IDEMPOTENCY_HEADER, "this key was sent with another request; use a new one", "reused")
     return before

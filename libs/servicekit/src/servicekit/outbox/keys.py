@@ -1,6 +1,7 @@
-"""The key of a record, which is its event's subject, and what the column `key` holds of it.
+"""Converts between an event's subject, the outbox's column `key`, and the key of the Kafka record.
 
-The column is short and indexed. A subject that does not fit is stored as a hash, and is read from the event when it is sent.
+The record's key is always the subject. The column is short, so a subject that does not fit is stored there as a hash, and is read
+from the event itself when the row is sent.
 """
 
 import hashlib
@@ -12,6 +13,7 @@ _HASHED = "(hash)"
 
 
 def for_column(subject: str) -> str:
+    """Return the value of the column `key` for this subject."""
     # PostgreSQL cannot store NUL in a text.
     if len(subject) <= KEY_LENGTH_MAX and "\0" not in subject and not subject.startswith(_HASHED):
         return subject
@@ -19,10 +21,11 @@ def for_column(subject: str) -> str:
 
 
 def for_record(row: OutboxEvent) -> bytes:
+    """Return the key of the row's Kafka record."""
     subject: str = json.loads(bytes(row.value))["subject"] if row.key.startswith(_HASHED) else row.key
     return subject.encode()
 
 
 def for_order(row: OutboxEvent) -> str:
-    """Equal for the rows of one subject. Earlier releases stored a long subject whole on SQLite."""
+    """Return a value that is equal for all rows of one subject. On SQLite, earlier releases stored long subjects unhashed."""
     return for_column(row.key) if len(row.key) > KEY_LENGTH_MAX else row.key

@@ -1,4 +1,8 @@
-"""One relay per outbox: a lease in the outbox's database, renewed while the relay runs and released when it stops."""
+"""Leader election for relays: a lease in the outbox's database lets only one relay send at a time.
+
+The holder renews the lease while it runs, and releases it when it stops. A holder that stalls may still send after its lease has
+expired, which causes duplicates but no loss.
+"""
 
 import logging
 import time
@@ -15,12 +19,12 @@ NAME = "relay"
 # After a relay was killed, no event is sent for this long. A relay that stalls for longer than its lease is replaced.
 LEASE_MS = 8_000
 RENEW_AFTER_MS = 2_000
-# This process's own lease, cached so that not every batch needs a query.
+# When this process last renewed its lease, so that not every batch needs a query.
 _renewed_ms: dict[uuid.UUID, int] = {}
 
 
 def hold(holder: uuid.UUID, using: str | None = None) -> bool:
-    """Whether `holder` is the relay now, after taking or renewing the lease when it may."""
+    """Acquire or renew the lease if possible, and return whether `holder` has it now."""
     now = time.time_ns() // 1_000_000
     if 0 <= now - _renewed_ms.get(holder, 0) < RENEW_AFTER_MS:
         return True
@@ -35,8 +39,11 @@ def hold(holder: uuid.UUID, using: str | None = None) -> bool:
 
 
 def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
-    """In one statement: SQLite refuses a transaction that reads first, and writes when another has written meanwhile."""
-    # Plain SQL: an idle relay does little else, and the ORM would take most of its CPU time.
+    """Take the lease if it is the holder's own, has expired, or does not exist yet.
+
+    One UPDATE both checks and writes, because SQLite fails a transaction that reads first if another one writes in between.
+    """
+    # An idle relay does little else, so the ORM would take most of its CPU time.
     with connections[alias].cursor() as cursor:
         cursor.execute(
             "UPDATE relay_lease SET holder = %s, expires_ms = %s WHERE name = %s AND (holder = %s OR expires_ms < %s)",
@@ -55,12 +62,12 @@ def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
 
 
 def is_held() -> bool:
-    """Whether a relay runs, in whichever process."""
+    """Return whether a relay in any process holds the lease."""
     return RelayLease.objects.filter(name=NAME, expires_ms__gte=time.time_ns() // 1_000_000).exists()
 
 
 def release(holder: uuid.UUID, using: str | None = None) -> None:
-    """Let another relay begin at once."""
+    """Give the lease up, so that another relay need not wait for it to expire."""
     _renewed_ms.pop(holder, None)
     try:
         RelayLease.objects.db_manager(using).filter(name=NAME, holder=holder).update(expires_ms=0)

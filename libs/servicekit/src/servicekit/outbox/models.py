@@ -1,4 +1,4 @@
-"""Events that wait to be sent, the lease of the relay, the keys of completed requests, and what is known of the log."""
+"""The outbox's tables: events and tasks, the relay's lease, idempotency keys, and the position table."""
 
 from typing import ClassVar, Self, TypeVar
 
@@ -9,23 +9,26 @@ from servicekit.outbox import databases
 M = TypeVar("M", bound=models.Model)
 KEY_LENGTH_MAX = 64
 REFUSAL_LENGTH_MAX = 64
-# In place of the topic of a row that is a Celery task; no topic can have this name.
+# The value of `topic` in a row that holds a Celery task. It is not a valid name of a Kafka topic.
 TASK_QUEUE = "(task queue)"
 
 
 class PrimaryManager(models.Manager[M]):
-    """Reads and writes the main database of the outbox unless `using()` names another. A router would choose a replica."""
+    """Uses the outbox's main database unless `using()` names another, because a router might send reads to a replica."""
 
     def get_queryset(self) -> models.QuerySet[M]:
         return super().get_queryset().using(self._db or databases.main())
 
 
 class OutboxEvent(models.Model):
-    """One event. Rows of one key have ids in the order of their commits, if the publisher has locked the key's aggregate."""
+    """One event or Celery task. `sent_at` is null until the broker has acknowledged it.
+
+    The rows of one key have ids in the order of their commits, provided that the publisher has locked the subject's row.
+    """
 
     id = models.BigAutoField(primary_key=True)
     topic = models.CharField(max_length=249)
-    # See `keys`.
+    # The event's subject, or a hash of it (`servicekit.outbox.keys`).
     key = models.CharField(max_length=KEY_LENGTH_MAX)
     value = models.BinaryField()
     created_at = models.DateTimeField(auto_now_add=True)
@@ -46,7 +49,7 @@ class OutboxEvent(models.Model):
 
 
 class RelayLease(models.Model):
-    """Which process relays: one row, `expires_ms` in milliseconds since the epoch."""
+    """The single row that says which relay may send. `expires_ms` is in milliseconds since the Unix epoch."""
 
     name = models.CharField(max_length=64, primary_key=True)
     holder = models.UUIDField()
@@ -59,7 +62,7 @@ class RelayLease(models.Model):
 
 
 class IdempotencyKey(models.Model):
-    """The object that a caller's request with this key has created."""
+    """An `Idempotency-Key` of one caller, with the id of the object that its request has created."""
 
     caller_id = models.BigIntegerField()
     key = models.CharField(max_length=255)
@@ -79,13 +82,13 @@ class IdempotencyKey(models.Model):
 
 
 class LogStanding(models.Model):
-    """One row: who this database is to the log, and whether the two agree. See `ledger`."""
+    """The single row that identifies this database in record headers, and records whether it agrees with the log."""
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)
     database = models.UUIDField()
-    # Null for a database that has published before there was this row.
+    # Null if the database had already published events before this table was added.
     created_at = models.DateTimeField(null=True)
-    # The highest id of a sent event; its row may be deleted.
+    # The highest id of a sent event. That event's row may have been pruned since.
     highest_sent = models.BigIntegerField(default=0)
     # Whether the log has ever been examined to its end.
     is_examined = models.BooleanField(default=False)
@@ -93,7 +96,7 @@ class LogStanding(models.Model):
     fault = models.CharField(max_length=20, default="")
     evidence = models.TextField(default="")
     noticed_at = models.DateTimeField(null=True)
-    # Grows with each fault and each repair: a finding that was made before is void.
+    # Incremented by each fault and each repair. A finding that was made under an earlier revision is discarded.
     revision = models.BigIntegerField(default=0)
 
     objects: ClassVar[PrimaryManager[Self]] = PrimaryManager()
@@ -103,17 +106,17 @@ class LogStanding(models.Model):
 
 
 class LogPosition(models.Model):
-    """What the database remembers of one partition."""
+    """One partition's row of the position table (`servicekit.outbox.position_table`)."""
 
     topic = models.CharField(max_length=249)
     partition = models.IntegerField()
     topic_id = models.CharField(max_length=100, default="")
-    # The offset behind the last sent event, and a digest of that event.
+    # The offset after the last sent event, and a digest of that event.
     sent = models.BigIntegerField(default=0)
     digest = models.CharField(max_length=32, default="")
     # Before this offset every event of the service is known to come from this database.
     examined = models.BigIntegerField(default=0)
-    # Where the last complete republish began: the log may start anywhere up to here.
+    # The offset at which the last complete republish began. Records before it may be deleted without loss.
     covered = models.BigIntegerField(default=0)
 
     objects: ClassVar[PrimaryManager[Self]] = PrimaryManager()

@@ -1,8 +1,11 @@
-"""What a database remembers of the log: where its events went, and whether the two have stopped agreeing.
+"""The outbox's position table: where in the log the relay has put its events, and whether log and database still agree.
 
-Each record names the database and the row that it comes from, and the database notes where the last one was put. So each of the
-two is a witness of the other, and `servicekit.upkeep.republishing` can tell which was lost or replaced by an older copy.
-A fault stays until a republish has ended. Only services with the setting REPUBLISH keep this table.
+Each record has a header that names the database and the row that it comes from, and the database stores the offset of the last
+record in each partition. By comparing the two, `servicekit.upkeep.republishing` can tell which of them was lost or replaced by an
+older copy. Such a fault stays recorded until a republish has ended.
+
+`LogStanding.revision` is an optimistic lock. Functions that take `seen`, the row as the caller has read it, use it to discard a
+finding that a later fault or repair has made obsolete. Only services with the setting REPUBLISH maintain these tables.
 """
 
 import hashlib
@@ -43,7 +46,7 @@ _REMEDIES = {
 
 
 class SourceHeader(NamedTuple):
-    """Where a record comes from; its header HEADER says it."""
+    """The value of a record's header `outbox`: the service, the database and the outbox row that the record comes from."""
 
     service: str
     database: str
@@ -51,12 +54,14 @@ class SourceHeader(NamedTuple):
 
     @classmethod
     def of(cls, headers: Iterable[tuple[str, bytes | str | None]]) -> Self | None:
+        """Parse the header. Return None if it is missing or malformed."""
         value = dict(headers).get(HEADER)
         found = _HEADER_VALUE.fullmatch(value.decode(errors="replace")) if isinstance(value, bytes) else None
         return cls(found[1], found[2], int(found[3])) if found is not None else None
 
 
 def is_enabled() -> bool:
+    """Return whether this service maintains the position table."""
     return bool(getattr(settings, "REPUBLISH", None))
 
 
@@ -65,6 +70,7 @@ def digest(value: bytes | None) -> str:
 
 
 def standing() -> LogStanding:
+    """Return the single `LogStanding` row. The first call creates it, with a new id for this database."""
     found = LogStanding.objects.first()
     if found is None:
         with write_lock():
@@ -80,23 +86,26 @@ def positions() -> dict[Partition, LogPosition]:
 
 
 def state() -> str:
-    """One of `faults.STATES`."""
+    """Return one of `faults.STATES`."""
     found = LogStanding.objects.first() or LogStanding()
     return found.fault or (AGREES if found.is_examined else NOT_EXAMINED)
 
 
 def cause(found: LogStanding) -> str:
-    """The fault in words."""
+    """Describe the recorded fault and its evidence."""
     return f"{_CAUSES[Fault(found.fault)]} ({found.evidence})"
 
 
 def describe(found: LogStanding) -> str | None:
-    """The fault with its remedy; None without one."""
+    """Describe the recorded fault with its remedy, or return None if there is no fault."""
     return f"{cause(found)}. {_REMEDIES.get(Fault(found.fault), _REMEDY)}" if found.fault else None
 
 
 class Sending:
-    """One batch of the relay. Make it before anything is sent: all that is sent later has higher offsets."""
+    """Adds the header to the records of one batch of the relay, and stores the offsets at which they were written.
+
+    Create it before the batch is sent. It reads the stored positions then, so in an intact log the whole batch lands after them.
+    """
 
     def __init__(self) -> None:
         self._standing, self._before = standing(), positions()
@@ -105,7 +114,10 @@ class Sending:
         return [(HEADER, f"{service_name()}/{self._standing.database.hex}/{row.id}")]
 
     def record(self, row_ids: Sequence[int], placed: Sequence[tuple[OutboxEvent, int, int]]) -> None:
-        """In the transaction that marks the rows as sent. `placed`: with partition and offset, in the order of the log."""
+        """Store the new positions. Call it in the transaction that marks the rows as sent.
+
+        `placed` has the acknowledged rows with their partitions and offsets, in the order of the log.
+        """
         highest = max(row_ids, default=0)
         LogStanding.objects.filter(highest_sent__lt=highest).update(highest_sent=highest)
         first = {(row.topic, number): offset for row, number, offset in reversed(placed)}
@@ -113,10 +125,12 @@ class Sending:
             before = self._before.get(partition)
             stored = _position(partition, exists=before is not None)
             if before is not None and first[partition] < before.sent:
+                # The broker has reused an offset that it had already acknowledged, so the log has lost records.
                 evidence = f"{row.topic}-{partition[1]} had reached offset {before.sent}, and went on at {first[partition]}"
                 notice(self._standing, Fault.OLDER_LOG, evidence, is_new=True)
                 stored = stored.filter(sent=before.sent)
             else:
+                # Never move back a position that another relay has advanced meanwhile.
                 stored = stored.filter(sent__lte=offset)
             stored.update(sent=offset + 1, digest=digest(bytes(row.value)))
 
@@ -134,7 +148,10 @@ def _locked() -> Iterator[LogStanding]:
 
 
 def notice(seen: LogStanding, fault: Fault, evidence: str, *, is_new: bool = False) -> None:
-    """Record a fault, unless a repair has begun since `seen` was read. `is_new`: it cannot be one that was found before."""
+    """Record a fault if it is worse than the known one, unless the revision has changed since `seen` was read.
+
+    `is_new` means that the fault has only just occurred. Its time is then recorded even if it is not worse.
+    """
     is_worse = not seen.fault or list(Fault).index(fault) > list(Fault).index(Fault(seen.fault))
     if is_worse or is_new:
         named = {"fault": fault, "evidence": evidence} if is_worse else {}
@@ -144,39 +161,40 @@ def notice(seen: LogStanding, fault: Fault, evidence: str, *, is_new: bool = Fal
 
 
 def note_examined(seen: LogStanding) -> None:
+    """Record that the log has been compared with this database up to its end."""
     if not seen.is_examined:
         with write_lock():
             LogStanding.objects.update(is_examined=True)
 
 
 def move(seen: LogStanding, partition: Partition, **fields: Any) -> None:
-    """Change a position, unless a repair has begun since `seen` was read."""
+    """Update fields of a partition's row, unless the revision has changed since `seen` was read."""
     with _locked() as present:
         if present.revision == seen.revision:
             _position(partition).update(**fields)
 
 
 def start_over(topic_ids: Mapping[Partition, str], begins: Mapping[Partition, int]) -> LogStanding:
-    """A repair begins at these offsets: forget the log before them. The fault stays until `clear`."""
+    """Reset the positions for a repair that begins at the offsets `begins`. The fault stays recorded until `clear`."""
     with _locked() as present:
         for partition, offset in begins.items():
             _position(partition).update(topic_id=topic_ids[partition], sent=0, digest="", examined=offset, covered=0)
         present.revision += 1
-        # In a restored database the ids may begin again.
+        # A database that was restored from a backup may assign the same row ids again.
         present.highest_sent = OutboxEvent.objects.filter(sent_at__isnull=False).aggregate(last=Max("id"))["last"] or 0
         present.save(update_fields=["revision", "highest_sent"])
     return present
 
 
 def cover(begins: Mapping[Partition, int]) -> None:
-    """The whole state has been sent behind these offsets."""
+    """Record that the whole state has been republished after these offsets, so that older records may be deleted."""
     with _locked():
         for partition, offset in begins.items():
             _position(partition).filter(covered__lt=offset).update(covered=offset)
 
 
 def clear(seen: LogStanding) -> None:
-    """A republish has ended, and nothing was noticed since `seen` was read."""
+    """Remove the fault after a republish, unless another one was recorded since `seen` was read."""
     with write_lock():
         faulty = LogStanding.objects.filter(revision=seen.revision).exclude(fault="")
         faulty.update(fault="", evidence="", noticed_at=None, revision=F("revision") + 1)

@@ -1,4 +1,7 @@
-"""The one way to write: rows and their events in one transaction."""
+"""Writes events into the outbox table, in the same transaction as the rows that they describe.
+
+Nothing here connects to Kafka. The relay (`servicekit.outbox.relay`) sends the rows after the commit.
+"""
 
 import logging
 import re
@@ -25,20 +28,26 @@ from servicekit.runtime.kafka_config import for_producer
 from servicekit.runtime.project import kafka_options, service_name
 
 log = logging.getLogger(__name__)
-# librdkafka's default of message.max.bytes, and what a record needs of it besides its key and value.
+# librdkafka's default for message.max.bytes, and an allowance for a record's headers and framing.
 MESSAGE_MAX_BYTES = 1_000_000
 RECORD_OVERHEAD_BYTES = 200
-# Kafka's rule (org.apache.kafka.common.internals.Topic).
+# Kafka's rule for topic names (org.apache.kafka.common.internals.Topic).
 _TOPIC_NAME = re.compile(r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}")
 
 
 @dataclass(frozen=True)
 class NewEvent:
-    """An event from a service; the envelope's other fields are filled in here.
+    """An event to publish. `publish` adds the rest of the envelope, such as the id, the time and the correlation id.
 
-    `subject`: the id of the event's subject, and the record's key; events of one key stay in order. `aggregate`: the changed
-    object, and its new version; or only the object, with the version in `aggregateversion`. `topic` is required for types that
-    are not described in `servicekit.envelope.KINDS`.
+    - `type` names what has happened, such as `"order.placed"`.
+    - `subject` is the id of the thing that the event is about. It becomes the record's key, so events of one subject stay in
+      order.
+    - `data` is the payload, a JSON object.
+    - `topic` is required, unless the type is described in `servicekit.envelope.KINDS`.
+    - `source` names the publisher. It defaults to the service's name.
+    - `aggregate` is the name of the changed object and its new version, which lets consumers recognize an outdated event. It may
+      also be the name alone, with the version in `aggregateversion`.
+    - `dataversion` is the version of the schema of `data`.
     """
 
     type: str
@@ -52,14 +61,23 @@ class NewEvent:
 
 
 def now() -> datetime:
-    """The present time for events and rows: UTC, to the millisecond, as readers will get it."""
+    """Return the current time in UTC, truncated to milliseconds.
+
+    Events carry times with this precision, so a row that stores this time agrees exactly with its event.
+    """
     found = datetime.now(UTC)
     return found.replace(microsecond=found.microsecond // 1000 * 1000)
 
 
 @contextmanager
 def unit_of_work(using: str | None = None) -> Iterator[None]:
-    """One transaction on the database `using`, as `transaction.atomic`, with the places where a test may kill it."""
+    """Open a transaction that writes, like `transaction.atomic(using)`.
+
+    On SQLite it first queues for the write lock, so that no writer starves. It also marks the points before and after the commit
+    at which crash tests kill the process.
+
+    Raises OperationalError if SQLite's write lock does not become free in time.
+    """
     with write_lock(using), transaction.atomic(using):
         yield
         crash_points.reach("service.before-commit")
@@ -67,12 +85,17 @@ def unit_of_work(using: str | None = None) -> Iterator[None]:
 
 
 def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None = None, using: str | None = None) -> None:
-    """Write the event, as of now unless `time` says more. It is sent once the transaction has committed, never after a rollback.
+    """Write an event into the outbox. The relay sends it after the transaction has committed, and never after a rollback.
 
-    `publish(topic, event)` is the same as an event with that `topic`. The event is written to the database that has a transaction
-    open. If several have, it is the main one (`default` unless a router says otherwise), or the one that `using` names.
-    TransactionManagementError outside of a transaction; ImproperlyConfigured on a database that no relay reads; ValueError;
-    BadEvent, also for an event that is too large to be sent.
+    Call it inside `transaction.atomic()` or `unit_of_work()`. Events of one subject are sent in the order of their commits if the
+    caller has locked the subject's row first, for example with `select_for_update()`.
+
+    `publish(topic, event)` is the same as an event with that `topic`. `time` is when the event happened, and defaults to now. The
+    event is written to the database that has a transaction open. If several have one, it goes to the database that `using` names,
+    or else to the main one (`default`, unless a router or OUTBOX_DATABASES says otherwise).
+
+    Raises TransactionManagementError outside a transaction, and ImproperlyConfigured on a database that no relay reads. Raises
+    ValueError if the topic is missing or invalid, and BadEvent if the event is invalid or too large to be sent.
     """
     if len(after_topic) != (1 if isinstance(event, str) else 0):
         raise TypeError("publish takes one event: publish(event) or publish(topic, event)")
@@ -82,11 +105,15 @@ def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None
     outbox_row(event, time or now()).save(using=alias)
     if getattr(settings, "OUTBOX_NOTES_CHANGES", False):
         transaction.on_commit(partial(changes.note, str(event.subject)), using=alias)
+    # The wake-up only shortens the delay. If it is lost, the relay finds the row at its next poll.
     transaction.on_commit(wake_relay, using=alias, robust=True)
 
 
 def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None = None) -> OutboxEvent:
-    """The event in its envelope, not saved yet. ValueError, BadEvent."""
+    """Wrap the event in its envelope, and return an unsaved row of the outbox.
+
+    Raises ValueError if the topic is missing or invalid, and BadEvent if the event is invalid or too large.
+    """
     subject: object = event.subject
     if subject is None:
         log.warning('an event of type %s gets the subject "None"; save the row before you publish its event', event.type)
@@ -111,7 +138,7 @@ def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None 
 
 
 def _check_sendable(row: OutboxEvent) -> None:
-    """Refuse what the producer would refuse, while the caller can still roll back."""
+    """Reject a row that the producer would reject later, while the caller can still roll back."""
     if not _TOPIC_NAME.fullmatch(row.topic):
         raise ValueError(f"the name of a topic has 1 to 249 ASCII letters, digits, '.', '_' and '-', found {row.topic!r}")
     size = len(keys.for_record(row)) + len(row.value)

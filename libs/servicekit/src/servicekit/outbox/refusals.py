@@ -1,7 +1,7 @@
-"""Events and tasks that cannot be sent: which errors those are, and the rows that are marked with one.
+"""Handles outbox rows that cannot be sent (poison messages): classifies the errors, marks the rows, and schedules retries.
 
-Invariants: a refused row stays in the outbox until Kafka takes it or an operator drops it. Later rows of its topic and key wait
-behind it; no other row does. It is tried again now and then, because a topic, a right or a higher limit may have been added.
+A refused row stays in the outbox until it is accepted or an operator drops it. It blocks later rows of its topic and key, and no
+others. It is retried periodically, because somebody may have created the topic, granted an ACL or raised a limit.
 """
 
 import logging
@@ -22,11 +22,12 @@ SUMMARY_MAX = 20
 _MISSING = "the topic does not exist; create it"
 _TOO_LARGE = "the event is too large; raise the topic's max.message.bytes, or message.max.bytes in KAFKA_OPTIONS"
 TASK_NOT_SENT = "TASK_NOT_SENT"
-# The cluster answers, but the row's topic has failed for a while with errors that usually pass by themselves.
+# The cluster responds, but the row's topic has been failing for a while with errors that are usually temporary.
 NOT_ACKNOWLEDGED = "NOT_ACKNOWLEDGED"
-# Precedes the beginning of a Python exception.
+# The prefix of a refusal that quotes a Python exception.
 _RAISED = "! "
-# By librdkafka's names of errors. Any other error is an outage, which passes by itself.
+# Errors that affect a whole topic (OF_TOPIC) or a single event (OF_EVENT), by librdkafka's names, with advice for the operator.
+# Any other error counts as a temporary outage.
 OF_TOPIC = {
     "UNKNOWN_TOPIC_OR_PART": _MISSING,
     "UNKNOWN_TOPIC_ID": _MISSING,
@@ -53,7 +54,7 @@ class BrokerFailed(Exception):
 
 @dataclass(frozen=True)
 class Refused:
-    """The events that one topic refuses with one error."""
+    """How many rows one topic refuses with one error."""
 
     topic: str
     error: str
@@ -68,14 +69,14 @@ class Refused:
 
 
 def reason_of(error: str) -> str:
-    """The cause of an error, and its remedy."""
+    """Explain a value of the column `refusal` to an operator."""
     if error.startswith(_RAISED):
         return f"sending it raises {error.removeprefix(_RAISED)}; see the worker's log"
     return OF_TOPIC.get(error) or OF_EVENT.get(error, error)
 
 
 def of_exception(row: OutboxEvent, error: BaseException) -> str:
-    """The refusal of a row that cannot be sent because of this exception."""
+    """Return the value of the column `refusal` for a row whose sending has raised `error`, and log it if it is new."""
     text = "".join(letter if letter.isprintable() else " " for letter in f"{_RAISED}{type(error).__name__}: {error}")
     refusal = text if len(text) <= REFUSAL_LENGTH_MAX else text[: REFUSAL_LENGTH_MAX - 1] + "…"
     if row.refusal != refusal:
@@ -93,22 +94,24 @@ def summary(using: str | None = None) -> list[Refused]:
 
 
 def sendable(limit: int, using: str | None = None, *, tasks: bool | None = None) -> list[OutboxEvent]:
-    """The oldest unsent rows that no refusal holds back, and the refused ones that are due; `limit` of each, by id.
+    """Return the rows to send next, ordered by id.
 
-    `tasks`: True for tasks alone, False for events alone.
+    These are the oldest `limit` unsent rows that no refusal blocks, and up to `limit` refused rows whose retry is due. `tasks` is
+    True for only tasks, False for only events, and None for both.
     """
     unsent = OutboxEvent.objects.db_manager(using).filter(sent_at__isnull=True).defer("created_at").order_by("id")
     if tasks is not None:
         unsent = unsent.filter(topic=TASK_QUEUE) if tasks else unsent.exclude(topic=TASK_QUEUE)
     if not refused(using).exists():
         return list(unsent[:limit])
+    # A row is held back if it is refused itself, or if an older row of its topic and key is.
     is_held = Exists(refused(using).filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
     due = unsent.filter(retry_at__lte=timezone.now()).order_by("retry_at")
     return sorted([*unsent.filter(~is_held)[:limit], *due[:limit]], key=lambda row: row.id)
 
 
 def mark(errors: Mapping[OutboxEvent, str], using: str | None = None) -> None:
-    """Note the error of each row, and when it is tried again. Only a row's first refusal is logged."""
+    """Store each row's error and the time of its next retry. Only a row's first refusal is logged."""
     groups: dict[tuple[str, str], list[OutboxEvent]] = defaultdict(list)
     for row, error in errors.items():
         groups[row.topic, error].append(row)

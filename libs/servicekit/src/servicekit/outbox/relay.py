@@ -1,10 +1,16 @@
-"""The relay: sends what the outbox holds, oldest first, and marks what the broker has acknowledged.
+"""The relay polls the outbox table, sends unsent rows to Kafka, oldest first, and marks those that were acknowledged.
 
-Invariants: it reads *unsent* rows, never "newer than the last" (an id is taken before its commit, so a lower one can appear
-later); one relay per outbox, by lease; a row is marked only after the acknowledgement of acks=all, and sent only when all older
-rows of its topic and key are acknowledged. A row that Kafka refuses holds back no others than those (`refusals`). After any
-other error the producer is discarded with its queue, and the relay starts again at the oldest unsent row: an event can be sent
-twice, but is never lost. Rows that are Celery tasks go to Celery (`task_sender`).
+Delivery is at least once: an event can be sent twice, but is never lost. These rules make it so:
+
+- The relay selects rows that are *unsent*, never rows with an id above the last one sent. An id is assigned before its
+  transaction commits, so a lower id can become visible later.
+- Only one relay sends from an outbox at a time: the holder of the lease (`lease`).
+- A row is marked as sent only after all in-sync replicas have it (acks=all).
+- A row is sent only when all older rows of its topic and key are acknowledged (`delivery`).
+- A row that Kafka refuses blocks only later rows of its topic and key (`refusals`).
+- After any other error the producer is discarded with its queue, and the relay starts again at the oldest unsent row.
+
+Rows that hold Celery tasks are handed to Celery instead (`task_sender`).
 """
 
 import logging
@@ -39,7 +45,7 @@ from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_
 log = logging.getLogger(__name__)
 BATCH_ROWS = 500
 POLL_SECONDS = 0.5
-# When the outbox has been empty for a while and the listener works, the relay wakes only to renew its lease.
+# Once the outbox has been empty for IDLE_AFTER_SECONDS and wake-ups are reliable, the relay polls only to renew its lease.
 IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, RENEW_AFTER_MS / 1000
 FLUSH_SECONDS = 30.0
 STOP_FLUSH_SECONDS = 1.0
@@ -47,23 +53,24 @@ BACK_OFF_SECONDS = (0.1, 0.5, 1.0, 2.0)
 # How long sent events and idempotency keys are kept.
 KEEP = timedelta(days=1)
 DELIVERY_TIMEOUT_MS = 10_000
-# How long a topic may be unknown before it counts as missing. Beyond the delivery time-out it would look like an outage.
+# How long a topic may be unknown before it counts as missing. This must be below the delivery timeout, or a missing topic would
+# be mistaken for an outage.
 MISSING_AFTER_MS = 2000
-# The producer refuses the events of a missing topic until it has asked again.
+# The producer keeps refusing the events of a missing topic until it has refreshed its metadata.
 METADATA_REFRESH_MS = 5000
 METADATA_TIMEOUT_SECONDS = 2.0
-# A topic that fails for longer than an election of leaders takes has a problem of its own.
+# Longer than a leader election. A topic that fails for this long has a problem of its own, and its rows count as refused.
 FAILING_SECONDS = 20.0
-# How long events wait for Celery's broker in each batch.
+# How long each batch waits for Celery's broker before the relay goes on with events.
 TASK_WAIT_SECONDS = 0.2
 # How long the relay keeps a database connection whose CONN_MAX_AGE is 0.
 CONNECTION_SECONDS = 300.0
-# Between two checks whether one of several databases has the outbox's tables by now.
+# With several databases: how often the relay checks whether a missing outbox table has been migrated since.
 TABLE_POLL_SECONDS = 5.0
 
 
 def make_producer() -> Producer:
-    """An idempotent producer with acks=all; it gives up on a record early enough for the relay to report it."""
+    """Create an idempotent producer with acks=all, whose delivery timeout is short enough for /readyz to report an outage."""
     return Producer(
         {
             "bootstrap.servers": bootstrap_servers(),
@@ -78,7 +85,8 @@ def make_producer() -> Producer:
             "topic.metadata.propagation.max.ms": MISSING_AFTER_MS,
             "reconnect.backoff.max.ms": 1000,
             "error_cb": lambda error: log.warning("the broker: %s", error.str()),
-            # librdkafka's own partitioner differs from Java's; every producer of these topics must agree.
+            # librdkafka's default partitioner differs from Java's. All producers of a topic must put a key into the same
+            # partition.
             "partitioner": "murmur2_random",
             **kafka_config.for_producer(),
         }
@@ -86,7 +94,10 @@ def make_producer() -> Producer:
 
 
 class Relay:
-    """See the module. `using`: the database whose outbox it sends, by default the main one."""
+    """The component of a worker that sends the outbox of one database to Kafka, in batches, while it holds the lease.
+
+    `using` is the alias of that database, and defaults to the main one.
+    """
 
     name = "relay"
 
@@ -99,27 +110,28 @@ class Relay:
         self._problem: str | None = None
         self._refused: list[refusals.Refused] = []
         self._failures = 0
-        # By topic, since when each delivery has failed with an error that usually passes by itself.
+        # For each topic, since when its deliveries have been failing with errors that are usually temporary.
         self._failing_since: dict[str, float] = {}
-        # Since when it has held the lease, and found the outbox empty.
+        # Since when this relay has held the lease and found the outbox empty.
         self._idle_since = math.inf
         self._connection_checked_at = time.monotonic()
-        # A project need not migrate the outbox's tables into each database that its routers write to.
+        # With several databases, some may lack the outbox's tables, so the relay has to check first.
         self._has_table = len(databases.aliases()) == 1
-        # Why it is unknown whether this one has them, or that it lacks them although it should have them.
+        # A warning for /readyz: the check for the tables has failed, or they are missing where they should be.
         self._doubt: str | None = None
         self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"}, self._alias)
         self._stop = threading.Event()
 
     def problem(self) -> str | None:
-        """An outage, or topics that take no event at all."""
+        """Return why the worker is not ready: there is an outage, or a topic accepts no events at all."""
         return self._problem or _describe([one for one in self._refused if one.error in refusals.OF_TOPIC])
 
     def warning(self) -> str | None:
-        """Single events that are refused while all others are sent, or a database whose outbox cannot be found."""
+        """Return what needs an operator although the worker is ready: single refused events, or a missing outbox table."""
         return self._doubt or _describe([one for one in self._refused if one.error not in refusals.OF_TOPIC])
 
     def run(self, stop: threading.Event) -> None:
+        """Send batches until `stop` is set, and then release the lease."""
         self._stop = stop
         listener, linger = WakeupListener(), Linger(BATCH_ROWS)
         threading.Thread(target=_wake_at, args=(stop,), name="relay stop", daemon=True).start()
@@ -138,11 +150,14 @@ class Relay:
         connections[self._alias].close()
 
     def _run_once(self, stop: threading.Event) -> int:
-        """Send one batch; the number of rows read. Errors are reported, and retried after a pause."""
+        """Send one batch if this relay holds the lease, and return the number of rows read.
+
+        After a database or delivery error it records the problem, waits with backoff, and returns 0.
+        """
         idle_since, self._idle_since = min(self._idle_since, time.monotonic()), math.inf
         try:
             if not self._finds_table() or not self._hold():
-                # Another relay sends, or nothing can be published here; this one has nothing to do and no problem.
+                # Another relay holds the lease, or this database has no outbox. Standing by is not a problem.
                 self._sender.cancel()
                 self._problem, self._refused, self._failures = None, [], 0
                 return 0
@@ -163,7 +178,11 @@ class Relay:
         return count
 
     def _finds_table(self) -> bool:
-        """A database that may never have had an outbox must not end the worker or make it unready, whatever it raises."""
+        """Return whether the outbox table exists.
+
+        A database that only the routers suggest may be of any kind. Whatever it raises becomes a warning, and does not end the
+        worker.
+        """
         try:
             self._prepare_connection()
             self._has_table = self._has_table or databases.has_table(self._alias)
@@ -179,7 +198,7 @@ class Relay:
         return self._has_table
 
     def _warn_if_unmigrated(self) -> None:
-        """A database that only the routers suggest may well have no outbox."""
+        """Warn about missing tables, except in a database that only the routers suggest, which may well have no outbox."""
         doubt = None
         if not self._has_table and not databases.is_presumed(self._alias):
             doubt = f"the outbox's tables are missing: run `manage.py migrate --database {self._alias}`"
@@ -191,7 +210,11 @@ class Relay:
         return hold(self._holder) if self._alias == databases.main() else hold(self._holder, self._alias)
 
     def _prepare_connection(self) -> None:
-        """Django's default CONN_MAX_AGE of 0 means one connection for each request. For the relay it would be two a second."""
+        """Replace an obsolete database connection, as Django does between requests, and turn autocommit on.
+
+        Django's default CONN_MAX_AGE of 0 would make the relay reconnect at every poll, so it keeps such a connection for
+        CONNECTION_SECONDS.
+        """
         connection, now = connections[self._alias], time.monotonic()
         commits = connection.settings_dict["AUTOCOMMIT"]
         if (commits and connection.settings_dict["CONN_MAX_AGE"] != 0) or now - self._connection_checked_at > CONNECTION_SECONDS:
@@ -201,12 +224,14 @@ class Relay:
             connection.set_autocommit(True)
 
     def drain_once(self, task_wait_seconds: float = 5.0) -> int:
-        """Send one batch of unsent events, and mark the acknowledged and the refused ones; returns how many were read.
+        """Send one batch of unsent rows, mark them as sent or refused, and return how many were read.
 
         Tasks that take longer than `task_wait_seconds` to be sent are marked by a later call.
-        DeliveryFailed when an event was neither acknowledged nor refused; the others are marked nevertheless.
+
+        Raises DeliveryFailed if an event was neither acknowledged nor refused. The other rows are marked nevertheless.
         """
         is_busy = self._sender.is_busy
+        # An idle relay runs only this query, which is much cheaper without the ORM.
         if not is_busy and not plain_sql.rows("SELECT id FROM outbox_event WHERE sent_at IS NULL LIMIT 1", using=self._alias):
             self._refused = []
             return 0
@@ -228,7 +253,7 @@ class Relay:
         return len(events) + len(enqueued)
 
     def _read(self) -> tuple[list[OutboxEvent], list[OutboxEvent]]:
-        """The next events and the next tasks. While either kind is stuck it must not fill the other's batch."""
+        """Return the next events and the next tasks. While one kind is stuck, it must not crowd the other out of the batch."""
         if self._sender.is_busy:
             return refusals.sendable(BATCH_ROWS, self._alias, tasks=False), []
         if self._failures:
@@ -237,6 +262,7 @@ class Relay:
         return [row for row in rows if row.topic != tasks.QUEUE], [row for row in rows if row.topic == tasks.QUEUE]
 
     def _mark(self, delivery: Delivery, sending: position_table.Sending | None) -> None:
+        """Record the outcome of a delivery in one transaction. If the process dies before this, the rows are sent again."""
         if delivery.acknowledged:
             crash_points.reach("outbox.after-send-before-mark")
         if delivery.acknowledged or delivery.refused:
@@ -250,7 +276,7 @@ class Relay:
             self._refused = refusals.summary(self._alias)
 
     def _send(self, rows: Sequence[OutboxEvent], sending: position_table.Sending | None) -> Delivery:
-        """Until each row is acknowledged, has failed, or is behind one that has."""
+        """Produce the rows, and wait until each is acknowledged, has failed, or is blocked by an older one that has failed."""
         delivery = Delivery(None, [])
         try:
             if self._producer is None and rows:
@@ -262,6 +288,7 @@ class Relay:
         return delivery
 
     def _wait_for(self, delivery: Delivery) -> None:
+        """Drive the delivery to its end. Give up on a timeout, soon after a stop, or when the lease is lost."""
         heard_at, stop_at = time.monotonic(), math.inf
         while not delivery.is_done():
             if time.monotonic() > min(heard_at + FLUSH_SECONDS, stop_at):
@@ -270,15 +297,18 @@ class Relay:
             if delivery.advance():
                 heard_at = time.monotonic()
             if self._stop.is_set():
-                # What is on its way may still arrive; what does not is sent again by the next relay.
+                # Records in flight get a moment to be acknowledged. The next relay sends the rest again.
                 stop_at = min(stop_at, time.monotonic() + STOP_FLUSH_SECONDS)
             if not self._hold():
-                # Another relay sends these rows now; what is on its way from here is a duplicate at worst.
+                # Another relay sends these rows now. Records still in flight from here are duplicates at worst.
                 delivery.errors.append("the lease was lost to another relay")
                 break
 
     def _refuse_failing(self, events: Sequence[OutboxEvent], delivery: Delivery) -> None:
-        """Count rows as refused whose topic keeps failing while the cluster is up. Otherwise they could fill every batch."""
+        """Treat rows as refused if their topic keeps failing while the cluster is up.
+
+        Otherwise they would stay the oldest unsent rows and fill every batch (head-of-line blocking).
+        """
         now, failing = time.monotonic(), {row.topic for row in delivery.failed}
         for topic in {row.topic for row in events} - failing:
             self._failing_since.pop(topic, None)
@@ -294,7 +324,7 @@ class Relay:
         return True
 
     def _finish_tasks(self) -> None:
-        """At a stop, mark the tasks that have been sent meanwhile, so that the next relay does not repeat them."""
+        """At shutdown, mark the tasks that were sent since the last batch, so that the next relay does not repeat them."""
         self._sender.close()
         if self._sender.is_busy:
             delivery = Delivery(None, [])
@@ -305,7 +335,7 @@ class Relay:
                 log.warning("%d tasks were sent, and will be sent again: %s", len(delivery.acknowledged), error)
 
     def _drop_producer(self) -> None:
-        """Discard the producer and its queue: events after a failed one must not overtake its retry."""
+        """Discard the producer and its queue, so that no queued event overtakes the retry of a failed one."""
         producer, self._producer = self._producer, None
         if producer is not None:
             producer.purge()
@@ -313,6 +343,7 @@ class Relay:
 
 
 def _wake_at(stop: threading.Event) -> None:
+    """Wake the relay at shutdown, because its wait for a wake-up does not watch `stop`."""
     stop.wait()
     wake_relay()
 
@@ -337,8 +368,8 @@ def _has_celery_app() -> bool:
 
 
 def make_relay() -> Relay:
-    """For the worker. ImproperlyConfigured."""
-    # Better to know now than with the first event. A project that only enqueues Celery tasks needs no Kafka.
+    """Create the main database's relay for the worker. Raises ImproperlyConfigured if Kafka's address is needed and missing."""
+    # Fail at startup rather than at the first event. A project that only enqueues Celery tasks needs no Kafka.
     if hasattr(settings, "KAFKA_BOOTSTRAP_SERVERS") or not _has_celery_app():
         bootstrap_servers()
     return Relay()

@@ -1,6 +1,7 @@
-"""The relays of a project that has an outbox in several databases: one for each, in a thread of its own.
+"""Runs one relay for each secondary database that has an outbox, each in a thread of its own.
 
-So an outage of one database stops no other's events. The main database's relay is a component of the worker by itself.
+An outage of one database therefore does not delay the events of another. The main database's relay is a separate component of the
+worker.
 """
 
 import threading
@@ -28,7 +29,7 @@ class OtherRelays:
         return "; ".join(f"database {alias}: {text}" for alias, relay in self._relays.items() if (text := ask(relay))) or None
 
     def run(self, stop: threading.Event) -> None:
-        """A relay that fails ends the worker, as any component does."""
+        """Run all relays until `stop` is set. If one raises an exception, stop the worker and raise it again."""
         failures: list[Exception] = []
 
         def work(relay: Relay) -> None:
@@ -51,6 +52,6 @@ class OtherRelays:
 
 
 def make_other_relays() -> OtherRelays | None:
-    """For the worker; None with one database. ImproperlyConfigured."""
+    """Create the component for the worker, or return None if only one database has an outbox."""
     others = databases.aliases()[1:]
     return OtherRelays({alias: Relay(using=alias) for alias in others}) if others else None

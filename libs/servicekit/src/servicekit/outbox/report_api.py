@@ -1,4 +1,4 @@
-"""`GET /v1/outbox`: how many events wait, for how long and why; with `?key=` also when those of a key were written and sent."""
+"""`GET /v1/outbox` reports how many events wait, since when and why. With `?key=` it also has the times of that key's events."""
 
 from typing import Any
 

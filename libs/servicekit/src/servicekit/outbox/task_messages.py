@@ -1,9 +1,9 @@
-"""What a row of the outbox holds of a Celery task: made and checked by `enqueue`, read and sent by the relay.
+"""The format of a Celery task in an outbox row. `enqueue` builds and validates it, and the relay reads and sends it.
 
-A row is an object in kombu's JSON, with the name in `task`, and any `options` for `apply_async`. For a service's queue
-it has `arguments`, and any `keywords`. For a project's own app it has `app` and `module`, where the relay imports
-the app and the task from, and `serialized`: the arguments in the task's own serializer, as `kombu.serialization.dumps` returns
-them. Celery itself is imported only for the latter, which spares the web process of a service its memory.
+A row is an object in kombu's JSON, with the task's name in `task` and any `options` for `apply_async`. A task for the queue of
+one of the board's services has `arguments` and any `keywords`. A task for a project's own app has `app` and `module`, from which
+the relay imports the app and the task, and `serialized`, the arguments as `kombu.serialization.dumps` returns them for the task's
+serializer. Celery itself is imported only where it is needed, which saves memory in a service's web process.
 """
 
 import uuid
@@ -23,7 +23,7 @@ from redis import RedisError
 
 from servicekit.outbox.refusals import BrokerFailed
 
-# Of these options the relay is in charge.
+# These options of `apply_async` are rejected, because the relay connects and retries by itself.
 _NOT_STORED = ("connection", "producer", "publisher", "retry", "retry_policy", "router")
 
 
@@ -38,14 +38,18 @@ class Message:
 
 
 def make(task: Any, arguments: Sequence[Any], keywords: dict[str, Any], *, is_service: bool) -> Message:
-    """Check all that can be checked without a broker. ImproperlyConfigured, TypeError, ValueError."""
+    """Build the message, and check everything that can be checked without a broker.
+
+    Raises ImproperlyConfigured without an importable Celery app, TypeError for a wrong task or arguments that it does not take,
+    and ValueError for an invalid option or arguments that cannot be serialized.
+    """
     options: dict[str, Any] = {}
     app = registered = None
     name = task
     if not (is_service and isinstance(task, str)):
-        from servicekit.outbox import celery_apps  # noqa: PLC0415 - see the module
+        from servicekit.outbox import celery_apps  # noqa: PLC0415 - it imports Celery
 
-        # First, because a shared task belongs to whichever app is loaded when it is first used.
+        # Load the app first, because a `shared_task` binds to whichever app is current when it is first used.
         app = celery_apps.of_project()
         if isinstance(task, dict) and hasattr(task, "subtask_type"):
             own = getattr(task, "_app", None)
@@ -56,7 +60,7 @@ def make(task: Any, arguments: Sequence[Any], keywords: dict[str, Any], *, is_se
         raise ValueError("the name of a task is needed, found an empty text")
     task_id = _task_id(options.pop("task_id", None))
     if registered is not None and registered.typing and hasattr(registered, "__header__"):
-        registered.__header__(*arguments, **keywords)  # the TypeError of `delay()` for arguments that the task does not take
+        registered.__header__(*arguments, **keywords)  # Raises the same TypeError as `delay()` for wrong arguments.
     try:
         if app is None:
             fields = {"arguments": arguments, **({"keywords": keywords} if keywords else {})}
@@ -70,7 +74,7 @@ def make(task: Any, arguments: Sequence[Any], keywords: dict[str, Any], *, is_se
 
 
 def _unpack(signature: Any, arguments: Sequence[Any], keywords: dict[str, Any]) -> tuple[Any, Any, Any, dict[str, Any]]:
-    """The task, the arguments and the options of a signature, with further arguments merged as `delay()` does."""
+    """Return the task, arguments, keywords and options of a signature, with further arguments merged as `delay()` does."""
     if signature.subtask_type is not None:
         raise TypeError(f"enqueue() takes one task, found a {signature.subtask_type}; enqueue a task that starts it")
     merged = signature.clone(arguments, keywords)
@@ -80,8 +84,8 @@ def _unpack(signature: Any, arguments: Sequence[Any], keywords: dict[str, Any]) 
 
 
 def _resolve(task: Any, app: Any, *, is_service: bool) -> tuple[str, Any, Any]:
-    """The task's name, its app (None for the service's queue), and the task object if this process knows it."""
-    from celery import Task  # noqa: PLC0415 - see the module
+    """Return the task's name, its app (None for a service's queue), and the task object if this process knows it."""
+    from celery import Task  # noqa: PLC0415 - Celery takes much memory
 
     from servicekit.outbox import celery_apps  # noqa: PLC0415
 
@@ -92,7 +96,7 @@ def _resolve(task: Any, app: Any, *, is_service: bool) -> tuple[str, Any, Any]:
         app = task.app if celery_apps.is_real(task.app) else app
     else:
         raise TypeError(f"enqueue() takes a Celery task, its signature or its name, found {task!r}")
-    # The app of `servicekit.tasks.jobs` is in no module's variable.
+    # The app that `servicekit.tasks.jobs` builds is in no module's variable, so `path_of` returns None for it.
     if is_service and (registered is None or app is None or celery_apps.path_of(app) is None):
         return name, None, registered
     if app is None:
@@ -105,7 +109,8 @@ def _resolve(task: Any, app: Any, *, is_service: bool) -> tuple[str, Any, Any]:
 
 
 def _for_app(app: Any, name: str, registered: Any, body: tuple[Any, Any], options: dict[str, Any]) -> dict[str, Any]:
-    from servicekit.outbox import celery_apps  # noqa: PLC0415 - see the module
+    """Return the fields of a task for a project's own app, after checking that the relay will be able to read them."""
+    from servicekit.outbox import celery_apps  # noqa: PLC0415 - it imports Celery
 
     if (path := celery_apps.path_of(app)) is None:
         raise ImproperlyConfigured(f"the relay could not import the Celery app of {name}: keep it in a variable of a module")
@@ -119,7 +124,7 @@ def _for_app(app: Any, name: str, registered: Any, body: tuple[Any, Any], option
 
 
 def _deserialize(serialized: Sequence[Any], app: Any, registered: Any) -> Any:
-    """Only with the project's own serializers: whoever can write a row must not make the relay load a pickle."""
+    """Load the arguments, accepting only the project's serializers, so that a forged row cannot make the relay load a pickle."""
     own = [app.conf.task_serializer, *app.conf.accept_content, *([registered.serializer] if registered is not None else [])]
     content_type, encoding, data = serialized
     accepted = {serialization.registry.name_to_type.get(name, name) for name in own}
@@ -136,7 +141,7 @@ def _task_id(given: object) -> uuid.UUID:
 
 
 def _absolute(options: dict[str, Any]) -> dict[str, Any]:
-    """The options with times in place of seconds, which count from the call and not from when the relay sends the task."""
+    """Turn `countdown` and `expires` into absolute times, so that they count from `enqueue` and not from the sending."""
     found, now = dict(options), datetime.now(UTC)
     if countdown := found.pop("countdown", None):
         found["eta"] = now + timedelta(seconds=countdown)
@@ -146,7 +151,7 @@ def _absolute(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def send(value: bytes, task_id: str, *, is_service: bool) -> None:
-    """Send a row's task once. BrokerFailed; any other exception means that something is wrong with this row."""
+    """Try once to send a row's task. Raises BrokerFailed in an outage. Any other exception means that this row is at fault."""
     message = json.loads(value)  # type: ignore[no-untyped-call]
     try:
         if is_service and "app" not in message:
@@ -163,7 +168,7 @@ def send(value: bytes, task_id: str, *, is_service: bool) -> None:
 
 
 def _send_to_app(message: dict[str, Any], task_id: str) -> None:
-    from servicekit.outbox import celery_apps  # noqa: PLC0415 - see the module
+    from servicekit.outbox import celery_apps  # noqa: PLC0415 - it imports Celery
 
     app, name = celery_apps.at(message.get("app")), message["task"]
     if name not in app.tasks and (module := message.get("module") or name.rpartition(".")[0]):
@@ -183,7 +188,7 @@ def _send_to_app(message: dict[str, Any], task_id: str) -> None:
 
 
 def _is_outage(error: Exception) -> bool:
-    """Whether the broker or the result backend is the cause, so that other tasks are likely to fail too."""
+    """Return whether the broker or the result backend is the cause, so that other tasks are likely to fail too."""
     from tinykraft_celery.errors import TaskTooLarge, TransportError  # noqa: PLC0415 - it imports Celery
 
     is_of_broker = isinstance(error, OperationalError | OSError | RedisError | KafkaException | TransportError)

@@ -1,7 +1,4 @@
-"""Celery's worker as a component of `manage.py worker`, for a service that enqueues tasks and has no process for jobs.
-
-Its trouble is a warning: tasks wait, and events flow all the same.
-"""
+"""Runs Celery's worker inside `manage.py worker`, for a service that enqueues tasks and has no separate process for them."""
 
 import threading
 
@@ -18,12 +15,15 @@ from servicekit.tasks.jobs import (
     wait_for_cluster,
 )
 
-# A short task does not wait for a long one.
+# With several threads, a short task need not wait for a long one.
 THREADS = 4
 
 
 class TaskRunner:
-    """See the module."""
+    """The component of a worker that executes the service's Celery tasks in a thread pool.
+
+    An unreachable broker is only a warning in /readyz: tasks wait, but the worker's other components go on.
+    """
 
     name = "tasks"
 
@@ -38,11 +38,11 @@ class TaskRunner:
         return self._warning
 
     def run(self, stop: threading.Event) -> None:
-        # In a thread of its own, since it may wait for brokers that hang.
+        # Celery may block on a broker that hangs, so it gets a daemon thread that can be abandoned at shutdown.
         thread = threading.Thread(target=self._work, args=(stop,), name="celery", daemon=True)
         thread.start()
         stop.wait()
-        # What Celery's own handler of SIGTERM does.
+        # This is how Celery's own handler of SIGTERM asks the worker to stop. 0 is the exit status.
         state.should_stop = 0
         thread.join(STOP_TIMEOUT_SECONDS / 2)
         if self._has_failed:
@@ -63,5 +63,5 @@ class TaskRunner:
 
 
 def make_task_runner() -> TaskRunner:
-    """For the worker."""
+    """Create the component. List this function in `worker_components` of an app's configuration."""
     return TaskRunner()

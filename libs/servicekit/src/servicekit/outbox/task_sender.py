@@ -1,7 +1,7 @@
-"""The thread in which a relay hands tasks to Celery.
+"""Hands outbox rows to Celery in a background thread of the relay.
 
-Celery's broker may be another one than Kafka, and a call to it may block without a timeout. In a thread of its own such a call
-delays neither events nor the renewal of the relay's lease. Only the relay's thread reads and marks rows.
+Celery's broker need not be Kafka, and a call to it may block without a timeout. In a separate thread such a call delays neither
+events nor the renewal of the relay's lease. Only the relay's own thread reads and marks rows.
 """
 
 import logging
@@ -48,7 +48,10 @@ class _Batch:
 
 
 class TaskSender:
-    """Sends one batch at a time. The thread starts with the first task and stays, as Celery keeps connections for each thread."""
+    """Sends one batch of tasks at a time.
+
+    Its thread starts with the first task and stays, as Celery has connections per thread.
+    """
 
     def __init__(self) -> None:
         self._batch: _Batch | None = None
@@ -56,7 +59,7 @@ class TaskSender:
 
     @property
     def is_busy(self) -> bool:
-        """Whether it has rows whose outcome `collect` has not told yet."""
+        """Whether there is a batch whose outcome `collect` has not yet reported in full."""
         return self._batch is not None
 
     def start(self, rows: Sequence[OutboxEvent]) -> None:
@@ -68,7 +71,7 @@ class TaskSender:
         self._batches.put(self._batch)
 
     def collect(self, delivery: Delivery, wait_seconds: float) -> None:
-        """Wait for the batch, for this long at most, and note in `delivery` what has been sent or refused since the last call."""
+        """Wait up to `wait_seconds` for the batch, and add to `delivery` what was sent or refused since the last call."""
         if (batch := self._batch) is None:
             return
         if batch.done.wait(wait_seconds):
@@ -83,7 +86,7 @@ class TaskSender:
             batch.current = None
 
     def cancel(self) -> None:
-        """Begin no further row of the batch. They stay unsent in the outbox."""
+        """Skip the rows of the batch that have not begun. They stay unsent in the outbox."""
         if self._batch is not None:
             self._batch.is_cancelled = True
 
@@ -98,7 +101,7 @@ def _work(batches: SimpleQueue[_Batch | None]) -> None:
     while (batch := batches.get()) is not None:
         try:
             batch.send()
-            # The project's signal receivers may have opened some.
+            # The project's signal receivers may have opened database connections in this thread.
             connections.close_all()
         finally:
             batch.done.set()

@@ -1,7 +1,7 @@
-"""Celery tasks in the outbox: a task is enqueued if and only if its transaction commits (ADR 0068).
+"""Celery tasks in the outbox: a task is enqueued if, and only if, its transaction commits (ADR 0068).
 
-The relay hands these rows to Celery in place of its producer. As with events, one may be sent twice. A task's arguments lie in
-topics, dead letters and logs, and no purge erases them: pass ids. This module imports Celery only when a task needs it.
+The relay hands these rows to Celery instead of its Kafka producer. This module imports Celery only when a task needs it, so a
+project without tasks need not install it.
 """
 
 import logging
@@ -24,23 +24,29 @@ from servicekit.outbox.waking import wake_relay
 
 log = logging.getLogger(__name__)
 QUEUE = TASK_QUEUE
-# Of a task for a service's queue.
+# The size limit of a task for the queue of one of the board's services.
 MESSAGE_BYTES_MAX = 10_000
-# Of a task for a project's own Celery app. In base64 it still fits into a Kafka record.
+# The size limit of a task for a project's own Celery app. In base64 it still fits into a Kafka record.
 APP_MESSAGE_BYTES_MAX = 500_000
 
 
 def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: Any) -> uuid.UUID:
-    """Write a task into the outbox, and return its id. It is sent once the transaction has committed, never after a rollback.
+    """Write a Celery task into the outbox, and return its id. It is sent after the commit, and never after a rollback.
 
-    `task`: a Celery task, its name, or a signature, which can carry options such as `countdown`. The other arguments are those of
-    `delay()`, except `using`: the database of the transaction, as for `publish`.
-    TransactionManagementError outside of a transaction; ImproperlyConfigured without a Celery app; TypeError, ValueError.
+    `task` is a Celery task, its name, or a signature, which can carry options such as `countdown`. The other arguments are those
+    of `delay()`, except `using`, which names the transaction's database as for `publish`.
+
+    A task may be sent twice, so it must be idempotent. Pass ids rather than personal data: the arguments stay in topics, dead
+    letters and logs, where no purge erases them.
+
+    Raises TransactionManagementError outside a transaction, and ImproperlyConfigured without Celery or a Celery app. Raises
+    TypeError if `task` is not a single task or does not take these arguments, and ValueError if the task cannot be serialized or
+    is too large.
     """
     alias = databases.of_transaction(using, "a task is enqueued", function="enqueue")
     if find_spec("celery") is None:
         raise ImproperlyConfigured("enqueue() needs Celery, which is not installed")
-    from servicekit.outbox import task_messages  # noqa: PLC0415 - see the module
+    from servicekit.outbox import task_messages  # noqa: PLC0415 - Celery is optional
 
     message = task_messages.make(task, arguments, keywords, is_service=_is_service())
     allowed = MESSAGE_BYTES_MAX if message.is_for_service else APP_MESSAGE_BYTES_MAX
@@ -54,27 +60,27 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
 
 
 def _is_service() -> bool:
-    """Whether the settings are those of `servicekit.settings`, from which `servicekit.tasks.jobs` makes a Celery app."""
+    """Return whether the project uses `servicekit.settings`, from which `servicekit.tasks.jobs` builds a Celery app."""
     return bool(getattr(settings, "SERVICE", "")) and isinstance(getattr(settings, "JOBS", None), dict)
 
 
 def is_stuck(since: datetime) -> bool:
-    """Whether a task from before that time has not left the outbox."""
+    """Return whether a task that was enqueued at or before `since` is still unsent."""
     return OutboxEvent.objects.filter(topic=QUEUE, sent_at__isnull=True, created_at__lte=since).exists()
 
 
 def renew_lost() -> None:
-    """The queue may have lost its tasks: run the functions that the installed apps name in `after_lost_tasks`."""
+    """Call the functions that installed apps list in `after_lost_tasks`, because the queue may have lost its tasks."""
     for app in apps.get_app_configs():
         for path in getattr(app, "after_lost_tasks", ()):
             import_string(path)()
 
 
 def send(rows: Sequence[OutboxEvent], delivery: Delivery) -> None:
-    """Hand each row to Celery, and note it in `delivery` as acknowledged or refused. No error of a row is raised."""
+    """Hand each row to Celery, and record it in `delivery` as acknowledged or refused. A row's error is never raised."""
     for row in rows:
         try:
-            from servicekit.outbox import task_messages  # noqa: PLC0415 - see the module
+            from servicekit.outbox import task_messages  # noqa: PLC0415 - Celery is optional
 
             task_messages.send(bytes(row.value), row.key, is_service=_is_service())
         except refusals.BrokerFailed as error:

@@ -1,4 +1,7 @@
-"""Waking the relay after a commit: a message through Valkey; without Valkey the relay polls."""
+"""Wakes the relay after a commit through Valkey's pub/sub, so that events do not wait for its next poll.
+
+Wake-ups are only an optimization. Without Valkey, or if a message is lost, the relay finds the rows by polling.
+"""
 
 import logging
 import math
@@ -13,7 +16,7 @@ from servicekit.runtime.project import service_name, valkey_url
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.2
-# The pause after a failure: a request must not wait for an unavailable Valkey.
+# After a failure no wake-ups are sent for this long, so that requests do not keep waiting for an unavailable Valkey.
 QUIET_SECONDS = 2.0
 
 
@@ -50,12 +53,12 @@ _waker = _Waker()
 
 
 def wake_relay() -> None:
-    """Wake the relay after a commit."""
+    """Tell the relay that there are new rows. An error of Valkey is logged, and not raised."""
     _waker.wake()
 
 
 class WakeupListener:
-    """The relay's side: waits for a wake-up."""
+    """The relay's subscription to the wake-ups that `wake_relay` publishes."""
 
     def __init__(self) -> None:
         self._subscription: PubSub | None = None
@@ -63,11 +66,11 @@ class WakeupListener:
 
     @property
     def is_reliable(self) -> bool:
-        """Whether it has listened for so long that writers who had lost Valkey ring again."""
+        """Whether the subscription has lasted long enough for writers to have ended their pause after a failure of Valkey."""
         return time.monotonic() - self._subscribed_at > 2 * QUIET_SECONDS
 
     def wait(self, seconds: float) -> None:
-        """Wait for a wake-up, for this long at most. Without Valkey it is just a pause."""
+        """Wait up to `seconds` for a wake-up. Without Valkey this only sleeps."""
         url = valkey_url()
         if not url:
             time.sleep(seconds)
@@ -85,7 +88,8 @@ class WakeupListener:
         except RedisError:
             was_reliable = self.is_reliable
             self.close()
-            # Otherwise the caller has chosen a long wait, and chooses again.
+            # If the subscription was reliable, the caller chose a long wait because of that. Return at once, so that it polls
+            # more often.
             if not was_reliable:
                 time.sleep(max(0.0, seconds - (time.monotonic() - started)))
 

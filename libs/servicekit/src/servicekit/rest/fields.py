@@ -1,4 +1,4 @@
-"""Fields of requests and answers: ids, times, texts. The patterns in the OpenAPI document are those that requests are held to.
+"""Fields of requests and responses: ids, times, texts. The patterns in the OpenAPI document are those that requests are held to.
 
 Ids have 64 bits inside and are strings in JSON, because JavaScript's numbers end at 53 bits. A request may send an id that
 fits into those as a number.
@@ -74,7 +74,7 @@ class IdsField(serializers.Field[Sequence[int], Any, str, Any]):
 
 @extend_schema_field(OpenApiTypes.DATETIME)
 class TimeField(serializers.Field[datetime, Any, str, Any]):
-    """A time in an answer, spelt as in events: UTC, to the millisecond."""
+    """A time in a response, spelt as in events: UTC, to the millisecond."""
 
     def to_representation(self, value: datetime) -> str:
         return format_time(value)

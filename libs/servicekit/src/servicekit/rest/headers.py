@@ -20,7 +20,7 @@ def bounded(application: Application) -> Application:
     Here all is UTF-8: a form that says otherwise gets 415, and for JSON the parameter has no meaning (RFC 8259).
     """
 
-    def answer(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
+    def respond(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:
         for key, value in environ.items():
             if key.startswith(("HTTP_", "CONTENT_")) and len(value) > (limit := LENGTHS_MAX.get(key, LENGTH_MAX)):
                 name = key.removeprefix("HTTP_").replace("_", "-").title()
@@ -35,7 +35,7 @@ def bounded(application: Application) -> Application:
                 return _refuse(start_response, "415 Unsupported Media Type", "unsupported_media_type", title)
         return application(environ, start_response)
 
-    return answer
+    return respond
 
 
 def _refuse(start_response: Any, status: str, code: str, title: str) -> list[bytes]:

@@ -30,7 +30,7 @@ KEYWORD = "Bearer"
 KEY_VARIABLE = "TOKEN_PUBLIC_KEY_FILE"
 # How far the clocks of two machines may be apart.
 CLOCK_SKEW = timedelta(seconds=30)
-# One page sends a token several times, and a signature costs more to check than most answers to find.
+# One page sends a token several times, and a signature costs more to check than most responses to find.
 VERIFIED_MAX = 512
 
 
@@ -66,7 +66,7 @@ def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) ->
 
 
 def verify(token: str | bytes, key: Ed25519PublicKey) -> Caller:
-    """The caller in a valid token. AuthenticationFailed with the code `token_expired` or `token_invalid`."""
+    """The caller in a valid token. Raises AuthenticationFailed with the code `token_expired` or `token_invalid`."""
     return _read(token, key)[0]
 
 
@@ -166,7 +166,7 @@ def reader_of(request: Request) -> Caller | None:
 
 
 def require_own_id(request: Request, field: str, user_id: int) -> None:
-    """FieldForbidden unless the id in `field` is the caller's: nobody acts for somebody else, not even staff."""
+    """Raises FieldForbidden unless the id in `field` is the caller's: nobody acts for somebody else, not even staff."""
     caller = caller_of(request)
     if user_id != caller.id:
         problem = f"the token belongs to user {caller.id}, not {user_id}; send the token of the user who acts"
@@ -180,7 +180,10 @@ class WriterInput(Serializer[Any]):
 
     @classmethod
     def read(cls, request: Request) -> dict[str, Any]:
-        """The valid fields of the request's body, without `writer_id`. ValidationError, FieldForbidden."""
+        """The valid fields of the request's body, without `writer_id`.
+
+        Raises ValidationError if a field is invalid, and FieldForbidden if `writer_id` is not the caller's.
+        """
         given = cls(data=request.data)
         given.is_valid(raise_exception=True)
         fields = dict(given.validated_data)

@@ -24,16 +24,19 @@ class Neighbours:
         self._http = urllib3.PoolManager(maxsize=connections, retries=False)
 
     def get(self, url: str, *, authorization: str | None = None, **query: str | int) -> dict[str, Any] | None:
-        """The body of a response; None for 404. `authorization`: the caller's header, passed on. Unavailable."""
+        """Return the JSON body of the response, or None for 404. `authorization` is the caller's header, which is passed on.
+
+        Raises Unavailable if the request fails or has another status than 200.
+        """
         headers = {HEADER: require_id()} | ({"Authorization": authorization} if authorization is not None else {})
         address, timeout = f"{url}?{urlencode(query)}" if query else url, self._timeout_seconds or TIMEOUT_SECONDS
         try:
-            answer = self._http.urlopen("GET", address, headers=headers, timeout=timeout, redirect=False)
-            if answer.status == NOT_FOUND:
+            response = self._http.urlopen("GET", address, headers=headers, timeout=timeout, redirect=False)
+            if response.status == NOT_FOUND:
                 return None
-            if answer.status != OK:
-                raise Unavailable(f"the origin does not answer: {answer.status} at {url}")
-            found: dict[str, Any] = answer.json()
+            if response.status != OK:
+                raise Unavailable(f"the origin does not answer: {response.status} at {url}")
+            found: dict[str, Any] = response.json()
         except (urllib3.exceptions.HTTPError, ValueError) as error:
             raise Unavailable(f"the origin does not answer: {type(error).__name__} at {url}") from error
         return found

@@ -16,7 +16,7 @@ class TooManyMarks(ValueError):
 
 
 def nfc(text: str) -> str:
-    """The text in NFC, where a Hangul syllable is one character. TooManyMarks."""
+    """The text in NFC, where a Hangul syllable is one character. Raises TooManyMarks if it exceeds MARKS_MAX."""
     for found in _MAY_BE_MARKS.finditer(text):
         marks = 0
         for character in found[0]:

@@ -65,7 +65,7 @@ def listed(items: Sequence[Any], next_cursor: str | None) -> dict[str, Any]:
 
 
 def page_size(query: QueryDict) -> int:
-    """`page_size`, or its default. ValidationError."""
+    """`page_size`, or its default. Raises ValidationError if it is invalid."""
     return int(PageQuery().run_validation(query.dict())["page_size"])
 
 

@@ -23,14 +23,14 @@ DIGITS_MAX = 4300
 
 
 def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    """The query's parameters as the serializer reads them, with its defaults. ValidationError."""
+    """The query's parameters as the serializer reads them, with its defaults. Raises ValidationError if one is invalid."""
     text = request.META.get("QUERY_STRING", "")
     read = _read if len(text) <= CACHED_LENGTH_MAX else _read.__wrapped__
     return read(text, serializer)
 
 
 def body_of(request: Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    """The body's fields as the serializer reads them, with its defaults. ValidationError, BadInput."""
+    """The body's fields as the serializer reads them, with its defaults. Raises ValidationError or BadInput for a bad one."""
     given = serializer(data=request.data)
     given.is_valid(raise_exception=True)
     # DRF takes a missing body for an empty object; the OpenAPI documents require one.
@@ -54,7 +54,7 @@ class StrictJsonParser(JSONParser):
     """RFC 8259 in UTF-8: no NaN, no name twice. Windows puts a byte order mark first, and with one it may be UTF-16."""
 
     def parse(self, stream: IO[Any], media_type: str | None = None, parser_context: Mapping[str, Any] | None = None) -> Any:
-        """ParseError, BadInput."""
+        """Return the body's JSON value. Raises ParseError or BadInput if it is not acceptable."""
         try:
             body = stream.read()
             text = body.decode("utf-16" if body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")

@@ -38,7 +38,7 @@ def _client(url: str | None) -> Redis:
 
 
 def announce(generations: Mapping[int, int]) -> None:
-    """Make this the list: user id -> lowest valid generation. It also works while Valkey is full. RedisError."""
+    """Make this the list: user id -> lowest valid generation. It works while Valkey is full. Raises RedisError in an outage."""
     value = json.dumps(generations, sort_keys=True).encode()
     valkey = _client(valkey_url())
     # Valkey appends every write to its file, also one that changes nothing.

@@ -17,9 +17,9 @@ POINTS = {
     "consumer.before-effect": "a record was read, its effect is not there",
     "consumer.after-effect-before-commit": "the effect is there, the offset is not committed",
     "consumer.after-dead-letter-before-commit": "the record is a dead letter, the offset is not committed",
-    "projection.after-origin-before-write": "the origin has answered, the projection has not taken it over",
+    "projection.after-origin-before-write": "the owning service has responded, the projection has not taken it over",
     "service.before-commit": "rows and their event are written, the transaction is open",
-    "service.after-commit": "the transaction is committed, the caller has no answer",
+    "service.after-commit": "the transaction is committed, the caller has no response",
 }
 
 

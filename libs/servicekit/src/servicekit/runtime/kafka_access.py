@@ -30,7 +30,7 @@ def to_produce(topic: str) -> list[Right]:
 
 
 class KafkaAccess:
-    """See the module."""
+    """Checks the login and the `needed` rights periodically, and reports what is missing as the worker's problem."""
 
     name = "kafka"
 

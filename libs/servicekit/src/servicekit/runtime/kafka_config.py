@@ -18,18 +18,21 @@ NAME = "BOARD_KAFKA_CONFIG"
 
 
 def client_file() -> "ClientFile | None":
-    """That of the Django setting, or else of the variable; None without one, and for an empty one. ImproperlyConfigured."""
+    """The file that the Django setting, or else the variable, names; None without one, and for an empty one.
+
+    Raises ImproperlyConfigured if the file is unreadable or invalid.
+    """
     path = str(getattr(settings, NAME, "") or os.environ.get(NAME, "")).strip()
     return _read(path) if path else None
 
 
 def for_producer() -> dict[str, str]:
-    """The file's settings for a producer or an admin client. ImproperlyConfigured."""
+    """The file's settings for a producer or an admin client. Raises ImproperlyConfigured if the file is invalid."""
     return file.for_producer() if (file := client_file()) else {}
 
 
 def for_consumer() -> dict[str, str]:
-    """The file's settings for a consumer. ImproperlyConfigured."""
+    """The file's settings for a consumer. Raises ImproperlyConfigured if the file is invalid."""
     return file.for_consumer() if (file := client_file()) else {}
 
 
@@ -37,7 +40,7 @@ def for_consumer() -> dict[str, str]:
 def _read(path: str) -> "ClientFile | None":
     if os.path.isfile(path) and not os.path.getsize(path):
         return None
-    from confluent_kafka import Consumer, Producer  # noqa: PLC0415 - see the module
+    from confluent_kafka import Consumer, Producer  # noqa: PLC0415 - only a project with the file needs them
     from tinykraft_wire.client.client_file import ClientFile, ClientFileError  # noqa: PLC0415
 
     try:

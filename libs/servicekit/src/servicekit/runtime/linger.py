@@ -1,4 +1,7 @@
-"""Lets events gather while they come quickly. A round costs a transaction and a replicated write, for one event as for ten."""
+"""Pauses a loop briefly while events come quickly, like a producer's `linger.ms`, so that they are handled in batches.
+
+A round costs one transaction and one replicated write, for one event as for ten.
+"""
 
 import math
 import time

@@ -139,7 +139,7 @@ class Worker:
 def make_worker() -> Worker:
     """The worker of this service: what the functions make that its installed apps name in `worker_components`.
 
-    ImproperlyConfigured.
+    Raises ImproperlyConfigured if there is no component, or if one has a bad setting.
     """
     paths = [path for app in apps.get_app_configs() for path in getattr(app, "worker_components", ())]
     components = [component for path in paths if (component := import_string(path)()) is not None]

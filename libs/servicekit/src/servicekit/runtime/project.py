@@ -18,19 +18,19 @@ SECONDS_MAX = 86_400
 def service_name() -> str:
     """SERVICE; without it, the package that the settings are in. Others see it: the source of events, the consumer group.
 
-    ImproperlyConfigured when there is neither.
+    Raises ImproperlyConfigured if there is neither.
     """
     found = getattr(settings, "SERVICE", "") or os.environ.get(ENVIRONMENT_VARIABLE, "").partition(".")[0]
     return _needed("SERVICE", found, "a name that is unique among the projects on this Kafka cluster")
 
 
 def inbox_group() -> str:
-    """INBOX_GROUP: the consumer group of the inbox; without it, SERVICE-inbox. ImproperlyConfigured."""
+    """INBOX_GROUP: the consumer group of the inbox; without it, SERVICE-inbox."""
     return getattr(settings, "INBOX_GROUP", "") or f"{service_name()}-inbox"
 
 
 def inbox_retry_delays() -> tuple[float, ...]:
-    """INBOX_RETRY_DELAYS: the seconds before each retry of an event whose handler has failed. ImproperlyConfigured."""
+    """INBOX_RETRY_DELAYS: the seconds before each retry of a failed event. Raises ImproperlyConfigured if it is invalid."""
     found = getattr(settings, "INBOX_RETRY_DELAYS", (1, 2, 4, 8, 16, 32))
     if not isinstance(found, list | tuple):
         raise ImproperlyConfigured(f"the setting INBOX_RETRY_DELAYS must be a list of seconds, as [1, 2, 4], found {found!r}")
@@ -38,12 +38,12 @@ def inbox_retry_delays() -> tuple[float, ...]:
 
 
 def inbox_retry_later_seconds() -> float:
-    """INBOX_RETRY_LATER_SECONDS: how long a handler may postpone one event in all, with `RetryLater`. ImproperlyConfigured."""
+    """INBOX_RETRY_LATER_SECONDS: how long `RetryLater` may postpone one event. Raises ImproperlyConfigured if it is invalid."""
     return _seconds("INBOX_RETRY_LATER_SECONDS", getattr(settings, "INBOX_RETRY_LATER_SECONDS", 3600))
 
 
 def consumer_stall_seconds() -> float:
-    """CONSUMER_STALL_SECONDS: after so long without progress, a consumer that has lag is not ready. ImproperlyConfigured."""
+    """CONSUMER_STALL_SECONDS: how long a consumer with lag may make no progress. Raises ImproperlyConfigured if it is invalid."""
     # An idle consumer reports only once a second that it is well.
     return _seconds("CONSUMER_STALL_SECONDS", getattr(settings, "CONSUMER_STALL_SECONDS", 20), smallest=2)
 
@@ -55,7 +55,10 @@ def _seconds(name: str, found: object, smallest: int = 0) -> float:
 
 
 def bootstrap_servers() -> str:
-    """KAFKA_BOOTSTRAP_SERVERS (or a list); without it, `bootstrap.servers` of BOARD_KAFKA_CONFIG. ImproperlyConfigured."""
+    """KAFKA_BOOTSTRAP_SERVERS (or a list); without it, `bootstrap.servers` of BOARD_KAFKA_CONFIG.
+
+    Raises ImproperlyConfigured if there is neither, or if the setting has another type.
+    """
     found = getattr(settings, "KAFKA_BOOTSTRAP_SERVERS", "") or ""
     if isinstance(found, list | tuple) and all(isinstance(address, str) for address in found):
         found = ",".join(found)

@@ -25,7 +25,7 @@ def read() -> str:
 
 
 def normalize(value: str) -> str:
-    """`HTTPS://예시.Example.org:443/` is `https://xn--vv4b11d.example.org`. ValueError with the cause."""
+    """`HTTPS://예시.Example.org:443/` is `https://xn--vv4b11d.example.org`. Raises ValueError if it is invalid."""
     if re.search(r"[\s,;\\]", value):
         raise ValueError("it has to be one address, without spaces, commas or backslashes")
     if not value.lower().startswith(("https://", "http://")):

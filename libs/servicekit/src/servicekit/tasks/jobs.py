@@ -34,7 +34,7 @@ from servicekit.tasks.queues import queue
 log = logging.getLogger("servicekit.jobs")
 # After SIGTERM. A client may wait longer for a broker that is gone; a task that is cut off is delivered again.
 STOP_TIMEOUT_SECONDS = 3.0
-# Between two questions to a cluster that does not answer.
+# Between two requests to a cluster that does not respond.
 RETRY_SECONDS = 1.0
 NOT_SENT = (OperationalError, TransportError, KafkaException)
 NO_BROKER = "it has not reached a broker yet"
@@ -45,7 +45,7 @@ NO_SHARE_GROUPS = (
 IN_MEMORY = "memory://"
 # A worker that exchanges no messages with other workers.
 ALONE = {"without_gossip": True, "without_mingle": True, "without_heartbeat": True}
-# Without share groups: how long the worker waits for a message at a time, and for the answer of a broker when it connects.
+# Without share groups: how long the worker waits for a message at a time, and for a broker's response when it connects.
 WAIT_SECONDS = 2.0
 SESSION_TIMEOUT_MS = 6000
 # And how long the client keeps a job while there is no broker for it.
@@ -79,7 +79,10 @@ def make_app() -> Celery:
 
 
 def fit_to_cluster(app: Celery) -> None:
-    """Before its first connection: choose another transport without share groups. OperationalError when no broker answers."""
+    """Before its first connection: choose another transport without share groups.
+
+    Raises OperationalError if no broker responds.
+    """
     has_share_groups = queues.has_share_groups()
     if has_share_groups is None:
         raise OperationalError(f"no broker answers at {bootstrap_servers()}")
@@ -128,7 +131,7 @@ def _entry(task: str, seconds: int) -> dict[str, Any]:
 
 
 def send_all() -> list[str]:
-    """Queue all jobs of the service now; returns their names. kombu's OperationalError when no broker answers."""
+    """Queue all jobs of the service now; returns their names. Raises kombu's OperationalError if no broker responds."""
     for name, seconds in settings.JOBS.items():
         _fitted_app().send_task(name, expires=seconds)
     return list(settings.JOBS)
@@ -141,12 +144,12 @@ def send(
     keywords: Mapping[str, object] | None = None,
     options: Mapping[str, object] | None = None,
 ) -> None:
-    """For the relay, which tries again itself; services call `outbox.tasks.enqueue`. One of NOT_SENT."""
+    """For the relay, which tries again itself; services call `outbox.tasks.enqueue`. Raises one of NOT_SENT if it fails."""
     _fitted_app().send_task(task, arguments, keywords, task_id=task_id, retry=False, **options or {})
 
 
 def _fitted_app() -> Celery:
-    """One for the whole process, so that the relay and the `task_runner` agree on the transport. OperationalError."""
+    """One for the process, so that relay and `task_runner` agree on the transport. Raises OperationalError without a broker."""
     with _fitting:
         return _fit_once()
 
@@ -201,7 +204,7 @@ class JobWorker:
         self._access: Component | None = None
 
     def run(self, host: str, port: int) -> int:
-        """Until SIGTERM or SIGINT; the exit status. CannotListen."""
+        """Until SIGTERM or SIGINT; the exit status. Raises CannotListen if the address is not available."""
         # Until Celery takes the signals over there is nothing to end in order.
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, lambda *_: os._exit(0))

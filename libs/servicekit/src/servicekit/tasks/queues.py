@@ -44,7 +44,7 @@ def url() -> str:
 
 
 def options() -> dict[str, Any]:
-    """Celery's `broker_transport_options`. ImproperlyConfigured."""
+    """Celery's `broker_transport_options`. Raises ImproperlyConfigured if BOARD_KAFKA_CONFIG is invalid."""
     idle_wait = max(fetch_wait_ms() / 1000, Options.idle_wait)
     # Priorities and stored bindings need more topics than the three that the service's ACLs name.
     only_three_topics = {"priorities": False, "bindings": False}
@@ -52,7 +52,10 @@ def options() -> dict[str, Any]:
 
 
 def has_share_groups() -> bool | None:
-    """Whether the cluster offers them, and lets this client use its queue; None when no broker answers. ImproperlyConfigured."""
+    """Whether the cluster offers share groups, and lets this client use its queue; None when no broker responds.
+
+    Raises ImproperlyConfigured if the settings for Kafka are invalid.
+    """
     file = client_file()
     try:
         security = file.security if file else PLAINTEXT

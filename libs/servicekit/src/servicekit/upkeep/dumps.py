@@ -43,7 +43,7 @@ class Header:
 
     @classmethod
     def parse(cls, line: bytes) -> "Header":
-        """BadDump."""
+        """Parse the first line of a dump. Raises BadDump if it is not a header."""
         try:
             found = json.loads(line)
             return cls([(str(app), str(name)) for app, name in found["migrations"]], int(found["rows"]))
@@ -52,7 +52,7 @@ class Header:
 
 
 def dump() -> Iterator[bytes]:
-    """The lines. Call it in a snapshot (`servicekit.upkeep.snapshots`). BadDump."""
+    """Yield the lines. Call it in a snapshot (`servicekit.upkeep.snapshots`). Raises BadDump for an empty or lost database."""
     migrations = sorted(MigrationRecorder(connection).applied_migrations())
     if not migrations:
         raise BadDump("the database is empty: it was never migrated")
@@ -93,7 +93,7 @@ def _line(content: object) -> bytes:
 
 
 def known(migrations: list[Migration]) -> list[Migration]:
-    """These migrations, without those that a squashed one stands for. BadDump when one is of a newer release."""
+    """These migrations, without those that a squashed one stands for. Raises BadDump if one is of a newer release."""
     loader = MigrationLoader(None)
     replaced = {old for squashed in loader.replacements.values() for old in squashed.replaces}
     for app, name in migrations:
@@ -113,7 +113,10 @@ def _fields(model: type[Model]) -> "dict[str, Field[Any, Any]]":
 
 
 def load(header: Header, lines: Iterable[bytes]) -> None:
-    """Make the tables in an empty database, and fill them. After a failure the database is of no use. BadDump, DatabaseError."""
+    """Make the tables in an empty database, and fill them. After a failure the database is of no use.
+
+    Raises BadDump if rows are missing or of a newer release, and DatabaseError if the database rejects them.
+    """
     with connection.cursor() as cursor:
         # Through a write-ahead log, every page would be on the disk twice. The next connection turns it on again.
         cursor.execute("PRAGMA journal_mode = MEMORY" if connection.vendor == "sqlite" else "SET statement_timeout = 0")

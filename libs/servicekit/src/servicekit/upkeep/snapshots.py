@@ -18,7 +18,7 @@ OUTBOX = "outbox_event"
 
 @contextmanager
 def writers_held() -> Iterator[None]:
-    """In this block nothing is committed that another service could depend on. OperationalError when writers keep it busy."""
+    """In this block nothing is committed that another service could depend on. Raises OperationalError if writers stay busy."""
     with write_lock(), closing(connections.create_connection(DEFAULT_DB_ALIAS)) as gate, gate.cursor() as cursor:
         if gate.vendor == "sqlite":
             cursor.execute("BEGIN IMMEDIATE")

@@ -15,7 +15,7 @@ SEND_SECONDS = 60.0
 
 
 def wait_until_sent(began: datetime) -> None:
-    """An event that reached the log after the cut would bring its text back. NotErased."""
+    """An event that reached the log after the cut would bring its text back. Raises NotErased if events stay unsent."""
     for alias in databases.migrated():
         _wait_until_sent(alias)
 

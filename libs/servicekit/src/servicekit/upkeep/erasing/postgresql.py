@@ -28,7 +28,7 @@ _OLDER_SNAPSHOTS = """
 
 
 def scrub() -> list[str]:
-    """Returns what remains, in words. NotErased."""
+    """Returns what remains, in words. Raises NotErased if another transaction reads for too long."""
     columns = _ask(_TEXT_COLUMNS)
     tables = sorted({table for table, _, _ in columns})
     for table in tables:

@@ -11,7 +11,7 @@ REBUILD_SECONDS = 600.0
 
 
 def clear_generations(began: datetime) -> None:
-    """NotErased."""
+    """Delete all generations but the live one. Raises NotErased if Valkey is down or a rebuild does not end."""
     store = live_store()
 
     def is_cleared() -> bool:

@@ -30,7 +30,7 @@ PAGES_MAX = 1 << 25
 
 
 def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total: None) -> None:
-    """`progress` is told pages. NotErased.
+    """`progress` is told pages. Raises NotErased if it cannot finish.
 
     No other connection of this process may be open: closing any descriptor of the file ends all their locks.
     """

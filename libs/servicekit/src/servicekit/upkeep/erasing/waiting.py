@@ -14,7 +14,7 @@ class NotErased(Exception):
 
 
 def wait_until(is_done: Callable[[], bool], seconds: float, otherwise: str) -> None:
-    """NotErased with `otherwise` when the time is over."""
+    """Wait for `is_done`. Raises NotErased with the message `otherwise` when the time is over."""
     deadline = time.monotonic() + seconds
     while not is_done():
         if time.monotonic() > deadline:

@@ -54,7 +54,10 @@ class Examiner:
         self._consumer.close()
 
     def examine(self, seconds: float | None = None) -> bool:
-        """Whether it came to an end within `seconds`; the next call continues. TopicMissing, KafkaException, DatabaseError."""
+        """Whether it came to an end within `seconds`; the next call continues.
+
+        Raises TopicMissing if a topic does not exist, and KafkaException or DatabaseError in an outage.
+        """
         # Read before the log, which then has all that the positions say.
         standing, positions = position_table.standing(), position_table.positions()
         try:
@@ -78,7 +81,7 @@ class Examiner:
         return True
 
     def examine_with_retries(self) -> None:
-        """To the end, also while a broker fails. TopicMissing, KafkaException, DatabaseError."""
+        """Examine to the end, and retry for RETRY_TIMEOUT_SECONDS while a broker fails. Raises the errors of `examine`."""
         deadline = time.monotonic() + RETRY_TIMEOUT_SECONDS
         while time.monotonic() < deadline:
             with suppress(KafkaException):

@@ -14,7 +14,7 @@ Records = Generator[tuple[Partition, Message], None, None]
 
 
 def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_seconds: float = TIMEOUT_SECONDS) -> Records:
-    """The records at these offsets, those of a partition in order. KafkaException, also when nothing comes in time.
+    """The records at these offsets, those of a partition in order. Raises KafkaException on an error or a timeout.
 
     Only a consumer that tells the end of a partition gets through one that ends in markers.
     """

@@ -67,7 +67,7 @@ class Result:
 
 
 def republish(*, routine: bool = False, accept_loss: bool = False, progress: Progress = lambda done, total: None) -> Result:
-    """Republish this service. RepublishFailed. An exception of `progress` ends it.
+    """Republish this service. Raises RepublishFailed if it is refused or cannot finish. An exception of `progress` ends it.
 
     `routine`: only if log and database agree. `accept_loss`: even if the log is all that is left of a lost database.
     """

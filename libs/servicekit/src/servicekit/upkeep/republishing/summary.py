@@ -35,7 +35,7 @@ _READ = """
 
 
 class Summary:
-    """See the module. sqlite3.Error when there is no room for it."""
+    """The newest version of each part of each row in the log, in a temporary SQLite file. Raises sqlite3.Error without room."""
 
     def __init__(self, tables: Sequence[Table]) -> None:
         self._tables = tables

@@ -28,7 +28,7 @@ READING_SECONDS = 1.0
 
 
 class LogWatch:
-    """See the module."""
+    """Compares the log with the database periodically, and reports a fault as a warning and with a mark in the log."""
 
     name = "log watch"
 
@@ -50,7 +50,7 @@ class LogWatch:
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
             try:
-                # After an error the clients are new ones: they may remember leaders and epochs of another log.
+                # After an error the clients are new ones: they may have cached leaders and epochs of another log.
                 with closing(Examiner(self._publisher)) as examiner:
                     while not stop.is_set():
                         close_old_connections()
@@ -68,7 +68,7 @@ class LogWatch:
         self._is_asked = False
 
     def check(self, examiner: Examiner) -> bool:
-        """Whether the whole log is examined. TopicMissing, KafkaException, DatabaseError."""
+        """Whether the whole log is examined. Raises the errors of `Examiner.examine`."""
         try:
             is_done = examiner.examine(READING_SECONDS)
         finally:

@@ -1,4 +1,4 @@
-"""`manage.py outbox`: the events and tasks that cannot be sent. `--retry`: send them again now. `--drop ID`: give one up."""
+"""`manage.py outbox` lists the events and tasks that cannot be sent. `--retry` sends them again now, `--drop ID` deletes one."""
 
 from typing import Any
 
@@ -39,7 +39,7 @@ class Command(BaseCommand):
             raise CommandError(str(error)) from error
 
     def _list(self, alias: str) -> int:
-        """Returns the number of refused rows."""
+        """Print the refused rows of one database, and return their number."""
         count = refused(alias).count()
         where = f"database {alias}, " if len(databases.aliases()) > 1 else ""
         unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True)
@@ -60,7 +60,7 @@ class Command(BaseCommand):
         if len(found) > 1:
             raise CommandError(f"{' and '.join(found)} each have a refused event {event_id}; choose one with --database")
         alias, value = found.popitem()
-        # Before the row goes: this is the only copy. SQLite lets a damaged row have any type in this column.
+        # Print the row before deleting it, because it is the only copy. On SQLite a damaged row can have any type in this column.
         self.stdout.write(bytes(value).decode(errors="backslashreplace") if isinstance(value, bytes | memoryview) else str(value))
         self.stdout.flush()
         with write_lock(alias):

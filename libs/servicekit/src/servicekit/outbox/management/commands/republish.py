@@ -40,7 +40,7 @@ class Command(BaseCommand):
         except RepublishFailed as error:
             raise CommandError(str(error)) from error
         if not options["routine"]:
-            # They may have been lost with the log, and a backup has none.
+            # Waiting tasks may have been lost with the log, and a backup contains none.
             tasks.renew_lost()
         text = f"republished {result.events} events; corrected {result.raised} rows, deleted {result.deleted}"
         self.stdout.write(_as_json(result) if options["json"] else text)
