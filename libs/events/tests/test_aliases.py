@@ -1,5 +1,7 @@
 """`events.envelope` and the other aliases, as a program without Django settings uses them."""
 
+import subprocess
+import sys
 from importlib.resources import files
 
 import pytest
@@ -22,3 +24,13 @@ def test_the_catalog_lists_the_versions_of_a_type() -> None:
 
 def test_the_topics_name_their_dead_letter_topics() -> None:
     assert topics.dead_letter_topic(topics.ARTICLE_TOPIC, "search") == "article-topic.search.dlt"
+
+
+@pytest.mark.full
+def test_another_projects_package_of_the_former_name_is_left_alone(tmp_path) -> None:
+    (tmp_path / "events").mkdir()
+    (tmp_path / "events/__init__.py").write_text("")
+    (tmp_path / "events/catalog.py").write_text("OWNER = 'another project'")
+    program = """import board_events.catalog, board_rules.mentions, events.catalog
+print(board_events.catalog.schema("article.created", 1)["type"], events.catalog.OWNER)"""
+    assert subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True) == "object another project\n"

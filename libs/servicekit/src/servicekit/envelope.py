@@ -1,11 +1,11 @@
-"""The envelope of every event, after CloudEvents 1.0, and its form on the wire: one JSON object in UTF-8.
+"""The envelope of every event, which follows CloudEvents 1.0, and its wire format: one JSON object in UTF-8.
 
-`encode` is strict, `decode` accepts events of newer publishers: unknown fields are ignored, a type that the reader does not
-handle raises `UnknownType` before its data is parsed, and a newer version of the data raises `NewerVersion`. A missing or
-invalid field raises `BadEvent`, which names it.
+`encode` is strict, and `decode` is a tolerant reader, so publishers and consumers can be upgraded in any order. `decode` ignores
+unknown fields, raises `UnknownType` for a type that the reader does not handle, and raises `NewerVersion` for a newer version of
+the data. A missing or invalid field raises `BadEvent`, which names it.
 
-A package may describe its event types, as `board_events` does, and adds them to KINDS when it is imported. Their data is
-validated against the schema on both sides. The data of all other types may be any JSON object, and they need
+A package can describe its event types by adding them to `KINDS` when it is imported, as `board_events` does. The data of those
+types is validated against a JSON Schema on both sides. The data of any other type may be any JSON object, and such an event needs
 only the attributes that CloudEvents requires, so that events of other producers can be read.
 """
 
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
 __all__ = ["KINDS", "BadEvent", "Envelope", "Kind", "NewerVersion", "UnknownType", "Upcaster", "decode", "encode", "format_time"]
 
 SPEC_VERSION = "1.0"
-# By this header of a record the Kafka binding of CloudEvents knows that the value is the whole event ("structured mode").
+# In the Kafka binding of CloudEvents, this content type says that the record's value is the whole event (structured mode).
 CONTENT_TYPE = "application/cloudevents+json; charset=UTF-8"
 ERROR_TEXT_MAX = 300
 _TEXTS = ("specversion", "id", "source", "type", "time", "subject", "aggregate", "correlationid", "causationid")
 NUMBERS = ("dataversion", "aggregateversion")
 _NOT_JSON = (TypeError, ValueError, RecursionError)
-# Of the path in an error message. Data that contains itself has no end.
+# Limits the search for the path of a bad value, which would not end in data that contains itself.
 _PATH_DEPTH_MAX = 8
 _REQUIRED_BY_CLOUDEVENTS = ("specversion", "id", "source", "type")
 # Converts the data of an event to the next version of its schema.
@@ -39,11 +39,11 @@ Upcaster = Callable[[dict[str, Any]], dict[str, Any]]
 
 @dataclass(frozen=True)
 class Kind:
-    """The common properties of all events of one type."""
+    """Describes one event type: its topic, how many partitions that topic needs, its subject, and the schemas of its data."""
 
     topic: str
     partitions: int
-    # The subject. Its id is the key of the records, and in the data as `<subject>_id`.
+    # What the events are about, such as "article". The subject's id is the record's key, and is in the data as `<subject>_id`.
     subject: str
     # Returns the validator for a version of the data.
     validator: "Callable[[int], Validator]"
@@ -53,14 +53,16 @@ class Kind:
     upcasters: tuple[Upcaster, ...] = ()
 
     def __iter__(self) -> Iterator[int]:
-        """The versions, for programs that read an entry of `board_events.catalog.CATALOG` as a tuple of them."""
+        """Iterate over the versions, for programs that treat an entry of `board_events.catalog.CATALOG` as a tuple of them."""
         return iter(self.versions)
 
     @property
     def subject_field(self) -> str:
+        """The name of the field of the data that has the subject's id."""
         return f"{self.subject}_id"
 
     def schema(self, version: int) -> Mapping[str, Any]:
+        """Return the JSON Schema of this version of the data."""
         return cast("Mapping[str, Any]", self.validator(version).schema)
 
     def upcast(self, version: int, data: dict[str, Any]) -> tuple[int, dict[str, Any]]:
@@ -80,12 +82,13 @@ class Kind:
 
 
 KINDS: dict[str, Kind] = {}
+"""The registry of described event types, by their names."""
 # The sources that publish on each described topic.
 SOURCES: dict[str, tuple[str, ...]] = {}
 
 
 def topic_of(event_type: str, topic: str | None) -> str:
-    """`topic`, or the topic of a described type. ValueError."""
+    """Return `topic`, or else the topic that KINDS has for this type. Raises ValueError if there is neither."""
     if topic is not None:
         return topic
     if event_type not in KINDS:
@@ -94,7 +97,7 @@ def topic_of(event_type: str, topic: str | None) -> str:
 
 
 class BadEvent(Exception):
-    """An invalid event; the message names the field."""
+    """An event is invalid. The message says why, and the attribute `field` names the field."""
 
     def __init__(self, field: str, problem: str) -> None:
         super().__init__(f"{field}: {problem}"[:ERROR_TEXT_MAX])
@@ -102,7 +105,7 @@ class BadEvent(Exception):
 
 
 class UnknownType(Exception):
-    """An event of a type that the reader does not handle. Another one may."""
+    """An event has a type that this reader does not handle. Consumers skip it."""
 
     def __init__(self, event_type: str) -> None:
         super().__init__(f"events of type {event_type!r} are not handled here"[:ERROR_TEXT_MAX])
@@ -110,7 +113,7 @@ class UnknownType(Exception):
 
 
 class NewerVersion(Exception):
-    """An event whose data has a newer version than this release can read. A newer release will, so the event must wait."""
+    """An event's data has a newer version than this release can read. Consumers stop at it until they are upgraded."""
 
     def __init__(self, event_type: str, version: int) -> None:
         super().__init__(f"version {version} of {event_type} needs a newer release of this service"[:ERROR_TEXT_MAX])
@@ -118,11 +121,19 @@ class NewerVersion(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Envelope:
-    """One event. `subject` is the id of its subject, and the record's key.
+    """One event, as a handler receives it.
 
-    `aggregate` and `aggregateversion`: the changed object and its new version. Only types in KINDS must have them.
-    `republished`: nothing has happened; the event states again what is, for the republish that began at this time.
-    `topic`: where a consumer has read it. It is not part of the event.
+    - `id` identifies the event among those of its `source`, which names the publisher.
+    - `type` says what has happened, and `time` when.
+    - `subject` is the id of the thing that the event is about, and the key of its record.
+    - `data` is the payload, and `dataversion` is the version of its schema.
+    - `aggregate` and `aggregateversion` are the changed object and its new version, by which a consumer can recognize an outdated
+      event. Only types in `KINDS` must have them.
+    - `correlationid` is the id of the request that led to the event. It also appears in the logs.
+    - `causationid` may have the id of an event that caused this one. `publish` does not set it.
+    - `republished` is set if nothing has happened, and the event only restates the current state. It is the time when that
+      republish began.
+    - `topic` is where a consumer has read the event. It is not part of the event itself.
     """
 
     id: str
@@ -141,12 +152,12 @@ class Envelope:
 
 
 def format_time(time: datetime) -> str:
-    """RFC 3339 in UTC, to the millisecond: the format of all times in events and responses."""
+    """Format a time as RFC 3339 in UTC with milliseconds, which is the format of all times in events and responses."""
     return time.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def encode(envelope: Envelope) -> bytes:
-    """The record's value. BadEvent when readers would reject it, which is a bug of the publisher."""
+    """Serialize an event as the value of a Kafka record. Raises BadEvent if readers would reject it."""
     kind = KINDS.get(envelope.type)
     if kind is not None:
         _check_data(kind, envelope.dataversion, envelope.data)
@@ -175,7 +186,7 @@ def encode(envelope: Envelope) -> bytes:
 
 
 def _to_json(value: Any) -> bytes:
-    """Python would write NaN and Infinity, which are not JSON, and which the parsers of other languages refuse."""
+    """Serialize to strict JSON. By default Python writes NaN and Infinity, which the parsers of other languages refuse."""
     return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), cls=DjangoJSONEncoder).encode()
 
 
@@ -191,12 +202,20 @@ def _place_of_error(value: Any, path: tuple[str, ...] = ()) -> str:
 
 
 def decode(value: bytes | None, types: Container[str] = KINDS) -> Envelope:
-    """The event in a record's value; `types`: those that the reader handles. BadEvent, UnknownType, NewerVersion."""
+    """Parse and validate the value of a Kafka record. `types` are the event types that the caller handles.
+
+    Raises UnknownType if the event has another type, NewerVersion if its data is too new for this release, and BadEvent if it is
+    invalid.
+    """
     return from_fields(parse_object(value), types, {})
 
 
 def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping[str, str]) -> Envelope:
-    """As `decode`. `defaults`: the `subject` and `time` of an event that has none; else they are empty, and the present."""
+    """Do what `decode` does, for an event that is already parsed.
+
+    `defaults` can supply the `subject` and `time` of an event whose type is not in KINDS. Without them, a missing subject is
+    empty, and a missing time is now.
+    """
     event_type = fields.get("type")
     if isinstance(event_type, str) and event_type not in types:
         raise UnknownType(event_type)
@@ -209,7 +228,7 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
     frame: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
     if kind is not None and kind.upcasters:
         frame["dataversion"], data = kind.upcast(frame["dataversion"], data)
-    # Other producers may have an attribute of this name.
+    # Only described types are republished. Other producers may use this attribute for something else.
     republished = _time(str(fields["republished"]), "republished") if kind and fields.get("republished") else None
     return Envelope(**frame, time=_time(fields["time"]), data=data, republished=republished)
 
@@ -233,7 +252,7 @@ def _check_frame(fields: dict[str, Any], kind: Kind | None) -> None:
 
 
 def _described(kind: Kind, fields: dict[str, Any], data: Any) -> dict[str, Any]:
-    """Validate the data against its schema; returns the described fields."""
+    """Validate the data against its schema, and return it without the fields that the schema does not know."""
     version = fields["dataversion"]
     if version > max(kind.versions):
         raise NewerVersion(fields["type"], version)
@@ -251,14 +270,14 @@ def _described(kind: Kind, fields: dict[str, Any], data: Any) -> dict[str, Any]:
 
 
 def parse_object(value: bytes | None) -> dict[str, Any]:
-    """The JSON object in a record's value. BadEvent."""
+    """Return the JSON object in a record's value. Raises BadEvent if the value is anything else."""
     if value is None:
         raise BadEvent("body", "the record has no value")
     try:
-        # Decoded here: json itself takes UTF-16, and surrogates in UTF-8.
+        # Decode explicitly, because `json.loads` would also accept UTF-16, and surrogates in UTF-8.
         fields = json.loads(value.decode("utf-8"))
         if b"\\u" in value:
-            # Half of a surrogate pair can be escaped into JSON, and then be written nowhere.
+            # JSON can escape half of a surrogate pair, which could then not be stored or sent anywhere. Encoding detects it.
             json.dumps(fields, ensure_ascii=False).encode("utf-8")
     except (ValueError, RecursionError) as error:
         raise BadEvent("body", f"it is not JSON in UTF-8: {error}") from error

@@ -538,8 +538,7 @@ class GroupConsumer:
         """Pause all partitions until the store responds again, and keep polling to stay a member of the group."""
         self._problem = str(error)
         log.warning("paused: %s", error)
-        # librdkafka keeps a partition paused even if it is revoked and assigned again, so remember all that were ever paused
-        # here.
+        # librdkafka keeps a partition paused even if it is revoked and assigned again, so collect all that are paused here.
         paused: set[Partition] = set()
         while not stop.is_set():
             # Paused partitions return no records; rebalances are still handled, and may assign other partitions.

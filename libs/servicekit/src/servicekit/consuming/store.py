@@ -353,7 +353,7 @@ class ProjectionStore:
     # Comparing and pruning.
 
     def drop_parts(self, part: str, kind: str, index: str, keep: int) -> int:
-        """Delete a separately stored part of all documents older than the newest `keep` of an index, and return how many had it."""
+        """Delete a separately stored part of the documents older than the newest `keep` of an index. Return how many had it."""
         with _guarded():
             prefix = self._prefix()
             last = cast("list[str]", self._client.zrevrange(f"{prefix}:index:{index}", keep - 1, keep - 1))

@@ -18,7 +18,7 @@ _SQLITE = frozenset(
     f"SQLITE_{name}" for name in ("BUSY", "LOCKED", "FULL", "IOERR", "CANTOPEN", "READONLY", "PROTOCOL", "CORRUPT", "NOTADB")
 )
 # Beginnings of SQLSTATEs (PostgreSQL's Appendix A): a lost connection, a standby, a conflict with another transaction, a full
-# disk or memory, too many connections, a lock's time-out, a shutdown, an I/O error.
+# disk or memory, too many connections, a lock timeout, a shutdown, an I/O error.
 _POSTGRESQL = ("08", "25006", "40001", "40003", "40P01", "530", "531", "532", "533", "55P03", "57P", "58")
 _QUERY_CANCELED = "57014"
 # For errors without a code: waiting does not mend a wrong name in a statement.

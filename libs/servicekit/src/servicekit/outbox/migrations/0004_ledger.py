@@ -1,4 +1,4 @@
-"""The database remembers the log."""
+"""Adds the position table, in which the database records where its events are in the log."""
 
 import uuid
 from typing import Any

@@ -1,0 +1,27 @@
+"""The public API: what each package lists in `__all__`, loaded on first use."""
+
+import subprocess
+import sys
+from importlib import import_module
+
+import pytest
+
+
+@pytest.mark.parametrize("package", ["outbox", "inbox", "consuming", "envelope"])
+def test_every_listed_name_can_be_imported(package):
+    names = {}
+    exec(f"from servicekit.{package} import *", names)
+    assert names.keys() - {"__builtins__"} == set(import_module(f"servicekit.{package}").__all__)
+
+
+def test_another_name_is_the_usual_error():
+    with pytest.raises(ImportError, match=r"cannot import name 'publsh' from 'servicekit\.outbox'"):
+        from servicekit.outbox import publsh  # noqa: F401
+
+
+@pytest.mark.full
+def test_describing_a_projection_needs_no_settings_and_no_kafka_client():
+    program = """import sys, servicekit.inbox, servicekit.outbox
+from servicekit.consuming import Change, DocumentProjection
+print(sorted({"celery", "confluent_kafka", "django.db.models"} & sys.modules.keys()))"""
+    assert subprocess.check_output([sys.executable, "-c", program], env={}, text=True) == "[]\n"
