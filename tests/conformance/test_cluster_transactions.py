@@ -9,8 +9,8 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from tinykraft_cluster import records
 from tinykraft_cluster.conversation import ask_once
-from tinykraft_cluster.look import Watch, address_of
 from tinykraft_cluster.records import Excerpt, Marker, Outcome, before
+from tinykraft_cluster.snapshots import Watch, address_of
 from tinykraft_cluster.values import Cluster, Position
 from transacting import TRANSACTION_TIMEOUT_MS, Transacting
 from waiting import TIMEOUT_SECONDS
@@ -20,7 +20,7 @@ from .conftest import Target
 
 async def until(watch: Watch, holds: Callable[[Cluster], object]) -> Cluster:
     async with asyncio.timeout(TIMEOUT_SECONDS):
-        while not holds(found := await watch.look()):
+        while not holds(found := await watch.snapshot()):
             await asyncio.sleep(0.02)
     return found
 
@@ -113,7 +113,7 @@ def test_markers_and_aborted_records_are_no_lag(target: Target, make_topic: Call
 
     async def scenario() -> None:
         async with Watch(target.bootstrap_servers, TIMEOUT_SECONDS) as watch:
-            first = position(await watch.look())
+            first = position(await watch.snapshot())
             assert (first.committed, first.log_end, first.lag, first.seconds_behind) == (1, 2, 0, 0.0)
             writer.write(topic, b"b", b"c")
             assert (await becomes(watch, 4, 2)).seconds_behind

@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable
 
 import pytest
-from tinykraft_cluster.look import look
+from tinykraft_cluster.snapshots import take_snapshot
 from tinykraft_cluster.values import Cluster, Partition, Position
 
 from .conftest import Target
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.usefixtures("kafka_jars"), pytest.mark.timeout(300)]
 
 
 def looked(target: Target) -> Cluster:
-    return asyncio.run(look(target.bootstrap_servers, TIMEOUT_SECONDS))
+    return asyncio.run(take_snapshot(target.bootstrap_servers, TIMEOUT_SECONDS))
 
 
 def partition_line(one: Partition) -> str:

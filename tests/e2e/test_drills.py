@@ -14,7 +14,7 @@ from board_lessons.drills import DRILLS
 from board_lessons.facts import FACTS
 from board_lessons.text import LANGUAGES
 from running_board import EmbeddedBoard, embedded_board, given_board
-from tinykraft_cluster.look import TRANSACTIONS_TOPIC, NoAnswer, look
+from tinykraft_cluster.snapshots import TRANSACTIONS_TOPIC, NoResponse, take_snapshot
 from tinykraft_cluster.values import Cluster
 from waiting import wait_until
 
@@ -115,8 +115,8 @@ def see(board: EmbeddedBoard) -> Cluster:
 
     def is_whole() -> bool:
         try:
-            found.append(asyncio.run(look(board.bootstrap_servers, ANSWER_SECONDS)))
-        except NoAnswer:
+            found.append(asyncio.run(take_snapshot(board.bootstrap_servers, ANSWER_SECONDS)))
+        except NoResponse:
             return False
         return found[-1].lag_is_known and found[-1].transactions_complete and len(found[-1].alive) == len(board.layout.broker_ids)
 

@@ -9,7 +9,7 @@ import pytest
 from tinykraft.cli import main as cli
 from tinykraft.testing import BrokerProcess, process
 from tinykraft.testing.certificates import CertificateAuthority
-from tinykraft_cluster.look import NoAnswer, look
+from tinykraft_cluster.snapshots import NoResponse, take_snapshot
 from tinykraft_wire.client.security import ClientSecurity
 
 from .conftest import Run
@@ -111,8 +111,8 @@ def test_a_missing_login_and_an_unknown_authority_are_named(run: Run, secured: S
 
 
 def test_a_look_at_the_cluster_logs_in(secured: Secured) -> None:
-    seen = asyncio.run(look(secured.address, 60, security=ClientSecurity.from_file(secured.librdkafka())))
+    seen = asyncio.run(take_snapshot(secured.address, 60, security=ClientSecurity.from_file(secured.librdkafka())))
     assert [broker.answers for broker in seen.brokers.values()] == [True]
-    with pytest.raises(NoAnswer, match="cannot log in") as raised:
-        asyncio.run(look(secured.address, 60, security=ClientSecurity.from_file(secured.java("wrong"))))
+    with pytest.raises(NoResponse, match="cannot log in") as raised:
+        asyncio.run(take_snapshot(secured.address, 60, security=ClientSecurity.from_file(secured.java("wrong"))))
     assert raised.value.refused

@@ -68,7 +68,7 @@ def test_groups_that_are_still_loaded_are_waited_for(monkeypatch: pytest.MonkeyP
     async def look(bootstrap_servers: str, answer_seconds: float, *, with_seconds: bool, security: object) -> Cluster:
         return next(looks, Cluster())
 
-    monkeypatch.setattr(groups, "look", look)
+    monkeypatch.setattr(groups, "take_snapshot", look)
     assert group_positions("any") == [position]
     monkeypatch.setattr(groups, "TIMEOUT_SECONDS", 0)
     with pytest.raises(BrokerSilent, match="some groups or the ends of their partitions cannot be read now"):

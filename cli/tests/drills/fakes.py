@@ -11,7 +11,7 @@ from board_cli.drills.drill import TOPIC, Drill, Facts
 from board_cli.drills.tail import Record
 from board_cli.drills.view import ClusterView
 from board_lessons.text import Text
-from tinykraft_cluster.look import OFFSETS_TOPIC
+from tinykraft_cluster.snapshots import OFFSETS_TOPIC
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum
 
 ALL = (1, 2, 3)

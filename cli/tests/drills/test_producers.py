@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from board_cli.drills import playground, producers
 from board_cli.errors import DemoError
-from tinykraft_cluster.look import OFFSETS_TOPIC
+from tinykraft_cluster.snapshots import OFFSETS_TOPIC
 
 from .fakes import FakeDrill, look
 

@@ -10,7 +10,7 @@ from board_cli.drills import texts
 from board_cli.drills.transactions import ALL_SIX, EACH_ONCE, NONE, Seen, judge, worker_dies
 from board_lessons.drill import ORDERS
 from tinykraft.testing import BrokerProcess
-from tinykraft_cluster.look import look
+from tinykraft_cluster.snapshots import take_snapshot
 from waiting import TIMEOUT_SECONDS, wait_until
 
 OPEN = Seen(10, 14, tuple("ABCx"), ())
@@ -40,7 +40,7 @@ def test_a_drill_that_is_ended_leaves_no_transaction_open(kafka_broker: BrokerPr
             raise SystemExit
 
     def offsets() -> tuple[int | None, int | None]:
-        found = asyncio.run(look(kafka_broker.bootstrap_servers, TIMEOUT_SECONDS)).partitions[ORDERS, 0]
+        found = asyncio.run(take_snapshot(kafka_broker.bootstrap_servers, TIMEOUT_SECONDS)).partitions[ORDERS, 0]
         return found.last_stable, found.log_end
 
     layout = SimpleNamespace(bootstrap_servers=kafka_broker.bootstrap_servers, client_file=lambda: "")

@@ -9,7 +9,7 @@ from board_cli.drills.view import ClusterView
 from board_cli.errors import DemoError
 from board_cli.services import GROUPS
 from board_lessons.text import Text
-from tinykraft_cluster.look import OFFSETS_TOPIC, NoAnswer
+from tinykraft_cluster.snapshots import OFFSETS_TOPIC, NoResponse
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position, Quorum
 
 ALL = (1, 2, 3)
@@ -131,10 +131,10 @@ def looks_at(monkeypatch: pytest.MonkeyPatch, *found: Cluster | None) -> None:
     async def look(bootstrap_servers: str, *, with_seconds: bool, security: object) -> Cluster:
         now = next(left, found[-1])
         if now is None:
-            raise NoAnswer("nobody")
+            raise NoResponse("nobody")
         return now
 
-    monkeypatch.setattr(view, "look", look)
+    monkeypatch.setattr(view, "take_snapshot", look)
 
 
 def test_a_look_takes_the_boards_topics_and_the_offsets(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -191,10 +191,10 @@ def test_one_broker_with_old_metadata_does_not_speak_for_all(monkeypatch: pytest
 
     async def look(servers: str, **options: object) -> Cluster:
         if views[servers] is None:
-            raise NoAnswer("down")
+            raise NoResponse("down")
         return views[servers]
 
-    monkeypatch.setattr(view, "look", look)
+    monkeypatch.setattr(view, "take_snapshot", look)
     cluster = ClusterView(",".join(views), print, "article-topic")
     assert not cluster.all_say(lambda one: one.in_sync)
     views["b:1"] = views["a:1"]

@@ -1,7 +1,7 @@
 """Answers that contradict each other."""
 
 from tinykraft_cluster.picture import OFFSETS_TOPIC, Report, with_groups, with_offsets
-from tinykraft_cluster.questions import NO_NAMES, Coordinated, Overview
+from tinykraft_cluster.queries import NO_NAMES, Coordinated, Overview
 from tinykraft_cluster.values import Partition
 
 

@@ -9,10 +9,10 @@ import pytest
 from tinykraft.testing import BrokerProcess
 from tinykraft_cluster import records
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.conversation import NoAnswer, Question, ask_once
-from tinykraft_cluster.look import address_of
+from tinykraft_cluster.conversation import NoResponse, Query, ask_once
 from tinykraft_cluster.records import Excerpt, Unreadable, before, offset_at, since
 from tinykraft_cluster.settings import partition_bytes, topic_settings
+from tinykraft_cluster.snapshots import address_of
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.compression import GZIP, LZ4, NONE, SNAPPY, ZSTD
@@ -24,8 +24,8 @@ T = TypeVar("T")
 BY_NAME = 12
 
 
-def answer(broker: BrokerProcess, question: Question[T]) -> T:
-    return asyncio.run(ask_once(address_of(broker.bootstrap_servers), question, TIMEOUT_SECONDS))
+def answer(broker: BrokerProcess, query: Query[T]) -> T:
+    return asyncio.run(ask_once(address_of(broker.bootstrap_servers), query, TIMEOUT_SECONDS))
 
 
 def produce(broker: BrokerProcess, topic: str, *values: bytes, codec: int = NONE) -> None:
@@ -74,7 +74,7 @@ def test_records_at_a_time_and_from_there_to_the_end(kafka_broker: BrokerProcess
 
     assert answer(kafka_broker, ask_all) == (1, None, [b"b", b"c"])
     # A broker that does not lead the partition knows nothing about its records.
-    with pytest.raises(NoAnswer):
+    with pytest.raises(NoResponse):
         answer(kafka_broker, lambda connection: offset_at(connection, (topic, 99), 1001))
 
 

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 from tinykraft.testing import BrokerThread
-from tinykraft_cluster import look, transactions
+from tinykraft_cluster import snapshots, transactions
+from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.look import TRANSACTIONS_TOPIC, Watch
-from tinykraft_cluster.memory import Memory
 from tinykraft_cluster.picture import Report, has_all_transactions, with_offsets, with_transactions
-from tinykraft_cluster.questions import NO_NAMES, Overview
+from tinykraft_cluster.queries import NO_NAMES, Overview
+from tinykraft_cluster.snapshots import TRANSACTIONS_TOPIC, Watch
 from tinykraft_cluster.transactions import NOT_TOLD, Opened, open_transactions
 from tinykraft_cluster.values import Partition, Transaction
 from tinykraft_wire.client.exchange import RequestUnsupported
@@ -29,7 +29,7 @@ class Coordinator:
     """Lists these ids as open, and describes each with its state here; None is an id that has moved to another broker."""
 
     def __init__(self, states: dict[str, str | None], error: ErrorCode = ErrorCode.NONE) -> None:
-        self.memory, self._states, self._error = Memory(), states, error
+        self.cache, self._states, self._error = IdentityCache(), states, error
 
     async def ask(self, request: Request, response: type[Response]) -> Response:
         if self._error == ErrorCode.UNSUPPORTED_VERSION:
@@ -85,24 +85,28 @@ def test_nothing_is_asked_about_transactions_while_there_are_none(monkeypatch: p
             requests[type(request).__name__] += 1
         return ask(self, request, *arguments, **options)
 
-    async def next_look_asks(watch: Watch) -> set[str]:
+    async def next_snapshot_asks(watch: Watch) -> set[str]:
         requests.clear()
-        await watch.look()
+        await watch.snapshot()
         return set(requests)
 
     async def scenario(servers: str) -> None:
         async with Watch(servers, TIMEOUT_SECONDS) as watch, asyncio.timeout(TIMEOUT_SECONDS):
-            assert await next_look_asks(watch) == set()
-            assert (await watch.look()).transactions_complete
+            assert await next_snapshot_asks(watch) == set()
+            assert (await watch.snapshot()).transactions_complete
             writer = Transacting(servers).write("orders", b"a")
-            assert (await watch.look()).transactions.keys() == {writer.transactional_id}
-            assert await next_look_asks(watch) == {"ListOffsetsRequest", "ListTransactionsRequest", "DescribeTransactionsRequest"}
+            assert (await watch.snapshot()).transactions.keys() == {writer.transactional_id}
+            assert await next_snapshot_asks(watch) == {
+                "ListOffsetsRequest",
+                "ListTransactionsRequest",
+                "DescribeTransactionsRequest",
+            }
             writer.commit()
-            while (await watch.look()).transactions or await next_look_asks(watch):
+            while (await watch.snapshot()).transactions or await next_snapshot_asks(watch):
                 pass
 
     monkeypatch.setattr(Connection, "ask", counted)
-    monkeypatch.setattr(look, "SELDOM_SECONDS", math.inf)
-    monkeypatch.setattr(look, "PATIENCE_SECONDS", TIMEOUT_SECONDS)
+    monkeypatch.setattr(snapshots, "SELDOM_SECONDS", math.inf)
+    monkeypatch.setattr(snapshots, "SOFT_TIMEOUT_SECONDS", TIMEOUT_SECONDS)
     with BrokerThread({"transaction.state.log.num.partitions": "2"}) as broker:
         asyncio.run(scenario(broker.bootstrap_servers))

@@ -9,18 +9,18 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from tinykraft.testing import BrokerProcess
 from tinykraft.testing import Cluster as Brokers
-from tinykraft_cluster import look, questions
+from tinykraft_cluster import queries, snapshots
+from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.changes import BrokerStopped, changes
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.look import NoAnswer, Watch
-from tinykraft_cluster.memory import Memory
+from tinykraft_cluster.snapshots import NoResponse, Watch
 from tinykraft_cluster.values import Cluster
 from waiting import TIMEOUT_SECONDS
 
 
-async def looked_until(watch: Watch, holds: Callable[[Cluster], object]) -> Cluster:
+async def poll_until(watch: Watch, holds: Callable[[Cluster], object]) -> Cluster:
     async with asyncio.timeout(TIMEOUT_SECONDS):
-        while not holds(found := await watch.look()):
+        while not holds(found := await watch.snapshot()):
             pass
         return found
 
@@ -48,11 +48,11 @@ def test_connections_stay_open_and_nothing_is_made_twice(
     async def scenario(watch: Watch) -> None:
         # Earlier tests may have left consumers that still commit.
         seen: list[Cluster] = []
-        same = await looked_until(watch, lambda found: (seen and found.partitions is seen[-1].partitions) or seen.append(found))
+        same = await poll_until(watch, lambda found: (seen and found.partitions is seen[-1].partitions) or seen.append(found))
         producer = Producer({"bootstrap.servers": kafka_broker.bootstrap_servers})
         producer.produce(topic, b"x", partition=1)
         assert producer.flush(TIMEOUT_SECONDS) == 0
-        after = await looked_until(watch, lambda found: found.partitions[topic, 1].log_end == 1)
+        after = await poll_until(watch, lambda found: found.partitions[topic, 1].log_end == 1)
         assert after.partitions[topic, 0] == same.partitions[topic, 0]
         # One of them for the quorum alone.
         assert len(opened) == 2
@@ -69,26 +69,26 @@ def test_the_start_of_a_log_is_asked_for_when_it_is_due(
     assert producer.flush(TIMEOUT_SECONDS) == 0
 
     async def scenario(watch: Watch) -> None:
-        await looked_until(watch, lambda found: found.partitions[topic, 0].log_start == 0)
+        await poll_until(watch, lambda found: found.partitions[topic, 0].log_start == 0)
         for deleted in admin.delete_records([TopicPartition(topic, 0, 1)]).values():
             deleted.result(TIMEOUT_SECONDS)
-        await looked_until(watch, lambda found: found.partitions[topic, 0].log_start == 1)
+        await poll_until(watch, lambda found: found.partitions[topic, 0].log_start == 1)
 
-    monkeypatch.setattr(look, "SELDOM_SECONDS", 0.1)
+    monkeypatch.setattr(snapshots, "SELDOM_SECONDS", 0.1)
     watching(kafka_broker.bootstrap_servers, scenario, TIMEOUT_SECONDS)
 
 
 def test_a_broker_that_is_known_to_hang_is_not_waited_for(kafka_broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch) -> None:
     async def timed_out(*arguments: object) -> None:
-        raise NoAnswer("silence", hangs=True)
+        raise NoResponse("silence", hangs=True)
 
     async def scenario(watch: Watch) -> None:
-        for question in (timed_out, lambda *arguments: asyncio.Event().wait()):
-            monkeypatch.setattr(questions, "groups", question)
-            await looked_until(watch, lambda found: all(one.hangs for one in found.brokers.values()))
+        for query in (timed_out, lambda *arguments: asyncio.Event().wait()):
+            monkeypatch.setattr(queries, "groups", query)
+            await poll_until(watch, lambda found: all(one.hangs for one in found.brokers.values()))
 
-    for name in ("PATIENCE_SECONDS", "RECENT_SECONDS"):
-        monkeypatch.setattr(look, name, 10 * TIMEOUT_SECONDS)
+    for name in ("SOFT_TIMEOUT_SECONDS", "RECENT_SECONDS"):
+        monkeypatch.setattr(snapshots, name, 10 * TIMEOUT_SECONDS)
     watching(kafka_broker.bootstrap_servers, scenario, 10 * TIMEOUT_SECONDS)
 
 
@@ -101,13 +101,13 @@ def test_a_broker_that_hangs_holds_no_look_up(kafka_cluster: Brokers) -> None:
     """It would have the whole time of the test to answer, and others are seen to change meanwhile."""
 
     async def scenario(watch: Watch) -> None:
-        before = await watch.look()
+        before = await watch.snapshot()
         assert before.quorum is not None
         hanging = next(one for one in kafka_cluster.ids if one != before.controller)
         kafka_cluster.pause(hanging)
         try:
             end = end_of_metadata(before)
-            after = await looked_until(watch, lambda found: end_of_metadata(found) > end)
+            after = await poll_until(watch, lambda found: end_of_metadata(found) > end)
             assert after.brokers[hanging].answers
         finally:
             kafka_cluster.resume(hanging)
@@ -117,32 +117,32 @@ def test_a_broker_that_hangs_holds_no_look_up(kafka_cluster: Brokers) -> None:
 
 def test_a_broker_that_dies_is_noticed_at_once(kafka_cluster: Brokers) -> None:
     async def scenario(watch: Watch) -> None:
-        before = await looked_until(watch, lambda found: found.alive == (1, 2, 3))
+        before = await poll_until(watch, lambda found: found.alive == (1, 2, 3))
         kafka_cluster.kill(2)
         await asyncio.wait_for(watch.disturbed.wait(), TIMEOUT_SECONDS)
-        after = await looked_until(watch, lambda found: found.alive == (1, 3))
+        after = await poll_until(watch, lambda found: found.alive == (1, 3))
         (stop,) = [one for one in changes(before, after) if isinstance(one, BrokerStopped)]
         assert (stop.node_id, stop.hangs) == (2, False)
-        await looked_until(watch, lambda found: all(one.leader in (1, 3) for one in found.partitions.values()))
+        await poll_until(watch, lambda found: all(one.leader in (1, 3) for one in found.partitions.values()))
         kafka_cluster.start(2)
-        await looked_until(watch, lambda found: found.alive == (1, 2, 3))
+        await poll_until(watch, lambda found: found.alive == (1, 2, 3))
 
     watching(kafka_cluster.bootstrap_servers, scenario, TIMEOUT_SECONDS)
 
 
 @pytest.mark.full
 def test_memory_keeps_what_was_used_last() -> None:
-    memory, made = Memory(kept_max=2), []
+    cache, made = IdentityCache(kept_max=2), []
 
     def double(part: list[int]) -> list[int]:
         made.append(part)
         return part * 2
 
     one, two, three = [1], [2], [3]
-    first = memory.of(double, one)
-    memory.of(double, two)
-    assert memory.of(double, one) is first
-    memory.of(double, three)
-    assert memory.of(double, one) is first
-    memory.of(double, two)
+    first = cache.of(double, one)
+    cache.of(double, two)
+    assert cache.of(double, one) is first
+    cache.of(double, three)
+    assert cache.of(double, one) is first
+    cache.of(double, two)
     assert made == [one, two, three, two]

@@ -7,7 +7,7 @@ import asyncio
 import time
 from collections.abc import Sequence
 
-from tinykraft_cluster.look import NoAnswer, look
+from tinykraft_cluster.snapshots import NoResponse, take_snapshot
 from tinykraft_cluster.values import Position
 
 from board_cli.deployment import kafka_clients
@@ -30,8 +30,8 @@ def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> li
     deadline, security = time.monotonic() + TIMEOUT_SECONDS, kafka_clients.security(bootstrap_servers)
     while True:
         try:
-            found = asyncio.run(look(bootstrap_servers, ANSWER_SECONDS, with_seconds=with_seconds, security=security))
-        except NoAnswer as error:
+            found = asyncio.run(take_snapshot(bootstrap_servers, ANSWER_SECONDS, with_seconds=with_seconds, security=security))
+        except NoResponse as error:
             raise BrokerSilent(f"no broker answers: {error}") from error
         if found.lag_is_known:
             return [position for group in found.groups.values() for position in group.positions]

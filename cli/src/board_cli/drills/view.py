@@ -19,7 +19,7 @@ from tinykraft_cluster.changes import (
     LeaderChanged,
     changes,
 )
-from tinykraft_cluster.look import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, NoAnswer, look
+from tinykraft_cluster.snapshots import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, NoResponse, take_snapshot
 from tinykraft_cluster.values import Cluster
 
 from board_cli.deployment import kafka_clients
@@ -56,8 +56,8 @@ class ClusterView:
 
     def _look_at(self, servers: str) -> Cluster:
         try:
-            found = asyncio.run(look(servers, with_seconds=False, security=kafka_clients.security(servers)))
-        except NoAnswer:
+            found = asyncio.run(take_snapshot(servers, with_seconds=False, security=kafka_clients.security(servers)))
+        except NoResponse:
             return Cluster()
         return replace(found, partitions={key: one for key, one in found.partitions.items() if one.topic in SHOWN})
 

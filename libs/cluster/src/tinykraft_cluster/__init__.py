@@ -1,5 +1,11 @@
-"""tinykraft-cluster: what a Kafka cluster looks like, as values, and what changed between two looks.
+"""tinykraft-cluster: snapshots of a Kafka cluster as plain values, and the changes between two snapshots.
 
-Only Kafka's public APIs are used, so Apache Kafka is shown as well. README.md lists the modules. Not here: sentences for people,
-and anything that changes a cluster.
+It uses only Kafka's public APIs, so it works with Apache Kafka as well. It never changes a cluster. Start with
+`snapshots.take_snapshot`; README.md lists the modules.
 """
+
+from tinykraft_wire.aliases import install
+
+from tinykraft_cluster._aliases import ALIASES
+
+install(ALIASES)

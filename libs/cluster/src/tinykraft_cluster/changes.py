@@ -1,8 +1,8 @@
-"""What happened between two looks, as values with names; a page or a terminal turns them into sentences.
+"""Compares two snapshots, and describes each difference as a value that a page or a terminal can put into words.
 
-Both looks were answered. An earlier epoch in the later look comes from a broker that was cut off, and is no change. Offsets and
-lag change all the time and are no events. A group that is missing in one look counts as appeared or gone only when all groups
-were read in both.
+Offsets and lag change all the time, so they are not reported. An older epoch in the later snapshot comes from a broker that was
+cut off, and is ignored. A group that is missing from one snapshot counts as created or deleted only if both snapshots have all
+groups (`Cluster.groups_complete`).
 """
 
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ from tinykraft_cluster.values import Cluster, Group, Member, Partition
 
 @dataclass(frozen=True)
 class BrokerStopped:
-    """It does not answer, or the controller has fenced it. `hangs` as in `Broker`."""
+    """A broker no longer responds, or the controller has fenced it. `hangs` is True if its request timed out."""
 
     node_id: int
     hangs: bool = field(default=False, compare=False)
@@ -21,14 +21,14 @@ class BrokerStopped:
 
 @dataclass(frozen=True)
 class BrokerStarted:
-    """It is alive for the first time, or again."""
+    """A broker is alive for the first time, or again."""
 
     node_id: int
 
 
 @dataclass(frozen=True)
 class ControllerChanged:
-    """Another node leads the quorum."""
+    """Another node has become the active controller. `before` and `after` are node ids."""
 
     before: int
     after: int
@@ -46,7 +46,7 @@ class PartitionCreated:
 
 @dataclass(frozen=True)
 class PartitionDeleted:
-    """Its topic was deleted."""
+    """A partition is gone, because its topic was deleted."""
 
     topic: str
     partition: int
@@ -54,7 +54,7 @@ class PartitionDeleted:
 
 @dataclass(frozen=True)
 class LeaderChanged:
-    """None stands for no leader."""
+    """A partition has another leader. `before` and `after` are broker ids, or None for no leader."""
 
     topic: str
     partition: int
@@ -66,7 +66,7 @@ class LeaderChanged:
 
 @dataclass(frozen=True)
 class IsrChanged:
-    """The replicas that left the ISR, and those that joined it."""
+    """The in-sync replicas of a partition have changed. `left` and `joined` are broker ids."""
 
     topic: str
     partition: int
@@ -76,7 +76,7 @@ class IsrChanged:
 
 @dataclass(frozen=True)
 class GroupStateChanged:
-    """Such as Stable -> PreparingRebalance; None stands for a group that does not exist."""
+    """A group's state has changed, e.g. from Stable to PreparingRebalance. None means that the group does not exist."""
 
     group: str
     before: str | None
@@ -105,7 +105,7 @@ Change = BrokerStopped | BrokerStarted | ControllerChanged | PartitionChange | G
 
 
 def changes(before: Cluster, after: Cluster) -> list[Change]:
-    """Brokers first, then the controller, partitions and groups, each in order."""
+    """Return the changes from `before` to `after`: those of brokers first, then of the controller, partitions and groups."""
     return [*_brokers(before, after), *_controller(before, after), *_partitions(before, after), *_groups(before, after)]
 
 

@@ -1,7 +1,7 @@
-"""An `exchange` on asyncio: requests to one broker, several at a time.
+"""An asyncio connection to one broker, with several requests in flight.
 
-It has no deadlines of its own: `conversation` limits the time of a whole question. A response with the same bytes as an earlier
-one is the same object, so that everything made of it can be kept (`memory`).
+It has no timeouts: `conversation` limits the time of a whole query. A response with the same bytes as a recent one is returned as
+the same object, so that everything computed from it can be cached by identity (`cache`).
 """
 
 import asyncio
@@ -17,13 +17,13 @@ from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.message import Message, Request, Response
 from tinykraft_wire.protocol.types import Buffer
 
-from tinykraft_cluster.memory import Memory
+from tinykraft_cluster.cache import IdentityCache
 
 CLIENT_ID = "tinykraft-cluster"
 # All questions of a look to one broker go out together, in one packet.
 IN_FLIGHT_MAX = 16
 # Of each connection; larger ones are decoded each time.
-RESPONSES_KEPT, RESPONSE_KEPT_BYTES = 16, 1 << 20
+RESPONSES_CACHED, CACHED_RESPONSE_BYTES_MAX = 16, 1 << 20
 # The exchange wants a deadline for each request, and compares it only when its owner asks.
 NO_DEADLINE_MS = 0
 # These have secrets, and never repeat.
@@ -33,12 +33,16 @@ M = TypeVar("M", bound=Message)
 
 
 class Connection(asyncio.Protocol):
-    """A context manager; entering it connects. OSError when the broker cannot be reached, ConnectionFailed when TLS fails."""
+    """An asynchronous context manager that connects on entry and closes the connection on exit.
+
+    Entering raises OSError if the broker cannot be reached, and ConnectionFailed if TLS fails. `on_lost` is called when the
+    broker closes the connection.
+    """
 
     def __init__(
         self, host: str, port: int, on_lost: Callable[[], None] = lambda: None, security: ClientSecurity = PLAINTEXT
     ) -> None:
-        self.memory = Memory()
+        self.cache = IdentityCache()
         self._address = host, port
         self._on_lost = on_lost
         self._security = security
@@ -68,7 +72,7 @@ class Connection(asyncio.Protocol):
         self.close()
 
     def close(self) -> None:
-        """Without waiting for what a silent broker has not read."""
+        """Close the connection at once, dropping unsent data. Requests in flight fail."""
         self._on_lost = lambda: None
         self._exchange.fail("the connection was closed here")
         if self._transport is not None:
@@ -79,22 +83,25 @@ class Connection(asyncio.Protocol):
         return self._exchange.failure is None
 
     def ask(self, request: Request, response: type[R], *, version_max: int | None = None) -> Awaitable[R]:
-        """Sent without waiting. RequestFailed when the connection ends, or the broker does not support the request."""
-        answer: asyncio.Future[R] = asyncio.get_running_loop().create_future()
+        """Send a request, and return an awaitable for its response, which has the type `response`.
+
+        Awaiting it raises RequestFailed if the connection ends or the broker does not support the request.
+        """
+        future: asyncio.Future[R] = asyncio.get_running_loop().create_future()
 
         def settle(outcome: Outcome) -> None:
-            if answer.done():
+            if future.done():
                 # The question was given up.
                 return
             if isinstance(outcome, RequestFailed):
-                answer.set_exception(outcome)
+                future.set_exception(outcome)
             else:
                 assert isinstance(outcome, response)
-                answer.set_result(outcome)
+                future.set_result(outcome)
 
         self._exchange.submit(request, NO_DEADLINE_MS, settle, version_max=version_max)
         self._write_soon()
-        return answer
+        return future
 
     # asyncio's side.
 
@@ -133,20 +140,20 @@ class Connection(asyncio.Protocol):
     def _encode(self, message: Message, version: int) -> list[Buffer]:
         if message.API_KEY in LOGIN_KEYS:
             return codec.encode(message, version)
-        return self.memory.of(codec.encode, message, version)
+        return self.cache.of(codec.encode, message, version)
 
     def _decode(self, cls: type[M], version: int, frame: Buffer, start: int) -> M:
-        if len(frame) > RESPONSE_KEPT_BYTES or cls.API_KEY in LOGIN_KEYS:
+        if len(frame) > CACHED_RESPONSE_BYTES_MAX or cls.API_KEY in LOGIN_KEYS:
             return codec.decode(cls, version, frame, start)
         key = cls, version, bytes(frame[start:])
         found = self._responses.pop(key, None) or codec.decode(cls, version, frame, start)
         self._responses[key] = found
-        if len(self._responses) > RESPONSES_KEPT:
+        if len(self._responses) > RESPONSES_CACHED:
             del self._responses[next(iter(self._responses))]
         return cast(M, found)
 
 
 async def refresh(security: ClientSecurity) -> None:
-    """Renew an access token, without holding the loop. ConnectionFailed."""
+    """Renew the OAuth access token in a thread, if that is due. Raises ConnectionFailed if no token can be obtained."""
     if security.needs_refresh:
         await asyncio.to_thread(security.refresh)

@@ -1,4 +1,8 @@
-"""A broker that is asked again and again: its connection stays open, and is opened again after a failure."""
+"""Sends queries to one broker, with a timeout, over a connection that is reopened after a failure.
+
+A query is an asynchronous function that takes a `Connection`, sends one or more requests, and returns a value. The functions in
+`records` and `settings` are queries once their other arguments are bound.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -12,13 +16,14 @@ from tinykraft_cluster.connection import Connection, refresh
 
 Address = tuple[str, int]
 T = TypeVar("T")
-Question = Callable[[Connection], Awaitable[T]]
+Query = Callable[[Connection], Awaitable[T]]
 
 
-class NoAnswer(Exception):
-    """A broker that does not answer, or none of several, and why. `hangs`: it is silent, where a dead one refuses connections.
+class NoResponse(Exception):
+    """A query failed: the broker cannot be reached, timed out, refused the login, or responded with an error.
 
-    `refused`: a password or certificate is not accepted, so that asking again is of no use.
+    - `hangs`: the query timed out. A broker whose process is dead refuses the connection instead.
+    - `refused`: a password or certificate was not accepted, so a retry will not help.
     """
 
     def __init__(self, reason: str, *, hangs: bool = False, refused: bool = False) -> None:
@@ -28,31 +33,35 @@ class NoAnswer(Exception):
 
 
 class Conversation:
-    """`on_lost` is called when the broker ends the connection, as a broker that dies does."""
+    """Sends queries to one broker. It connects on the first query, and again when the connection has failed.
+
+    `answer_seconds` is the timeout for each query. `on_lost` is called when the broker closes the connection, as it does when it
+    dies.
+    """
 
     def __init__(
         self, address: Address, answer_seconds: float, on_lost: Callable[[], None], security: ClientSecurity = PLAINTEXT
     ) -> None:
         self.address = address
-        self._answer_seconds = answer_seconds
+        self._timeout_seconds = answer_seconds
         self._on_lost = on_lost
         self._security = security
         self._connecting = asyncio.Lock()
         self._connection: Connection | None = None
 
-    async def ask(self, question: Question[T]) -> T:
-        """NoAnswer when it does not answer in time; its connection is given up then."""
+    async def ask(self, question: Query[T]) -> T:
+        """Run a query and return its result. Raises NoResponse if it fails; after a timeout the connection is closed as well."""
         host, port = self.address
         try:
-            async with asyncio.timeout(self._answer_seconds):
+            async with asyncio.timeout(self._timeout_seconds):
                 return await question(await self._connected())
         except TimeoutError as error:
             self.close()
-            raise NoAnswer(f"{host}:{port} does not answer within {self._answer_seconds:g} s", hangs=True) from error
+            raise NoResponse(f"{host}:{port} does not answer within {self._timeout_seconds:g} s", hangs=True) from error
         except LoginFailed as error:
-            raise NoAnswer(f"cannot log in at {host}:{port}: {error}", refused=True) from error
+            raise NoResponse(f"cannot log in at {host}:{port}: {error}", refused=True) from error
         except (OSError, RequestFailed, KafkaError) as error:
-            raise NoAnswer(f"{host}:{port} does not answer: {error}") from error
+            raise NoResponse(f"{host}:{port} does not answer: {error}") from error
 
     async def _connected(self) -> Connection:
         async with self._connecting:
@@ -66,8 +75,8 @@ class Conversation:
             self._connection.close()
 
 
-async def ask_once(address: Address, question: Question[T], answer_seconds: float, security: ClientSecurity = PLAINTEXT) -> T:
-    """One question on a connection of its own. NoAnswer."""
+async def ask_once(address: Address, question: Query[T], answer_seconds: float, security: ClientSecurity = PLAINTEXT) -> T:
+    """Connect to one broker, run a query, and disconnect. Raises NoResponse if it fails or takes over `answer_seconds`."""
     conversation = Conversation(address, answer_seconds, lambda: None, security)
     try:
         return await conversation.ask(question)
@@ -76,25 +85,25 @@ async def ask_once(address: Address, question: Question[T], answer_seconds: floa
 
 
 class Newest(Generic[T]):
-    """The last answer to a repeated question; None when there is none. It is not asked again while it is open."""
+    """Holds the latest result of a repeated query, or None after a failure. At most one run of the query is in flight."""
 
     def __init__(self) -> None:
-        self.answer: T | None = None
+        self.result: T | None = None
         self.hangs = False
         self._asking: asyncio.Task[None] | None = None
 
     def ask(self, question: Callable[[], Awaitable[T]]) -> list["asyncio.Task[None]"]:
-        """What to wait for: nothing while an earlier question is open."""
+        """Start the query, and return its task in a list. Return an empty list if the previous run is still in flight."""
         if self._asking is not None and not self._asking.done():
             return []
         self._asking = asyncio.create_task(self._ask(question))
         return [self._asking]
 
-    async def _ask(self, question: Callable[[], Awaitable[T]]) -> None:
+    async def _ask(self, query: Callable[[], Awaitable[T]]) -> None:
         try:
-            self.answer, self.hangs = await question(), False
-        except NoAnswer as error:
-            self.answer, self.hangs = None, error.hangs
+            self.result, self.hangs = await query(), False
+        except NoResponse as error:
+            self.result, self.hangs = None, error.hangs
 
     def close(self) -> None:
         if self._asking is not None:

@@ -1,7 +1,7 @@
-"""Clusters and changes as JSON, for processes that show them and ask no cluster themselves.
+"""Converts snapshots and changes to and from JSON, so that one process can poll a cluster and others can show it.
 
-`json.dumps(value, default=plain)` writes them, also within other values; `cluster_of` and `change_of` make them of what
-`json.loads` returns. ValueError when something else was written.
+Write with `json.dumps(value, default=plain)`, which also handles snapshots and changes inside other values. To read, pass the
+result of `json.loads` to `cluster_of` or `change_of`.
 """
 
 from functools import lru_cache
@@ -21,7 +21,7 @@ KINDS: dict[str, type[Change]] = {kind.__name__: kind for kind in Change.__args_
 
 
 def plain(value: object) -> Json:
-    """The fields in order; JSON has no keys that are pairs, and a change says what it is."""
+    """Convert a snapshot, a part of one, or a change to a tuple of its fields. A change's tuple begins with its class name."""
     if isinstance(value, Cluster):
         maps = (tuple(one.values()) for one in (value.brokers, value.partitions, value.groups, value.transactions))
         share_groups = tuple(value.share_groups.values())
@@ -31,6 +31,7 @@ def plain(value: object) -> Json:
 
 
 def cluster_of(found: Json) -> Cluster:
+    """Rebuild a snapshot from the decoded JSON that `plain` produced. Raises ValueError if it has another shape."""
     try:
         cluster_id, quorum, groups_complete, brokers, partitions, groups, *later = found
         # Earlier releases have written nothing about transactions, or about share groups.
@@ -60,6 +61,7 @@ def _group(group_id: str, state: str, coordinator: int, members: Json, positions
 
 
 def change_of(found: Json) -> Change:
+    """Rebuild a change from the decoded JSON that `plain` produced. Raises ValueError if it has another shape."""
     try:
         name, *fields = _frozen(found)
         kind = KINDS[name]

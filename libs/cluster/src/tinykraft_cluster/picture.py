@@ -4,14 +4,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from tinykraft_cluster.questions import Coordinated, Names, Overview
+from tinykraft_cluster.queries import Coordinated, Names, Overview
 from tinykraft_cluster.record_times import Place
 from tinykraft_cluster.transactions import NONE_OPEN, Opened
 from tinykraft_cluster.values import SHARE, Group, Partition, Position, TopicPartition, Transaction
 
 OFFSETS_TOPIC = "__consumer_offsets"
 TRANSACTIONS_TOPIC = "__transaction_state"
-PARTITIONS_REMEMBERED = 4096
+PARTITIONS_CACHED = 4096
 
 
 @dataclass(frozen=True)
@@ -50,7 +50,7 @@ def with_offsets(seen: Overview, *reports: Report) -> dict[TopicPartition, Parti
     return found
 
 
-@lru_cache(PARTITIONS_REMEMBERED)
+@lru_cache(PARTITIONS_CACHED)
 def _with_range(partition: Partition, log_start: int | None, log_end: int | None, last_stable: int | None) -> Partition:
     """Most partitions are as they were in the last look. They stay the same objects, which are quick to compare."""
     # The last stable offset was read after the end, and may have passed it since.

@@ -15,7 +15,7 @@ from tinykraft_wire.record.batch import BatchHeader, iter_batches
 from tinykraft_wire.record.records import iter_records
 
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.questions import READ_UNCOMMITTED
+from tinykraft_cluster.queries import READ_UNCOMMITTED
 from tinykraft_cluster.values import TopicPartition
 
 # Most batches are small, and the largest that Kafka takes by default have 1 MiB.
@@ -96,8 +96,8 @@ def batches_of(answer: PartitionData) -> Iterator[tuple[BatchHeader, bool]]:
     return ((header, aborted.is_aborted(header, batch)) for header, batch in iter_batches(bytes_of(answer)))
 
 
-def _first_time(answer: PartitionData, offset: int) -> int | None:
-    for header, batch in iter_batches(bytes_of(answer)):
+def _first_time(response: PartitionData, offset: int) -> int | None:
+    for header, batch in iter_batches(bytes_of(response)):
         for record in iter_records(batch, header):
             if record.offset >= offset:
                 return record.timestamp

@@ -1,8 +1,8 @@
-"""The records of one partition, as people browse them: the newest ones before an offset, or the first one since a time.
+"""Reads records of one partition for display: the newest ones before an offset, or those from an offset or a time on.
 
-These are questions to the partition's leader. What one question reads is bounded: by READ_BYTES_MAX on the wire, and for each
-batch by BATCH_BYTES_MAX when decompressed and BATCH_RECORDS_MAX. A batch beyond that, or a damaged one, becomes `Unreadable`.
-Markers of transactions are left out unless they are asked for; compaction leaves gaps as well.
+Each function needs a `Connection` to the partition's leader; `conversation.ask_once` provides one. A scan stops after
+`READ_BYTES_MAX` bytes. A batch that is damaged, has more than `BATCH_RECORDS_MAX` records, or decompresses to more than
+`BATCH_BYTES_MAX` bytes is reported as `Unreadable`. Offsets can have gaps, because of compaction and transaction markers.
 """
 
 from collections import deque
@@ -18,7 +18,7 @@ from tinykraft_wire.record.markers import read_marker
 from tinykraft_wire.record.records import Record, iter_records
 
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.questions import EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED, offsets
+from tinykraft_cluster.queries import EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED, offsets
 from tinykraft_cluster.record_times import FETCH_VERSION, batches_of, bytes_of
 from tinykraft_cluster.values import TopicPartition
 
@@ -42,7 +42,7 @@ class Unreadable:
 
 @dataclass(frozen=True)
 class Marker:
-    """The end of a producer's transaction in this partition."""
+    """A transaction marker: the control record that commits or aborts a producer's transaction in this partition."""
 
     offset: int
     timestamp: int
@@ -51,7 +51,10 @@ class Marker:
 
 
 class Outcome(StrEnum):
-    """Of a record's transaction. UNKNOWN: it is after the last stable offset, and more than READ_BYTES_MAX before its marker."""
+    """The outcome of the transaction that a record belongs to.
+
+    It is UNKNOWN if the record lies after the last stable offset and its marker was not found within `READ_BYTES_MAX` bytes.
+    """
 
     COMMITTED = "committed"
     ABORTED = "aborted"
@@ -61,10 +64,11 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True)
 class Excerpt:
-    """Records in the order of the log, and the range of offsets that the partition has.
+    """Some records of a partition in offset order, with the partition's first offset and its high watermark.
 
-    The other fields, and markers among the records, come only with `with_transactions`. `producers` and `outcomes` are by offset,
-    for the records of transactions.
+    Only `before(..., with_transactions=True)` includes markers in `records` and fills in the remaining fields: `last_stable` is
+    the last stable offset, and `producers` and `outcomes` map the offset of each transactional record to its producer id and its
+    `Outcome`.
     """
 
     log_start: int
@@ -81,7 +85,11 @@ _Found = deque[tuple[Record | Unreadable | Marker, BatchHeader]]
 async def before(
     connection: Connection, partition: TopicPartition, offset: int | None, count: int, *, with_transactions: bool = False
 ) -> Excerpt:
-    """The last `count` records before this offset, or before the end of the log. Fewer when they are large. KafkaError."""
+    """Return the last `count` records before `offset`, or before the end of the log if `offset` is None.
+
+    There may be fewer if the records are large or compaction has left wide gaps. `with_transactions` adds the markers and the
+    outcome of each record's transaction. Raises KafkaError if the broker does not lead the partition or refuses a fetch.
+    """
     log_start, log_end = await _range(connection, partition)
     end = log_end if offset is None else max(log_start, min(offset, log_end))
     size, is_narrowed = count, False
@@ -110,13 +118,20 @@ async def before(
 
 
 async def offset_at(connection: Connection, partition: TopicPartition, timestamp_ms: int) -> int | None:
-    """The first record that was written at this time or later; None when there is none. KafkaError."""
+    """Return the offset of the first record whose timestamp is `timestamp_ms` or later, or None if there is none.
+
+    Raises KafkaError if the broker does not lead the partition.
+    """
     found = await _offset(connection, partition, timestamp_ms)
     return found if found >= 0 else None
 
 
 async def since(connection: Connection, partition: TopicPartition, offset: int) -> AsyncIterator[Record]:
-    """The records from an offset to the end of the log, up to READ_BYTES_MAX. KafkaError."""
+    """Yield the records from `offset` to the end of the log, but stop after `READ_BYTES_MAX` bytes.
+
+    Markers and unreadable batches are skipped; aborted records are not. Raises KafkaError if the broker does not lead the
+    partition or refuses a fetch.
+    """
     _, log_end = await _range(connection, partition)
     async for header, batch in _batches(connection, partition, range(offset, log_end)):
         for record in _open(header, batch):
@@ -204,10 +219,10 @@ async def _fetch(
     topics = [FetchTopic(topic=partition[0], partitions=[asked])]
     request = FetchRequest(max_bytes=FETCH_BYTES, isolation_level=isolation, topics=topics)
     response = await connection.ask(request, FetchResponse, version_max=FETCH_VERSION)
-    answer = response.responses[0].partitions[0]
-    if answer.error_code != ErrorCode.NONE:
-        raise KafkaError(error_of(answer.error_code))
-    return answer
+    result = response.responses[0].partitions[0]
+    if result.error_code != ErrorCode.NONE:
+        raise KafkaError(error_of(result.error_code))
+    return result
 
 
 def _open(header: BatchHeader, batch: memoryview) -> Iterator[Record | Unreadable | Marker]:

@@ -24,7 +24,7 @@ OF_THE_TOPIC = 1
 
 @dataclass(frozen=True)
 class Setting:
-    """`value` is None for a sensitive one. `is_own`: it was set for this topic; otherwise it is a default."""
+    """One setting of a topic. `value` is None if it is sensitive. `is_own` is True if it overrides the default for this topic."""
 
     name: str
     value: str | None
@@ -32,7 +32,7 @@ class Setting:
 
 
 async def topic_settings(connection: Connection, topic: str) -> tuple[Setting, ...]:
-    """Those that were set for the topic come first. KafkaError."""
+    """Return a topic's settings by name, its own ones first. Raises KafkaError if the topic is unknown or access is denied."""
     resource = DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configuration_keys=None)
     response = await connection.ask(DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse)
     (found,) = response.results
@@ -43,7 +43,7 @@ async def topic_settings(connection: Connection, topic: str) -> tuple[Setting, .
 
 
 async def partition_bytes(connection: Connection, topic: str, partitions: list[int]) -> dict[int, int]:
-    """The sizes of the replicas that this broker has. KafkaError."""
+    """Return the size in bytes of this broker's replicas, by partition index. Raises KafkaError if the broker refuses."""
     asked = [DescribableLogDirTopic(topic=topic, partitions=partitions)]
     response = await connection.ask(DescribeLogDirsRequest(topics=asked), DescribeLogDirsResponse)
     if response.error_code != ErrorCode.NONE:

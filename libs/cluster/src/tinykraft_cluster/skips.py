@@ -14,7 +14,7 @@ from tinykraft_wire.protocol.messages.fetch import PartitionData
 
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Conversation, Newest
-from tinykraft_cluster.questions import READ_COMMITTED
+from tinykraft_cluster.queries import READ_COMMITTED
 from tinykraft_cluster.record_times import Place, batches_of, read_at
 from tinykraft_cluster.values import Partition, TopicPartition
 
@@ -65,10 +65,10 @@ class Skips:
                 self._reached[place] = found[start] or Reached(start[1], is_record=True)
 
 
-def _reach(answer: PartitionData, offset: int) -> Reached | None:
+def _reach(response: PartitionData, offset: int) -> Reached | None:
     """None when the response has no whole batch."""
     reached = None
-    for header, is_aborted in batches_of(answer):
+    for header, is_aborted in batches_of(response):
         if not (header.is_control or is_aborted):
             return Reached(max(offset, header.base_offset), is_record=True)
         reached = Reached(header.next_offset)

@@ -36,10 +36,10 @@ async def open_transactions(connection: Connection, node_id: int) -> Opened:
             return NOT_TOLD
         if not listed.transaction_states:
             return NONE_OPEN
-        described = await connection.ask(connection.memory.of(_request, listed), DescribeTransactionsResponse)
+        described = await connection.ask(connection.cache.of(_request, listed), DescribeTransactionsResponse)
     except RequestUnsupported:
         return NOT_TOLD
-    return connection.memory.of(_opened, node_id, listed, described)
+    return connection.cache.of(_opened, node_id, listed, described)
 
 
 def _request(listed: ListTransactionsResponse) -> DescribeTransactionsRequest:
@@ -49,7 +49,7 @@ def _request(listed: ListTransactionsResponse) -> DescribeTransactionsRequest:
 
 def _opened(node_id: int, listed: ListTransactionsResponse, described: DescribeTransactionsResponse) -> Opened:
     """Without those that have ended since they were listed."""
-    answered = [one for one in described.transaction_states if one.error_code == ErrorCode.NONE]
+    responded = [one for one in described.transaction_states if one.error_code == ErrorCode.NONE]
     found = tuple(
         Transaction(
             one.transactional_id,
@@ -61,7 +61,7 @@ def _opened(node_id: int, listed: ListTransactionsResponse, described: DescribeT
             one.transaction_timeout_ms,
             tuple(sorted((topic.topic, index) for topic in one.topics for index in topic.partitions)),
         )
-        for one in answered
+        for one in responded
         if one.transaction_state in OPEN_STATES
     )
-    return Opened(found, len(answered) == len(listed.transaction_states))
+    return Opened(found, len(responded) == len(listed.transaction_states))

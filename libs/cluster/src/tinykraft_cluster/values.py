@@ -1,6 +1,6 @@
-"""A cluster at a moment: brokers, quorum, partitions, groups, transactions. Immutable, and without a word on how it was read.
+"""The immutable values of a snapshot: `Cluster`, and the brokers, quorum, partitions, groups and transactions in it.
 
-None stands for what could not be read, such as the offsets of a partition whose leader did not answer.
+A field is None when it could not be read, such as the offsets of a partition whose leader did not respond.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,9 +17,11 @@ METADATA_LAG_MAX = 10
 
 @dataclass(frozen=True)
 class Broker:
-    """`fenced`: the controller does not receive its heartbeats. `answers`: it answered this look in time.
+    """A registered broker and its address.
 
-    `hangs`: it is silent, while a broker that is down refuses connections.
+    - `fenced`: the controller has taken it out of service, usually because its heartbeats have stopped.
+    - `answers`: it responded in time for this snapshot.
+    - `hangs`: its request timed out. A broker whose process is dead refuses connections instead.
     """
 
     node_id: int
@@ -31,12 +33,13 @@ class Broker:
 
     @property
     def alive(self) -> bool:
+        """Whether it responds and is not fenced."""
         return self.answers and not self.fenced
 
 
 @dataclass(frozen=True)
 class Voter:
-    """A controller; `lag` is how many metadata records the leader has that it lacks."""
+    """A controller in the metadata quorum. `lag` is the number of metadata records by which it is behind the leader."""
 
     node_id: int
     log_end: int
@@ -45,7 +48,7 @@ class Voter:
 
 @dataclass(frozen=True)
 class Quorum:
-    """The controllers; the leader is the active one."""
+    """The metadata quorum (KRaft). `leader` is the node id of the active controller, and `epoch` rises with each election."""
 
     leader: int
     epoch: int
@@ -54,10 +57,13 @@ class Quorum:
 
 @dataclass(frozen=True)
 class Partition:
-    """`log_end` is the high watermark: the end of what consumers can read. `elr` are the eligible leader replicas (KIP-966).
+    """A partition with its replicas, given as broker ids, and its offsets.
 
-    `topic_id` is another one when a topic was deleted and created again. `last_stable` is the last stable offset: the end for
-    consumers with read_committed.
+    - `leader`: None while the partition has no leader.
+    - `isr`, `elr`: the in-sync replicas, and the eligible leader replicas (KIP-966).
+    - `log_end`: the high watermark, which is the end of what consumers can read.
+    - `last_stable`: the last stable offset, which is the end for consumers with `read_committed`.
+    - `topic_id`: changes when the topic is deleted and created again.
     """
 
     topic: str
@@ -74,12 +80,12 @@ class Partition:
 
     @property
     def held_back(self) -> int:
-        """How many offsets wait for the end of an open transaction."""
+        """The number of offsets that `read_committed` consumers cannot read until an open transaction ends."""
         return 0 if self.last_stable is None or self.log_end is None else self.log_end - self.last_stable
 
     @property
     def in_sync(self) -> bool:
-        """It has a leader, and every replica is in the ISR."""
+        """Whether it has a leader and every replica is in the ISR."""
         return self.leader is not None and len(self.isr) == len(self.replicas)
 
 
@@ -95,10 +101,13 @@ class Member:
 
 @dataclass(frozen=True)
 class Position:
-    """How far a group is in one partition. `committed` is None before the first commit, `member` when nobody is assigned.
+    """The progress of a consumer group in one partition.
 
-    `seconds_behind` is the age of the first uncommitted record. `skipped` counts the markers and aborted records between the
-    committed offset and that record: they are no lag.
+    - `committed`: the committed offset, or None before the first commit.
+    - `member`, `host`: the member that the partition is assigned to, or None if it is unassigned.
+    - `seconds_behind`: the age of the first uncommitted record, or None if that record was not read.
+    - `skipped`: the number of transaction markers and aborted records between the committed offset and that record. They do not
+      count as lag.
     """
 
     group: str
@@ -113,21 +122,30 @@ class Position:
 
     @property
     def lag(self) -> int | None:
-        """None when one of the two is not known. The group may have committed since the end was read."""
+        """The number of records left to consume, or None if the committed offset or the log end is unknown.
+
+        It is never negative, although the group may have committed after the log end was read.
+        """
         return None if self.committed is None or self.log_end is None else max(0, self.log_end - self.committed - self.skipped)
 
 
 def total_lag(positions: Iterable[Position]) -> int | None:
-    """In records, of the partitions with a commit; None when there is none, or one of these lags is not known."""
+    """Return the sum of the lags of the positions that have a committed offset.
+
+    Return None if no position has one, or if one of their lags is unknown.
+    """
     lags = [one.lag for one in positions if one.committed is not None]
     return None if not lags or None in lags else sum(lag or 0 for lag in lags)
 
 
 @dataclass(frozen=True)
 class Group:
-    """A group, with a position for each partition that is committed or assigned; a share group has none.
+    """A consumer group or share group. `type` is `classic`, `consumer` (KIP-848) or `share` (KIP-932).
 
-    `epoch` rises with each change of members or subscriptions. No API tells the generation of a classic group.
+    - `coordinator`: the id of the broker that coordinates the group.
+    - `positions`: one for each partition that is assigned or has a committed offset. A share group has none.
+    - `epoch`: rises with each change of members or subscriptions. It is None for a classic group, because no API reports its
+      generation.
     """
 
     group_id: str
@@ -140,15 +158,18 @@ class Group:
 
     @property
     def member_count(self) -> int | None:
-        """None when it has members that are not described, as to a client that may not see their topics."""
+        """The number of members, or None if the broker did not describe them, e.g. because this client may
+        not see their topics.
+        """
         return len(self.members) if self.members or self.state in WITHOUT_MEMBERS else None
 
 
 @dataclass(frozen=True)
 class Transaction:
-    """An open transaction: Ongoing, or about to end. `began_ms` is in milliseconds since the epoch, by its coordinator's clock.
+    """An open transaction: its `state` is Ongoing, or it is being committed or aborted.
 
-    Once its markers are being written, `partitions` has only those that still lack theirs.
+    `began_ms` is a Unix time in milliseconds, by the coordinator's clock. Once the coordinator writes the markers, `partitions`
+    lists only those that still lack theirs.
     """
 
     transactional_id: str
@@ -163,10 +184,15 @@ class Transaction:
 
 @dataclass(frozen=True)
 class Cluster:
-    """One look. `groups_complete` is False while a coordinator does not answer or loads: groups may be missing then.
+    """One snapshot of a cluster.
 
-    `transactions` are the open ones. `transactions_complete` is False for the same reasons, and when a coordinator cannot list
-    them or has too many. `groups` are those with committed offsets, classic or not; `share_groups` are apart from them.
+    - `brokers`: by node id, including those that are down.
+    - `quorum`: None if the active controller could not be queried.
+    - `partitions`: by topic name and partition index.
+    - `groups`, `share_groups`: the consumer groups of both protocols, and the share groups, by group id.
+    - `groups_complete`: False while a coordinator is loading or does not respond. Groups may then be missing.
+    - `transactions`: the open transactions, by transactional id.
+    - `transactions_complete`: False for the same reasons, and when a coordinator cannot list its transactions or has too many.
     """
 
     cluster_id: str = ""
@@ -198,10 +224,10 @@ class Cluster:
 
     @property
     def controller(self) -> int | None:
-        """The node whose controller is active."""
+        """The node id of the active controller, or None if it is unknown."""
         return None if self.quorum is None else self.quorum.leader
 
     @property
     def in_sync(self) -> bool:
-        """Every partition is; False when no partition is known."""
+        """Whether every partition is in sync. It is False when no partition is known."""
         return bool(self.partitions) and all(partition.in_sync for partition in self.partitions.values())

@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from page_visitor import guest, join, pytest_generate_tests
 from servicekit.envelope import Envelope, encode
 from tinykraft.testing import BrokerThread
-from tinykraft_cluster.look import look
+from tinykraft_cluster.snapshots import take_snapshot
 
 __all__ = ["guest", "join", "pytest_generate_tests"]
 TOPICS = ("article-topic", "comment-topic", "user-topic", "article-topic.read-view.dlt", "read_view-jobs")
@@ -58,7 +58,7 @@ def log(broker: str, monkeypatch: pytest.MonkeyPatch) -> Log:
 
     def shown(request: object) -> snapshots.Snapshot:
         now_ms = int(time.time() * 1000)
-        return snapshots.Snapshot(now_ms, asyncio.run(look(broker, 30.0)), now_ms)
+        return snapshots.Snapshot(now_ms, asyncio.run(take_snapshot(broker, 30.0)), now_ms)
 
     monkeypatch.setattr(snapshots, "shown", shown)
     # A page leaves out what comes late.

@@ -16,7 +16,7 @@ from django.test import RequestFactory
 from peers.valkey import ValkeyServer
 from redis import Redis
 from servicekit.rest.problems import Unavailable
-from tinykraft_cluster.look import NoAnswer
+from tinykraft_cluster.snapshots import NoResponse
 from tinykraft_cluster.values import Broker, Cluster
 from waiting import TIMEOUT_SECONDS, wait_until
 
@@ -61,9 +61,9 @@ class FakeWatch:
     async def overview(self) -> Cluster:
         return cluster()
 
-    async def look(self) -> Cluster:
+    async def snapshot(self) -> Cluster:
         if not FakeWatch.answers:
-            raise NoAnswer("silence")
+            raise NoResponse("silence")
         FakeWatch.looks += 1
         return cluster(FakeWatch.looks)
 

@@ -9,7 +9,7 @@ from board_web.live import presence
 from board_web.live.feed import Feed
 from peers.valkey import ValkeyServer
 from redis import Redis
-from tinykraft_cluster.look import NoAnswer
+from tinykraft_cluster.snapshots import NoResponse
 from waiting import wait_until
 
 
@@ -20,7 +20,7 @@ class SilentWatch:
 
     async def overview(self) -> None:
         self.asked += 1
-        raise NoAnswer("silence")
+        raise NoResponse("silence")
 
 
 def test_an_open_page_is_known_to_the_sampler(server: ValkeyServer, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:

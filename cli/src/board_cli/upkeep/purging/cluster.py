@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections.abc import Collection, Mapping
 
-from tinykraft_cluster.look import NoAnswer, look
+from tinykraft_cluster.snapshots import NoResponse, take_snapshot
 from tinykraft_cluster.values import Cluster, Partition, TopicPartition
 
 from board_cli.clients.groups import ANSWER_SECONDS, group_positions
@@ -24,10 +24,10 @@ def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartiti
     deadline, security = time.monotonic() + IN_SYNC_SECONDS, kafka_clients.security(bootstrap_servers)
     while True:
         try:
-            cluster = asyncio.run(look(bootstrap_servers, ANSWER_SECONDS, with_seconds=False, security=security))
+            cluster = asyncio.run(take_snapshot(bootstrap_servers, ANSWER_SECONDS, with_seconds=False, security=security))
             partitions = {key: one for key, one in cluster.partitions.items() if one.topic in topics}
             problem = _problem(cluster, partitions.values(), topics)
-        except NoAnswer as error:
+        except NoResponse as error:
             problem = f"no broker answers: {error}"
         if not problem:
             return {key: range(one.log_start or 0, one.log_end or 0) for key, one in partitions.items()}

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Iterable
 from typing import TypeVar
 
 from servicekit.runtime.kafka_config import client_file
-from tinykraft_cluster.conversation import NoAnswer, Question, ask_once
+from tinykraft_cluster.conversation import NoResponse, Query, ask_once
 from tinykraft_cluster.values import Cluster, Partition
 from tinykraft_wire.client.client_file import ClientFileError
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
@@ -29,12 +29,12 @@ def security() -> ClientSecurity:
         return PLAINTEXT
 
 
-def ask_leader(cluster: Cluster, partition: Partition, question: Question[T]) -> T | None:
+def ask_leader(cluster: Cluster, partition: Partition, question: Query[T]) -> T | None:
     """None when the partition has no leader, or that does not answer."""
     return None if partition.leader is None else ask_each(cluster, [(partition.leader, question)])[0]
 
 
-def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Question[T]]]) -> list[T | None]:
+def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Query[T]]]) -> list[T | None]:
     """Each question goes to the broker with this id, all at the same time; None where there is no answer."""
 
     async def ask_all() -> list[T | None]:
@@ -43,7 +43,7 @@ def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Question[T]]]) -> 
     return asyncio.run(ask_all())
 
 
-async def _maybe(cluster: Cluster, node_id: int, request: Question[T]) -> T | None:
+async def _maybe(cluster: Cluster, node_id: int, request: Query[T]) -> T | None:
     broker = cluster.brokers.get(node_id)
     # One that hung in the last look would cost the page its patience again.
     if broker is None or broker.hangs:
@@ -51,6 +51,6 @@ async def _maybe(cluster: Cluster, node_id: int, request: Question[T]) -> T | No
     asked: Awaitable[T] = ask_once((broker.host, broker.port), request, TIMEOUT_SECONDS, security())
     try:
         return await asked
-    except NoAnswer as error:
+    except NoResponse as error:
         log.warning("a part of the page is missing: %s", error)
         return None

@@ -14,7 +14,7 @@ from contextlib import suppress
 import uvloop
 from django.conf import settings
 from redis import Redis, RedisError
-from tinykraft_cluster.look import NoAnswer, Watch
+from tinykraft_cluster.snapshots import NoResponse, Watch
 from tinykraft_cluster.values import Cluster
 
 from board_web.console import snapshot_store
@@ -70,7 +70,7 @@ class Sampler:
         if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
             return snapshot_store.sleep(self._valkey, IDLE_SECONDS, None)
         brokers, self._asked_at = {}, time.monotonic()
-        with suppress(NoAnswer):
+        with suppress(NoResponse):
             brokers = {str(node_id): not broker.fenced for node_id, broker in (await watch.overview()).brokers.items()}
         return snapshot_store.sleep(self._valkey, IDLE_SECONDS, brokers)
 
@@ -78,8 +78,8 @@ class Sampler:
         """Whether somebody wants another one."""
         began, cluster, hangs = time.monotonic(), None, False
         try:
-            cluster = await watch.look()
-        except NoAnswer as error:
+            cluster = await watch.snapshot()
+        except NoResponse as error:
             hangs = error.hangs
         if self._last is None:
             self._last = self._earlier()

@@ -1,14 +1,15 @@
-"""Looks at a whole cluster: asks every broker by itself, all at the same time, and puts the answers together.
+"""Takes snapshots of a whole cluster, by querying all brokers concurrently and combining their responses.
 
-`look` looks once, `Watch` again and again: its connections stay open, questions go out together, and what has not changed is not
-decoded again. A broker that does not answer within ANSWER_SECONDS is shown as such, and leaves a gap where only it knows
-something. A watch does not wait for it: until then the last answer counts.
+`take_snapshot` takes one snapshot. A `Watch` takes many: it keeps its connections open, pipelines its requests, and does not
+decode a response that has not changed. A broker that does not respond within the timeout is marked in the snapshot, and the
+values that only this broker knows are None.
 
-A cluster without `__transaction_state` is asked nothing about transactions. In another one, the last stable offsets are asked for
-when a log has grown or is held back, and a coordinator's transactions when its log has grown or one is open.
+A cluster without the topic `__transaction_state` gets no requests about transactions. Otherwise the last stable offsets are
+requested when a log has grown or has an open transaction, and a coordinator's transactions when its log has grown or one of them
+is open.
 
-The lag in seconds is the age of the first uncommitted record, read from the partition's leader. Ends that are remembered from
-earlier looks would cost no request, but a first look would have none, and a console that was restarted would show too little.
+The lag in seconds is the age of the first uncommitted record, which is fetched from the partition's leader. Estimating it from
+earlier log ends would save that request, but the first snapshot of a process would then have no estimate.
 """
 
 import asyncio
@@ -25,46 +26,59 @@ from typing import Any, Self
 from tinykraft_wire.client.security import PLAINTEXT, ClientSecurity
 from tinykraft_wire.protocol.errors import KafkaError
 
-from tinykraft_cluster import picture, questions
+from tinykraft_cluster import picture, queries
+from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.connection import Connection
-from tinykraft_cluster.conversation import Address, Conversation, Newest, NoAnswer, Question
-from tinykraft_cluster.memory import Memory
+from tinykraft_cluster.conversation import Address, Conversation, Newest, NoResponse, Query
 from tinykraft_cluster.picture import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Report
-from tinykraft_cluster.questions import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview
+from tinykraft_cluster.queries import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview
 from tinykraft_cluster.record_times import Place, record_times
 from tinykraft_cluster.skips import Skips
 from tinykraft_cluster.transactions import NONE_OPEN, Opened, open_transactions
 from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Partition, Quorum, TopicPartition
 
-__all__ = ["ANSWER_SECONDS", "OFFSETS_TOPIC", "TRANSACTIONS_TOPIC", "NoAnswer", "Watch", "address_of", "look"]
+__all__ = [
+    "OFFSETS_TOPIC",
+    "RESPONSE_TIMEOUT_SECONDS",
+    "TRANSACTIONS_TOPIC",
+    "NoResponse",
+    "Watch",
+    "address_of",
+    "take_snapshot",
+]
 
 # What is shown of a broker that hangs is as old as this.
-ANSWER_SECONDS = 1.0
+RESPONSE_TIMEOUT_SECONDS = 1.0
 # How long a look waits for a broker that has answered before, and how long for the one that describes the cluster.
-PATIENCE_SECONDS, GUIDE_SECONDS = 0.15, 0.25
+SOFT_TIMEOUT_SECONDS, GUIDE_SECONDS = 0.15, 0.25
 RECENT_SECONDS = 3.0
 # The starts of logs and a healthy quorum seldom change. They are asked for this often, and whenever the metadata is new.
 SELDOM_SECONDS = 3.0
 NO_AGES: dict[Place, float] = {}
 
 
-async def look(
+async def take_snapshot(
     bootstrap_servers: str,
-    answer_seconds: float = ANSWER_SECONDS,
+    answer_seconds: float = RESPONSE_TIMEOUT_SECONDS,
     *,
     with_seconds: bool = True,
     security: ClientSecurity = PLAINTEXT,
 ) -> Cluster:
-    """`bootstrap_servers` are host:port, separated by commas. NoAnswer when none answers, ValueError for a malformed one.
+    """Connect to a cluster, take one snapshot, and disconnect.
 
-    `with_seconds`: whether positions get their `seconds_behind`, for which records have to be read.
-    `security`: TLS and the login, e.g. `ClientSecurity.from_file("client.properties")`.
+    - `bootstrap_servers`: one or more addresses of the form `host:port`, separated by commas.
+    - `answer_seconds`: the timeout for each query to a broker, including the time to connect.
+    - `with_seconds`: whether to fill in `Position.seconds_behind`, which requires fetching records.
+    - `security`: the settings for TLS and SASL, e.g. `ClientSecurity.from_file("client.properties")`.
+
+    Raises NoResponse if no broker responds, and ValueError if an address is malformed.
     """
     async with Watch(bootstrap_servers, answer_seconds, with_seconds=with_seconds, security=security) as watch:
-        return await watch.look()
+        return await watch.snapshot()
 
 
 def address_of(text: str) -> Address:
+    """Parse `host:port` or `[IPv6 address]:port` into host and port. Raises ValueError if the text is malformed."""
     host, _, port = text.strip().rpartition(":")
     if not host or not (port.isascii() and port.isdigit()) or not 0 < int(port) < 65536:
         raise ValueError(f"bootstrap server {text.strip()!r} is not of the form host:port, e.g. localhost:9092")
@@ -72,22 +86,26 @@ def address_of(text: str) -> Address:
 
 
 class Watch:
-    """See the module; a context manager, with the arguments of `look`.
+    """Takes repeated snapshots of one cluster over connections that stay open.
 
-    `disturbed` is set when a broker ends its connection, so that the next look need not wait for its time.
+    Use it as an asynchronous context manager, which closes the connections on exit. It takes the same arguments as
+    `take_snapshot`.
+
+    `disturbed` is an `asyncio.Event` that is set when a broker closes its connection, and cleared when the next snapshot begins.
+    Wait for it between two snapshots to notice a dead broker before the polling interval is over.
     """
 
     def __init__(
         self,
         bootstrap_servers: str,
-        answer_seconds: float = ANSWER_SECONDS,
+        answer_seconds: float = RESPONSE_TIMEOUT_SECONDS,
         *,
         with_seconds: bool = True,
         security: ClientSecurity = PLAINTEXT,
     ) -> None:
         self.disturbed = asyncio.Event()
         self._bootstrap = [address_of(one) for one in bootstrap_servers.split(",")]
-        self._answer_seconds = answer_seconds
+        self._timeout_seconds = answer_seconds
         self._with_seconds = with_seconds
         self._security = security
         self._conversations: dict[Address, Conversation] = {}
@@ -101,72 +119,77 @@ class Watch:
         self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
         self._written: dict[Place, int | None] = {}
         self._skips = Skips()
-        self._memory = Memory()
-        self._looked_at = -math.inf
+        self._cache = IdentityCache()
+        self._snapshot_at = -math.inf
         # When everything was last asked for, and the metadata of that time.
         self._asked_all_at = -math.inf
         self._asked_all_of: Overview | None = None
-        self._patience: float | None = None
+        self._soft_timeout: float | None = None
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        questions_asked: tuple[Newest[Any], ...] = (self._quorum, *self._reports.values(), *self._times.values())
-        for one in questions_asked:
+        running: tuple[Newest[Any], ...] = (self._quorum, *self._reports.values(), *self._times.values())
+        for one in running:
             one.close()
         self._skips.close()
         for conversation in (*self._conversations.values(), self._quorum_guide):
             if conversation is not None:
                 conversation.close()
 
-    async def look(self) -> Cluster:
-        """NoAnswer when no broker answers."""
+    async def snapshot(self) -> Cluster:
+        """Return the present state of the cluster. Raises NoResponse if no broker responds.
+
+        The first call waits for every broker, up to the timeout. A call within `RECENT_SECONDS` of the previous one waits only
+        `SOFT_TIMEOUT_SECONDS` for each round of requests, and uses the last response of a slower broker until its request times
+        out.
+        """
         # Without a recent look the last answers say nothing about the present.
-        is_recent = time.monotonic() - self._looked_at <= RECENT_SECONDS
-        self._patience = PATIENCE_SECONDS if is_recent else None
+        is_recent = time.monotonic() - self._snapshot_at <= RECENT_SECONDS
+        self._soft_timeout = SOFT_TIMEOUT_SECONDS if is_recent else None
         seen = await self.overview()
         reports = await self._ask_each(seen)
-        partitions = self._memory.of(picture.with_offsets, seen, *reports)
-        behind = self._memory.of(picture.next_records, partitions, *reports)
+        partitions = self._cache.of(picture.with_offsets, seen, *reports)
+        behind = self._cache.of(picture.next_records, partitions, *reports)
         if picture.knows_transactions(seen):
             await self._wait(self._skips.ask(behind, partitions, lambda node_id: self._to(seen.brokers[node_id])))
         skips = self._skips.known()
         ages = await self._ages(seen, partitions, behind, skips) if behind and self._with_seconds else NO_AGES
-        groups = self._memory.of(picture.with_groups, partitions, ages, *reports)
-        self._looked_at = time.monotonic()
-        answered = {report.node_id for report in reports}
+        groups = self._cache.of(picture.with_groups, partitions, ages, *reports)
+        self._snapshot_at = time.monotonic()
+        responded = {report.node_id for report in reports}
         return Cluster(
             seen.cluster_id,
             {
-                node_id: replace(broker, answers=node_id in answered, hangs=self._reports[node_id].hangs)
+                node_id: replace(broker, answers=node_id in responded, hangs=self._reports[node_id].hangs)
                 for node_id, broker in sorted(seen.brokers.items())
             },
-            self._quorum.answer,
+            self._quorum.result,
             partitions,
             picture.with_skips(groups, partitions, skips) if skips else groups,
-            self._memory.of(picture.has_all_groups, partitions, *reports),
-            self._memory.of(picture.with_transactions, partitions, *reports),
-            self._memory.of(picture.has_all_transactions, partitions, *reports),
-            self._memory.of(picture.with_share_groups, partitions, *reports),
+            self._cache.of(picture.has_all_groups, partitions, *reports),
+            self._cache.of(picture.with_transactions, partitions, *reports),
+            self._cache.of(picture.has_all_transactions, partitions, *reports),
+            self._cache.of(picture.with_share_groups, partitions, *reports),
         )
 
     # Asking.
 
     async def overview(self) -> Overview:
-        """What every broker knows, without the rest of a look. NoAnswer."""
+        """Return only the brokers and partitions, without offsets or groups. Raises NoResponse if no broker responds."""
         self.disturbed.clear()
         if self._guide is not None:
-            with contextlib.suppress(NoAnswer, TimeoutError):
+            with contextlib.suppress(NoResponse, TimeoutError):
                 async with asyncio.timeout(GUIDE_SECONDS):
-                    return await self._guide.ask(questions.overview)
+                    return await self._guide.ask(queries.overview)
         return await self._first_overview()
 
     async def _first_overview(self) -> Overview:
-        """All brokers are asked, and the first one that answers is the guide from now on."""
+        """Query all known brokers. The first one that responds is the guide: it gets the metadata requests from now on."""
         known = [self._conversation(address) for address in {*self._bootstrap, *self._conversations}]
-        asked = {asyncio.create_task(one.ask(questions.overview)): one for one in known}
-        failures: list[NoAnswer] = []
+        asked = {asyncio.create_task(one.ask(queries.overview)): one for one in known}
+        failures: list[NoResponse] = []
         left = set(asked)
         try:
             while left:
@@ -174,7 +197,7 @@ class Watch:
                 for task in done:
                     try:
                         seen = task.result()
-                    except NoAnswer as error:
+                    except NoResponse as error:
                         failures.append(error)
                     else:
                         self._guide = asked[task]
@@ -185,7 +208,7 @@ class Watch:
             # Also those that failed at the moment of the answer: asyncio logs a failure that nobody has read.
             await asyncio.gather(*asked, return_exceptions=True)
         self._guide = None
-        raise NoAnswer(
+        raise NoResponse(
             "; ".join(map(str, failures)),
             hangs=any(error.hangs for error in failures),
             refused=any(error.refused for error in failures),
@@ -193,7 +216,7 @@ class Watch:
 
     def _conversation(self, address: Address) -> Conversation:
         if address not in self._conversations:
-            self._conversations[address] = Conversation(address, self._answer_seconds, self.disturbed.set, self._security)
+            self._conversations[address] = Conversation(address, self._timeout_seconds, self.disturbed.set, self._security)
         return self._conversations[address]
 
     def _to(self, broker: Broker) -> Conversation:
@@ -215,27 +238,27 @@ class Watch:
             self._asked_all_at, self._asked_all_of = time.monotonic(), seen
         asked = []
         if asks_all or not self._is_healthy():
-            asked = self._quorum.ask(partial(self._about_quorum().ask, questions.quorum))
-        if self._patience is not None:
+            asked = self._quorum.ask(partial(self._about_quorum().ask, queries.quorum))
+        if self._soft_timeout is not None:
             # It comes with the others, or for the next look: nobody answers while there is no controller.
             asked = []
         for node_id, broker in seen.brokers.items():
             newest = self._reports[node_id]
-            led = self._memory.of(picture.led_by, node_id, seen)
-            question = _report(node_id, led, newest.answer, asks_all=asks_all, with_transactions=picture.knows_transactions(seen))
-            task = newest.ask(partial(self._to(broker).ask, question))
+            led = self._cache.of(picture.led_by, node_id, seen)
+            query = _report(node_id, led, newest.result, asks_all=asks_all, with_transactions=picture.knows_transactions(seen))
+            task = newest.ask(partial(self._to(broker).ask, query))
             # One that is known to hang is asked again, but only a first look waits for it.
-            if not newest.hangs or self._patience is None:
+            if not newest.hangs or self._soft_timeout is None:
                 asked += task
         await self._wait(asked)
-        answers = [self._reports[node_id].answer for node_id in sorted(seen.brokers)]
-        return [report for report in answers if report is not None]
+        results = [self._reports[node_id].result for node_id in sorted(seen.brokers)]
+        return [report for report in results if report is not None]
 
     def _is_healthy(self) -> bool:
         """Whether every broker answered the last time, and no voter was behind."""
-        quorum = self._quorum.answer
-        all_answered = all(one.answer is not None for one in self._reports.values())
-        return all_answered and quorum is not None and all(voter.lag <= METADATA_LAG_MAX for voter in quorum.voters)
+        quorum = self._quorum.result
+        all_responded = all(one.result is not None for one in self._reports.values())
+        return all_responded and quorum is not None and all(voter.lag <= METADATA_LAG_MAX for voter in quorum.voters)
 
     def _about_quorum(self) -> Conversation:
         """With the guide."""
@@ -243,13 +266,13 @@ class Watch:
         if self._quorum_guide is None or self._quorum_guide.address != self._guide.address:
             if self._quorum_guide is not None:
                 self._quorum_guide.close()
-            self._quorum_guide = Conversation(self._guide.address, self._answer_seconds, lambda: None, self._security)
+            self._quorum_guide = Conversation(self._guide.address, self._timeout_seconds, lambda: None, self._security)
         return self._quorum_guide
 
     async def _wait(self, asked: list["asyncio.Task[None]"]) -> None:
-        """A first look waits until all have answered or failed, later ones for PATIENCE_SECONDS."""
+        """A first look waits until all have answered or failed, later ones for SOFT_TIMEOUT_SECONDS."""
         if asked:
-            await asyncio.wait(asked, timeout=self._patience)
+            await asyncio.wait(asked, timeout=self._soft_timeout)
 
     async def _ages(
         self,
@@ -269,7 +292,7 @@ class Watch:
                 asked += self._times[leader].ask(partial(self._to(seen.brokers[leader]).ask, _times(new)))
         await self._wait(asked)
         for newest in self._times.values():
-            self._written |= newest.answer or {}
+            self._written |= newest.result or {}
         self._written = {
             place: self._written.get(place) for places in wanted.values() for place in places if place in self._written
         }
@@ -280,19 +303,19 @@ class Watch:
 
 def _report(
     node_id: int, led: tuple[TopicPartition, ...], last: Report | None, *, asks_all: bool, with_transactions: bool
-) -> Question[Report]:
+) -> Query[Report]:
     """Without `asks_all`, what can hardly have changed is taken from the last report."""
     known = None if asks_all else last
 
     async def log_starts(connection: Connection) -> Mapping[TopicPartition, int]:
         if known is not None and known.starts.keys() == set(led):
             return known.starts
-        return await questions.offsets(connection, led, EARLIEST)
+        return await queries.offsets(connection, led, EARLIEST)
 
     async def last_stable(connection: Connection, ends: Mapping[TopicPartition, int]) -> Mapping[TopicPartition, int] | None:
         if known is not None and known.stable == ends:
             return known.stable
-        return await questions.offsets(connection, led, LATEST, READ_COMMITTED)
+        return await queries.offsets(connection, led, LATEST, READ_COMMITTED)
 
     async def opened(connection: Connection, ends: Mapping[TopicPartition, int]) -> Opened:
         logs = [key for key in led if key[0] == TRANSACTIONS_TOPIC]
@@ -302,25 +325,25 @@ def _report(
     async def ask(connection: Connection) -> Report:
         starts, ends, (names, groups) = await asyncio.gather(
             log_starts(connection),
-            questions.offsets(connection, led, LATEST),
+            queries.offsets(connection, led, LATEST),
             _groups(connection, NO_NAMES if last is None else last.names),
         )
         # After the ends: a last stable offset from before them would seem to be held back in every log that grows.
         more = await asyncio.gather(last_stable(connection, ends), opened(connection, ends)) if with_transactions else ()
-        return connection.memory.of(Report, node_id, starts, ends, names, groups, *more)
+        return connection.cache.of(Report, node_id, starts, ends, names, groups, *more)
 
     return ask
 
 
 async def _groups(connection: Connection, expected: Names) -> tuple[Names, tuple[Coordinated, ...] | None]:
     try:
-        return await questions.groups(connection, expected)
+        return await queries.groups(connection, expected)
     except KafkaError:
         # The broker is loading them.
         return NO_NAMES, None
 
 
-def _times(places: list[Place]) -> Question[dict[Place, int | None]]:
+def _times(places: list[Place]) -> Query[dict[Place, int | None]]:
     async def ask(connection: Connection) -> dict[Place, int | None]:
         return await record_times(connection, places)
 

@@ -1,7 +1,7 @@
-"""Each question to one broker, and its answer as values.
+"""The queries that a snapshot sends to one broker, with their responses converted to values.
 
-One request covers all partitions or groups of a broker, never one alone. A partition that has moved to another leader is missing
-in the answer. KafkaError when a broker cannot answer as a whole, such as a coordinator that is loading its groups.
+One request covers all partitions or groups of a broker. A partition that has moved to another leader is missing from the result.
+A query raises KafkaError if the broker refuses the whole request, as a coordinator does while it loads its groups.
 """
 
 import asyncio
@@ -111,7 +111,7 @@ async def overview(connection: Connection) -> Overview:
         return await _described(connection)
     except RequestUnsupported:
         found = await connection.ask(MetadataRequest(topics=None), MetadataResponse, version_max=METADATA_VERSION)
-        return connection.memory.of(_from_metadata, found)
+        return connection.cache.of(_from_metadata, found)
 
 
 async def _described(connection: Connection) -> Overview:
@@ -125,7 +125,7 @@ async def _described(connection: Connection) -> Overview:
     while page.next_cursor is not None:
         page = await connection.ask(DescribeTopicPartitionsRequest(cursor=page.next_cursor), DescribeTopicPartitionsResponse)
         pages.append(page)
-    return connection.memory.of(_from_descriptions, found, *pages)
+    return connection.cache.of(_from_descriptions, found, *pages)
 
 
 def _from_descriptions(found: DescribeClusterResponse, *pages: DescribeTopicPartitionsResponse) -> Overview:
@@ -190,8 +190,8 @@ async def offsets(
     """
     if not partitions:
         return {}
-    request = connection.memory.of(_offsets_request, partitions, timestamp, isolation)
-    return connection.memory.of(_offsets, await connection.ask(request, ListOffsetsResponse))
+    request = connection.cache.of(_offsets_request, partitions, timestamp, isolation)
+    return connection.cache.of(_offsets, await connection.ask(request, ListOffsetsResponse))
 
 
 def _offsets_request(partitions: Sequence[TopicPartition], timestamp: int, isolation: int) -> ListOffsetsRequest:
@@ -218,10 +218,10 @@ async def groups(connection: Connection, expected: Names = NO_NAMES) -> tuple[Na
     """
     listed, *about = await asyncio.gather(connection.ask(LIST_GROUPS, ListGroupsResponse), *_about(connection, expected))
     _check(listed.error_code)
-    names = connection.memory.of(_names, listed)
+    names = connection.cache.of(_names, listed)
     if names != expected:
         about = await asyncio.gather(*_about(connection, names))
-    return names, connection.memory.of(_coordinated, listed, *about) if about else ()
+    return names, connection.cache.of(_coordinated, listed, *about) if about else ()
 
 
 def _names(listed: ListGroupsResponse) -> Names:
@@ -246,14 +246,14 @@ def _about(connection: Connection, names: Names) -> list[Awaitable[Any]]:
     """Positions, then the members of each type."""
     asked: list[Awaitable[Any]] = []
     if names.all:
-        request: Request = connection.memory.of(_positions_request, names.all)
+        request: Request = connection.cache.of(_positions_request, names.all)
         asked.append(connection.ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION))
     if names.classic:
-        asked.append(connection.ask(connection.memory.of(_members_request, names.classic), DescribeGroupsResponse))
+        asked.append(connection.ask(connection.cache.of(_members_request, names.classic), DescribeGroupsResponse))
     if names.consumer:
-        asked.append(connection.ask(connection.memory.of(_consumers_request, names.consumer), ConsumerGroupDescribeResponse))
+        asked.append(connection.ask(connection.cache.of(_consumers_request, names.consumer), ConsumerGroupDescribeResponse))
     if names.share:
-        asked.append(connection.ask(connection.memory.of(_sharers_request, names.share), ShareGroupDescribeResponse))
+        asked.append(connection.ask(connection.cache.of(_sharers_request, names.share), ShareGroupDescribeResponse))
     return asked
 
 
@@ -273,15 +273,15 @@ def _sharers_request(names: Iterable[str]) -> ShareGroupDescribeRequest:
     return ShareGroupDescribeRequest(group_ids=list(names))
 
 
-def _coordinated(listed: ListGroupsResponse, *answers: OffsetFetchResponse | Descriptions) -> tuple[Coordinated, ...]:
+def _coordinated(listed: ListGroupsResponse, *responses: OffsetFetchResponse | Descriptions) -> tuple[Coordinated, ...]:
     # The state belongs to the members, and may have changed since the list was made.
     found = {one.group_id: one for one in _listed(listed)}
     committed: dict[str, dict[TopicPartition, int]] = {}
-    for answer in answers:
-        if isinstance(answer, OffsetFetchResponse):
-            committed = _committed(answer)
+    for response in responses:
+        if isinstance(response, OffsetFetchResponse):
+            committed = _committed(response)
         else:
-            found |= {group_id: replace(found[group_id], **told) for group_id, told in _described_groups(answer)}
+            found |= {group_id: replace(found[group_id], **told) for group_id, told in _described_groups(response)}
     return tuple(
         replace(one, committed=committed.get(name, {})) for name, one in found.items() if name in committed or one.type == SHARE
     )

@@ -3,8 +3,8 @@
 import asyncio
 from typing import Any
 
-from tinykraft_cluster import questions
-from tinykraft_cluster.memory import Memory
+from tinykraft_cluster import queries
+from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.record_times import record_times
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Request, Response
@@ -19,9 +19,9 @@ PARTITION = "orders", 0
 class FakeConnection:
     """A broker that gives these answers, each to its question."""
 
-    def __init__(self, *answers: Response) -> None:
-        self.memory = Memory()
-        self._answers = {type(one): one for one in answers}
+    def __init__(self, *responses: Response) -> None:
+        self.cache = IdentityCache()
+        self._answers = {type(one): one for one in responses}
 
     async def ask(self, request: Request, response: type[Response], *, version_max: int | None = None) -> Response:
         return self._answers[response]
@@ -34,13 +34,13 @@ def test_a_group_has_the_state_that_belongs_to_its_members() -> None:
         OffsetFetchResponse(groups=[OffsetFetchResponseGroup(group_id="readers")]),
         DescribeGroupsResponse(groups=[DescribedGroup(group_id="readers", group_state="PreparingRebalance")]),
     )
-    _, (group,) = asyncio.run(questions.groups(connection))
+    _, (group,) = asyncio.run(queries.groups(connection))
     assert group.state == "PreparingRebalance"
 
 
 def test_an_error_that_passes_is_no_record_that_cannot_be_read() -> None:
-    def read(**answer: Any) -> dict[Any, int | None]:
-        topic = FetchableTopicResponse(topic="orders", partitions=[PartitionData(partition_index=0, **answer)])
+    def read(**response: Any) -> dict[Any, int | None]:
+        topic = FetchableTopicResponse(topic="orders", partitions=[PartitionData(partition_index=0, **response)])
         connection: Any = FakeConnection(FetchResponse(responses=[topic]))
         return asyncio.run(record_times(connection, [(PARTITION, 5)]))
 

@@ -13,8 +13,8 @@ from tinykraft.testing import Cluster as Brokers
 from tinykraft_cluster.changes import BrokerStarted, BrokerStopped, changes
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Conversation
-from tinykraft_cluster.look import ANSWER_SECONDS, NoAnswer, Watch, address_of, look
 from tinykraft_cluster.record_times import PARTITION_BYTES
+from tinykraft_cluster.snapshots import RESPONSE_TIMEOUT_SECONDS, NoResponse, Watch, address_of, take_snapshot
 from tinykraft_cluster.values import Cluster
 from tinykraft_wire.client.exchange import RequestUnsupported
 from tinykraft_wire.protocol.message import Request, Response
@@ -24,8 +24,8 @@ from waiting import TIMEOUT_SECONDS, wait_until
 HOUR_MS = 3_600_000
 
 
-def looked(bootstrap_servers: str, answer_seconds: float = TIMEOUT_SECONDS) -> Cluster:
-    return asyncio.run(look(bootstrap_servers, answer_seconds))
+def snapshot_of(bootstrap_servers: str, answer_seconds: float = TIMEOUT_SECONDS) -> Cluster:
+    return asyncio.run(take_snapshot(bootstrap_servers, answer_seconds))
 
 
 def produce(broker: BrokerProcess, topic: str, partition: int, *ages_ms: int, value: bytes = b"x") -> None:
@@ -49,7 +49,7 @@ def test_a_group_has_its_lag_in_records_and_seconds(
     consumer.subscribe([topic])
     wait_until(lambda: consumer.poll(0.1) is None and len(consumer.assignment()) == 3, "an assignment")
     consumer.commit(offsets=[TopicPartition(topic, 0, 1), TopicPartition(topic, 1, 1)], asynchronous=False)
-    found = looked(kafka_broker.bootstrap_servers)
+    found = snapshot_of(kafka_broker.bootstrap_servers)
     group = found.groups[f"{topic}-readers"]
     (member,) = group.members
     assert (group.state, member.client_id, member.host, found.groups_complete) == ("Stable", "reader", "/127.0.0.1", True)
@@ -78,7 +78,7 @@ def test_several_groups_and_large_batches_have_their_seconds(
         consumer = Consumer({"bootstrap.servers": kafka_broker.bootstrap_servers, "group.id": f"{topic}-{offset}"})
         consumer.commit(offsets=[TopicPartition(topic, index, offset) for index in range(2)], asynchronous=False)
         consumer.close()
-    groups = looked(kafka_broker.bootstrap_servers).groups
+    groups = snapshot_of(kafka_broker.bootstrap_servers).groups
     behind = [one.seconds_behind for offset in range(2) for one in groups[f"{topic}-{offset}"].positions]
     assert behind == [pytest.approx(hours * 3600, abs=TIMEOUT_SECONDS) for hours in (2, 2, 1, 1)]
 
@@ -104,7 +104,7 @@ def test_many_partitions_and_groups_take_as_few_requests_as_one(
         consumer = Consumer({"bootstrap.servers": kafka_broker.bootstrap_servers, "group.id": f"{topic}-{number}"})
         consumer.commit(offsets=[TopicPartition(topic, index, 0) for index in range(100)], asynchronous=False)
         consumer.close()
-    found = looked(kafka_broker.bootstrap_servers)
+    found = snapshot_of(kafka_broker.bootstrap_servers)
     positions = [one for group in found.groups.values() for one in group.positions if one.topic == topic]
     assert len(positions) == 2000
     assert all(one.lag == 1 and one.seconds_behind is not None for one in positions)
@@ -128,30 +128,30 @@ def test_many_partitions_and_groups_take_as_few_requests_as_one(
 @pytest.mark.full
 def test_a_broker_that_hangs_hides_no_other(kafka_cluster: Brokers, leads: bool) -> None:
     """Also when the others ask it for the quorum."""
-    before = looked(kafka_cluster.bootstrap_servers)
+    before = snapshot_of(kafka_cluster.bootstrap_servers)
     assert before.alive == (1, 2, 3)
     assert before.quorum is not None
     assert before.controller == kafka_cluster.controller_id()
     assert [voter.node_id for voter in before.quorum.voters] == [1, 2, 3]
     hanging = next(one for one in kafka_cluster.ids if (one == before.controller) is leads)
     kafka_cluster.pause(hanging)
-    others, looks = tuple(one for one in before.alive if one != hanging), [before]
+    others, taken = tuple(one for one in before.alive if one != hanging), [before]
 
     def shows_the_others() -> bool:
         # On a busy machine another one may be late as well.
-        looks.append(looked(kafka_cluster.bootstrap_servers, ANSWER_SECONDS))
-        return looks[-1].alive == others
+        taken.append(snapshot_of(kafka_cluster.bootstrap_servers, RESPONSE_TIMEOUT_SECONDS))
+        return taken[-1].alive == others
 
     wait_until(shows_the_others, "the others alone")
-    hung = looks[-1]
+    hung = taken[-1]
     assert BrokerStopped(hanging) in changes(before, hung)
     kafka_cluster.resume(hanging)
-    wait_until(lambda: looked(kafka_cluster.bootstrap_servers).alive == (1, 2, 3), "all brokers")
-    assert BrokerStarted(hanging) in changes(hung, looked(kafka_cluster.bootstrap_servers))
+    wait_until(lambda: snapshot_of(kafka_cluster.bootstrap_servers).alive == (1, 2, 3), "all brokers")
+    assert BrokerStarted(hanging) in changes(hung, snapshot_of(kafka_cluster.bootstrap_servers))
 
 
 def test_an_older_kafka_is_asked_for_its_metadata(kafka_cluster: Brokers, monkeypatch: pytest.MonkeyPatch) -> None:
-    whole, ask = looked(kafka_cluster.bootstrap_servers), Connection.ask
+    whole, ask = snapshot_of(kafka_cluster.bootstrap_servers), Connection.ask
 
     async def refused(
         self: Connection, request: Request, response: type[Response], *, version_max: int | None = None
@@ -161,13 +161,13 @@ def test_an_older_kafka_is_asked_for_its_metadata(kafka_cluster: Brokers, monkey
         return await ask(self, request, response, version_max=version_max)
 
     monkeypatch.setattr(Connection, "ask", refused)
-    found = looked(kafka_cluster.bootstrap_servers)
+    found = snapshot_of(kafka_cluster.bootstrap_servers)
     assert (found.cluster_id, found.brokers, found.partitions) == (whole.cluster_id, whole.brokers, whole.partitions)
 
 
 def test_nobody_answers() -> None:
-    with pytest.raises(NoAnswer, match=r"127\.0\.0\.1:1 does not answer"):
-        looked("127.0.0.1:1")
+    with pytest.raises(NoResponse, match=r"127\.0\.0\.1:1 does not answer"):
+        snapshot_of("127.0.0.1:1")
 
 
 @pytest.mark.parametrize("text", ["localhost", ":9092", "localhost:port", "localhost:0"])
@@ -180,9 +180,9 @@ def test_a_malformed_address_is_named(text: str) -> None:
 def test_brokers_that_fail_as_another_answers_log_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     complaints: list[object] = []
 
-    async def ask(conversation: Conversation, question: object) -> None:
+    async def ask(conversation: Conversation, query: object) -> None:
         if conversation.address[1] % 2:
-            raise NoAnswer("its name is not known")
+            raise NoResponse("its name is not known")
 
     async def watch() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda _loop, context: complaints.append(context))
