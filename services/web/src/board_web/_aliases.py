@@ -74,6 +74,7 @@ ALIASES = {
     "board_web.console.templatetags.console:REMEMBERED": "board_web.console.templatetags.console:CACHE_ENTRIES",
     "board_web.console.templatetags.live:REMEMBERED_MAX": "board_web.console.templatetags.live:CACHE_ENTRIES",
     "board_web.console.templatetags.live:RememberedNode": "board_web.console.templatetags.live:MemoizedNode",
+    "board_web.console.templatetags.live:remembered": "board_web.console.templatetags.live:memoized",
     "board_web.counting.reading:REST_SECONDS": "board_web.counting.reading:BACKOFF_SECONDS",
     "board_web.counting.valkey:NEWS": "board_web.counting.valkey:UPDATES_CHANNEL",
     "board_web.counting.valkey:tell": "board_web.counting.valkey:publish_counts",

@@ -39,7 +39,7 @@ def show_all(request: HttpRequest) -> HttpResponse:
     counts = letters.counts(snapshot.cluster)
     every = (*snapshot.cluster.groups.items(), *snapshot.cluster.share_groups.items())
     groups = [Summary(one, counts.get(name, 0)) for name, one in every if wanted.lower() in name.lower()]
-    context = {"look": snapshot, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
+    context = {"snapshot": snapshot, "groups": groups, "wanted": wanted, "is_missing": bool(wanted) and not groups}
     return render(request, "console/groups.html", context)
 
 
@@ -54,11 +54,11 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
         raise Http404
     if found.type == SHARE:
         members = sorted(found.members, key=lambda one: one.member_id)[:ROWS_MAX]
-        shared = {"look": snapshot, "group": found, "members": members, "left_out": len(found.members) - len(members)}
+        shared = {"snapshot": snapshot, "group": found, "members": members, "left_out": len(found.members) - len(members)}
         return render(request, "console/share_group.html", shared)
     shown = sorted(found.positions, key=lambda one: -(one.lag or 0))[:ROWS_MAX]
     context = {
-        "look": snapshot,
+        "snapshot": snapshot,
         "group": found,
         "positions": sorted(shown, key=lambda one: (one.topic, one.partition)),
         "left_out": len(found.positions) - len(shown),
@@ -73,5 +73,5 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
 @readable
 def show_quorum(request: HttpRequest) -> HttpResponse:
     snapshot = snapshots.shown(request)
-    context = {"look": snapshot, "quorum": snapshot.cluster.quorum, "elections": descriptions.elections(snapshot)}
+    context = {"snapshot": snapshot, "quorum": snapshot.cluster.quorum, "elections": descriptions.elections(snapshot)}
     return render(request, "console/quorum.html", context)

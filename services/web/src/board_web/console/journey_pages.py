@@ -65,7 +65,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         began_ms = _ms(created["created_at"]) - SKEW_MS
         found = ask_leader(present.cluster, partition, lambda connection: _find(connection, partition, article_id, began_ms))
     context = {
-        "look": snapshot,
+        "snapshot": snapshot,
         "article": article,
         "partition": partition,
         "record": found[0] if found else None,

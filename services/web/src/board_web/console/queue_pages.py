@@ -11,5 +11,5 @@ from board_web.console.access import readable
 def show(request: HttpRequest) -> HttpResponse:
     snapshot = snapshots.shown(request)
     rows = queues.counted(snapshot.cluster)
-    context = {"look": snapshot, "rows": rows, "is_incomplete": any(row.counts is None for row in rows)}
+    context = {"snapshot": snapshot, "rows": rows, "is_incomplete": any(row.counts is None for row in rows)}
     return render(request, "console/queues.html", context)

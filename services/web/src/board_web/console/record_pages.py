@@ -43,7 +43,7 @@ def show(request: HttpRequest, topic: str, partition: int) -> HttpResponse:
     wanted = Wanted() if is_live else _wanted(request)
     read = ask_leader(snapshot.cluster, found, lambda connection: _read(connection, (topic, partition), wanted))
     context = {
-        "look": snapshot,
+        "snapshot": snapshot,
         "topic": topic,
         "partition": found,
         "neighbours": _neighbours(snapshot.cluster, found),

@@ -52,7 +52,7 @@ def show_all(request: HttpRequest) -> HttpResponse:
     """`?topic=` shows those whose names contain it."""
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = [one for one in topics_of(snapshot.cluster) if wanted.lower() in one.name.lower()]
-    context = {"look": snapshot, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
+    context = {"snapshot": snapshot, "topics": topics, "wanted": wanted, "is_missing": bool(wanted) and not topics}
     return render(request, "console/topics.html", context)
 
 
@@ -67,7 +67,7 @@ def show(request: HttpRequest, topic: str) -> HttpResponse:
     is_large = len(found.partitions) > ROWS_MAX
     shown = sorted(found.partitions, key=lambda one: (is_large and one.in_sync, one.index))[:ROWS_MAX]
     context = {
-        "look": snapshot,
+        "snapshot": snapshot,
         "topic": found,
         "rows": [(one, sizes.get(one.index)) for one in shown],
         "left_out": len(found.partitions) - len(shown),

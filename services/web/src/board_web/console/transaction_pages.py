@@ -46,7 +46,7 @@ def show(request: HttpRequest) -> HttpResponse:
     oldest = sorted(cluster.transactions.values(), key=lambda one: one.began_ms or snapshot.seen_ms)[:ROWS_MAX]
     held = sorted((one for one in cluster.partitions.values() if one.held_back), key=lambda one: -one.held_back)
     context = {
-        "look": snapshot,
+        "snapshot": snapshot,
         "rows": [Row(one, snapshot.seen_ms) for one in oldest],
         "left_out": len(cluster.transactions) - len(oldest),
         "held": sorted(held[:ROWS_MAX], key=lambda one: (one.topic, one.index)),

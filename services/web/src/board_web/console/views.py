@@ -14,7 +14,7 @@ def show_map(request: HttpRequest) -> HttpResponse:
     snapshot, wanted = snapshots.shown(request), request.GET.get("topic", "").strip()
     topics = maps.matching(snapshot.cluster, wanted) if wanted else ()
     context = {
-        "look": snapshot,
+        "snapshot": snapshot,
         "wanted": wanted,
         "topics": topics,
         "is_missing": bool(wanted) and not any(topic in topics for topic, _ in snapshot.cluster.partitions),

@@ -1,6 +1,6 @@
-"""What pages show of the cluster: `cluster_map`, the table of partitions and brokers, `lag_line`, and the time of a look.
+"""What pages show of the cluster: `cluster_map`, the table of partitions and brokers, `lag_line`, and a snapshot's time.
 
-The rows of the map are written here: their numbers change with every look, and as a template they cost a third of the page.
+The rows of the map are written here: they change with every snapshot, and as a template they cost a third of the page.
 """
 
 from collections.abc import Collection
@@ -69,7 +69,7 @@ def time_steps(context: template.Context, look: Snapshot) -> dict[str, Any]:
 
     return {
         "request": context["request"],
-        "look": look,
+        "snapshot": look,
         "is_past": is_past,
         "time": _time(look.at_ms),
         "seen": _time(look.seen_ms),
@@ -82,13 +82,13 @@ def time_steps(context: template.Context, look: Snapshot) -> dict[str, Any]:
 @register.inclusion_tag("console/_moment.html", takes_context=True)
 def time_shown(context: template.Context, look: Snapshot) -> dict[str, Any]:
     """Whether the page shows the present, for one without a past."""
-    return {"request": context["request"], "look": look, "seen": _time(look.seen_ms)}
+    return {"request": context["request"], "snapshot": look, "seen": _time(look.seen_ms)}
 
 
 @register.inclusion_tag("console/_old.html")
 def time_if_old(look: Snapshot) -> dict[str, Any]:
     """A warning when this is not the present, for a page that does not follow the cluster."""
-    return {"look": look, "seen": _time(look.seen_ms), "trouble": "" if look.cluster.alive else trouble(look)}
+    return {"snapshot": look, "seen": _time(look.seen_ms), "trouble": "" if look.cluster.alive else trouble(look)}
 
 
 def _time(at_ms: int) -> SafeString:
@@ -115,7 +115,7 @@ def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, langua
     ]
     # Nothing moves while there is no lag, although time does.
     context = {"group": group, "points": " ".join(points) or "0,38 300,38", "most": most, "now": now}
-    return mark_safe(get_template("console/_lag.html").render(context))
+    return get_template("console/_lag.html").render(context)
 
 
 @lru_cache(CACHE_ENTRIES)

@@ -3,27 +3,28 @@
 The element is written with `data-live`, and its content is noted in the request, so that the stream can send what has changed
 without taking a page apart. What belongs to one reader alone must stand outside.
 
-`{% remembered a b %}…{% endremembered %}` is rendered only when these values or the language are new: an open page is rendered
-twice a second, and most of it stays the same. The values are hashable, and are all that the content depends on; it has no `live`
-in it. Django's `cache` tag would turn them into text and hash that, which takes about as long as rendering a small part.
+`{% memoized a b %}…{% endmemoized %}` caches its content, with these values and the language as the cache key: an open page is
+rendered twice a second, and most of it stays the same. The values must be hashable and must be all that the content depends on,
+and the content must have no `live` tag. Django's `cache` tag would turn the values into text and hash that, which takes about as
+long as rendering a small part.
 """
 
 from django import template
 from django.template.base import FilterExpression, NodeList, Parser, Token
 from django.utils.html import format_html
-from django.utils.safestring import SafeString, mark_safe
+from django.utils.safestring import SafeString
 from django.utils.translation import get_language
 
 from board_web.console.access import may_read
 from board_web.live.parts import KEY, Parts
 
 register = template.Library()
-# For each use of the tag. When there are more, all are forgotten.
+# For each use of the `memoized` tag. A full cache is emptied.
 CACHE_ENTRIES = 64
 
 
 class LiveNode(template.Node):
-    """See the module."""
+    """The `live` tag: renders an element with `data-live`, and records its content in the request for the stream."""
 
     def __init__(self, content: NodeList, element: FilterExpression, name: FilterExpression) -> None:
         self._content = content
@@ -37,7 +38,7 @@ class LiveNode(template.Node):
         empty = Parts(get_language() or "", request.user.is_staff, may_read_console=may_read(request))
         parts: Parts = request.META.setdefault(KEY, empty)
         parts.html[name] = content
-        return format_html('<{0} data-live="{1}">{2}</{0}>', element, name, mark_safe(content))
+        return format_html('<{0} data-live="{1}">{2}</{0}>', element, name, content)
 
 
 @register.tag
@@ -49,7 +50,7 @@ def live(parser: Parser, token: Token) -> LiveNode:
 
 
 class MemoizedNode(template.Node):
-    """See the module. Threads share it: at worst two of them render the same."""
+    """The `memoized` tag. Threads share its cache without a lock: at worst two of them render the same content."""
 
     def __init__(self, content: NodeList, values: list[FilterExpression]) -> None:
         self._content = content
@@ -67,7 +68,7 @@ class MemoizedNode(template.Node):
 
 
 @register.tag
-def remembered(parser: Parser, token: Token) -> MemoizedNode:
-    content = parser.parse(("endremembered",))
+def memoized(parser: Parser, token: Token) -> MemoizedNode:
+    content = parser.parse(("endmemoized",))
     parser.delete_first_token()
     return MemoizedNode(content, [parser.compile_filter(value) for value in token.split_contents()[1:]])

@@ -1,6 +1,6 @@
 """How the board writes times, numbers, people's text, the rows of its lists and comments.
 
-What looks the same for everybody is rendered once and remembered: a list of 40 rows costs little more than an empty one.
+What looks the same for everybody is rendered once and cached: a list of 40 rows costs little more than an empty one.
 """
 
 from collections.abc import Iterator
@@ -85,7 +85,7 @@ def article_rows(items: list[dict[str, Any]], with_boards: bool) -> SafeString:
 
 @register.simple_tag
 def thread_items(comments: list[dict[str, Any]], reader: Any, is_closed: bool, deleted: str) -> SafeString:
-    """The nested items of a page of comments. It is remembered by all that it shows, so it is never out of date.
+    """The nested items of a page of comments. Its cache key is all that it shows, so it is never out of date.
 
     `deleted`: the id of the comment before which one was just deleted, or "1" for the end.
     """
@@ -143,7 +143,7 @@ def _shown(item: dict[str, Any], names: tuple[str, ...]) -> Shown:
 def _render(path: str, shown: Shown, arguments: Shown, language: str) -> SafeString:
     """Render a template with the fields `shown` as its `item`, and with `arguments`. `language` is part of the cache key."""
     context = {"item": dict(shown), **dict(arguments), "has_console": settings.CONSOLE_IS_PUBLIC}
-    return mark_safe(get_template(path).render(context))
+    return get_template(path).render(context)
 
 
 def _language() -> str:

@@ -53,7 +53,7 @@ def _post_head(site_name: str, origin: str, post: tuple[str, str, str, str]) -> 
 @register.filter
 @memoized(CACHE_BYTES)
 def description(content: str) -> str:
-    """`excerpt`, remembered: it reads the whole text."""
+    """The `excerpt` filter with a cache, because it reads the whole text."""
     return markdown.excerpt(content)
 
 
