@@ -15,7 +15,7 @@ import sys
 import webbrowser
 from pathlib import Path
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 from markdown_it import MarkdownIt
 from parts import ROOT, parts
@@ -82,7 +82,7 @@ def policy(scripts: str, styles: str, connections: str, workers: str) -> str:
 
 def write_site(directory: Path, found: dict[str, bytes]) -> None:
     if directory.exists() and not (directory / "engine.js").exists():
-        raise DemoError(f"{directory} is something else than this page; choose another place with --output DIR")
+        raise CliError(f"{directory} is something else than this page; choose another place with --output DIR")
     shutil.rmtree(directory, ignore_errors=True)
     (directory / "parts").mkdir(parents=True)
     for name, data in found.items():
@@ -119,12 +119,12 @@ def main(argv: list[str]) -> int:
     file, site = directory / "cluster.html", directory / "site"
     try:
         found = parts()
-    except (DemoError, OSError) as error:
+    except (CliError, OSError) as error:
         return failed(str(error))
     try:
         write_site(site, found)
         write_file(file, found)
-    except DemoError as error:
+    except CliError as error:
         return failed(str(error))
     except OSError as error:
         return failed(f"{error.filename} cannot be written: {error.strerror}; choose another place with --output DIR")

@@ -14,7 +14,7 @@ import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 ROOT = Path(__file__).resolve().parents[1]
 HERE, BUILD = ROOT / "playground", ROOT / "build"
@@ -43,7 +43,7 @@ MOMENT = (2020, 1, 1, 0, 0, 0)
 
 
 def parts() -> dict[str, bytes]:
-    """Everything that the page's worker loads, by name. DemoError."""
+    """Everything that the page's worker loads, by name. CliError."""
     interpreter = _pyodide()
     archives = _archives(interpreter)
     info = json.loads((interpreter / "pyodide-lock.json").read_text("utf-8"))["info"]
@@ -59,7 +59,7 @@ def _pyodide() -> Path:
         archive = directory / _run(["npm", "pack", "--loglevel=error", PYODIDE], directory, NPM_TIMEOUT_SECONDS).split()[-1]
         found = hashlib.sha256(archive.read_bytes()).hexdigest()
         if found != PYODIDE_SHA256:
-            raise DemoError(f"{archive} has the SHA-256 {found}, not {PYODIDE_SHA256}; remove it and try again")
+            raise CliError(f"{archive} has the SHA-256 {found}, not {PYODIDE_SHA256}; remove it and try again")
         # In one step: what was interrupted is not taken for whole.
         with tarfile.open(archive) as tar, tempfile.TemporaryDirectory(dir=directory) as temporary:
             tar.extraction_filter = getattr(tarfile, "data_filter", None)  # since 3.11.4; Debian 12 has 3.11.2
@@ -104,13 +104,13 @@ def _sources() -> Iterator[tuple[str, bytes]]:
 
 
 def _run(command: list[str], directory: Path, timeout_seconds: float) -> str:
-    """What it prints. DemoError when it is not there, or fails."""
+    """What it prints. CliError when it is not there, or fails."""
     try:
         done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=timeout_seconds, check=False)
     except FileNotFoundError as error:
-        raise DemoError(f"{command[0]} was not found; install Node.js 18 or newer, which brings it") from error
+        raise CliError(f"{command[0]} was not found; install Node.js 18 or newer, which brings it") from error
     except subprocess.TimeoutExpired as error:
-        raise DemoError(f"{command[0]} did not end within {timeout_seconds:g} s") from error
+        raise CliError(f"{command[0]} did not end within {timeout_seconds:g} s") from error
     if done.returncode != 0:
-        raise DemoError(f"{command[0]} {Path(command[1]).name} failed:\n{done.stderr.strip()[-2000:]}")
+        raise CliError(f"{command[0]} {Path(command[1]).name} failed:\n{done.stderr.strip()[-2000:]}")
     return done.stdout

@@ -17,7 +17,7 @@ from itertools import cycle
 from pathlib import Path
 
 from board_cli.deployment.lock import Held, take
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import ROOT
 from board_cli.terminal import Terminal, plain_table
 from rich.console import Console
@@ -313,7 +313,7 @@ def main(argv: list[str] | None = None) -> int:
         why = f"another ./board simulate (process {error.pid}) runs on {options.data}"
     except OSError as error:
         why = f"{options.data} cannot be used: {error.strerror}; choose another with --data DIR"
-    except DemoError as error:
+    except CliError as error:
         why = str(error)
     Terminal(stderr=True).say(f"board: {why}")
     return 1

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import ROOT
 
 FILE = "sums.json"
@@ -116,7 +116,7 @@ class Sums:
 
     @classmethod
     def load(cls, path: Path, version: Version) -> "Sums":
-        """DemoError when the file cannot be read, or is none that this version wrote."""
+        """CliError when the file cannot be read, or is none that this version wrote."""
         try:
             raw = json.loads(path.read_text())
             versions = [_version(one) for one in raw["versions"]]
@@ -124,7 +124,7 @@ class Sums:
         except FileNotFoundError:
             return cls(path, version)
         except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
-            raise DemoError(f"{path} cannot be read ({error!r}); begin anew with ./board simulate --fresh") from error
+            raise CliError(f"{path} cannot be read ({error!r}); begin anew with ./board simulate --fresh") from error
         same = [one for one in versions if one.digest == version.digest]
         return cls(path, same[0] if same else version, [one for one in versions if one not in same], seeds)
 
@@ -142,7 +142,7 @@ class Sums:
             temporary.write_text(json.dumps(raw, indent=1) + "\n")
             temporary.replace(self.path)
         except OSError as error:
-            raise DemoError(f"{self.path} cannot be written: {error.strerror}; choose another place with --data DIR") from error
+            raise CliError(f"{self.path} cannot be written: {error.strerror}; choose another place with --data DIR") from error
 
 
 def _version(raw: dict[str, Any]) -> Version:

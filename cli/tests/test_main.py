@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from board_cli.__main__ import build_parser, main
 from board_cli.deployment.layout import PORT_BASE
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import ROOT
 
 
@@ -81,7 +81,7 @@ def test_the_arguments_of_the_scripts_are_handed_on(words: list[str], script: st
 
 def test_what_one_can_mend_is_one_line(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     def fail(arguments: object) -> int:
-        raise DemoError("the cable is out")
+        raise CliError("the cable is out")
 
     monkeypatch.setattr("board_cli.commands.status.run", fail)
     assert main(["status"]) == 1

@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from sums import Failure, Seeds, Sum, Sums, Version, this_version
 
 
@@ -62,13 +62,13 @@ def test_a_seed_that_did_not_end_is_begun_again(tmp_path: Path) -> None:
 def test_a_file_that_is_none_of_ours_is_named(tmp_path: Path, text: str) -> None:
     path = tmp_path / "sums.json"
     path.write_text(text)
-    with pytest.raises(DemoError, match=r"sums.json cannot be read .*; begin anew with ./board simulate --fresh"):
+    with pytest.raises(CliError, match=r"sums.json cannot be read .*; begin anew with ./board simulate --fresh"):
         Sums.load(path, Version("aaa", ""))
 
 
 def test_a_file_that_cannot_be_written_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
-    with pytest.raises(DemoError, match=r"cannot be written: .*; choose another place with --data DIR"):
+    with pytest.raises(CliError, match=r"cannot be written: .*; choose another place with --data DIR"):
         Sums(tmp_path / "file" / "sums.json", Version("aaa", "")).save()
 
 

@@ -23,7 +23,7 @@ from board_cli.deployment.layout import (
     PORT_BASE_MIN,
     VALKEY_PORT_OFFSET,
 )
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data, tinykraft
 from board_cli.services import IN_CHECKOUT, ROOT
 
@@ -205,7 +205,7 @@ def main(argv: list[str] | None = None) -> int:
     words = sys.argv[1:] if argv is None else argv
     try:
         return _run([*words[1:], "--help"] if words[:1] == ["help"] else words)
-    except DemoError as error:
+    except CliError as error:
         with contextlib.suppress(OSError):  # a closed terminal
             sys.stderr.write(f"board: {error}\n")
         return 1
@@ -216,7 +216,7 @@ def main(argv: list[str] | None = None) -> int:
 def _run(words: list[str]) -> int:
     name = words[0] if words else ""
     if not IN_CHECKOUT and name in {*SCRIPTS, "compose"}:
-        raise DemoError(
+        raise CliError(
             f"{name} needs a checkout, and this is an installed board; git clone the repository, and run ./board {name} in it"
         )
     # These know their arguments themselves.

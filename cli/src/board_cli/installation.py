@@ -6,7 +6,7 @@ import site
 import sysconfig
 from pathlib import Path
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import IN_CHECKOUT, ROOT
 
 # The command as the user calls it, for messages and help. `board_command` sets the variable.
@@ -25,13 +25,16 @@ def default_data() -> Path:
 
 
 def tinykraft() -> str:
-    """The path of the broker's program that belongs to this interpreter, never another one in PATH. DemoError."""
+    """Return the path of the broker's program that belongs to this interpreter, never another one in PATH.
+
+    Raises CliError if it is not installed.
+    """
     places = [sysconfig.get_path("scripts")]
     if site.ENABLE_USER_SITE:  # pip install --user; its modules come first too
         places.insert(0, sysconfig.get_path("scripts", sysconfig.get_preferred_scheme("user")))
     found = shutil.which("tinykraft", path=os.pathsep.join(places))
     if found is None:
-        raise DemoError(
+        raise CliError(
             f"the program tinykraft is not in {places[-1]}; install the board again, with pip install --force-reinstall"
         )
     return found

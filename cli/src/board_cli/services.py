@@ -83,7 +83,10 @@ class Service:
 
 
 def load(directory: Path) -> dict[str, Service]:
-    """All services of a checkout's directory by name, in the order of their ports. BadManifest."""
+    """Return the services in a checkout's directory by name, in the order of their ports.
+
+    Raises BadManifest if a `[tool.board]` is invalid, or if two services have the same port.
+    """
     return _by_port(sorted(directory.glob("*/pyproject.toml")))
 
 

@@ -1,4 +1,4 @@
-"""Output of the demo's commands: rich, but lines are never cut, and a closed pipe ends nothing.
+"""Output of the commands: rich, but lines are never cut, and a closed pipe ends nothing.
 
 The supervisor writes to a terminal that may be closed, or into `| head`; neither may prevent it from stopping its children.
 """

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-from board_cli.clients.api import Board, NoAnswer, Refused
+from board_cli.clients.api import Board, NoResponse, Refused
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -101,11 +101,11 @@ def test_what_is_not_there_is_none_and_other_refusals_are_not(board: Board) -> N
 
 def test_silence_is_no_answer_and_is_not_tried_again(board: Board) -> None:
     impatient = Board(board.urls, timeout_seconds=0.2)
-    with pytest.raises(NoAnswer, match="ReadTimeout"):
+    with pytest.raises(NoResponse, match="ReadTimeout"):
         impatient.call("article", "POST", "silent", {})
     impatient.close()
     assert len(Handler.seen) == 1
     nobody = Board({"article": "http://127.0.0.1:1"})
-    with pytest.raises(NoAnswer, match="ConnectionError"):
+    with pytest.raises(NoResponse, match="ConnectionError"):
         nobody.call("article", "GET", "articles")
     nobody.close()

@@ -3,7 +3,7 @@
 import pytest
 import requests
 from board_cli.clients import broker_metrics
-from board_cli.clients.broker_metrics import Finding, judge, look, read
+from board_cli.clients.broker_metrics import Finding, find_problems, judge, read
 
 WELL = """\
 # HELP kafka_server_replicamanager_underreplicatedpartitions Help.
@@ -51,5 +51,5 @@ def test_a_broker_without_an_answer_is_named(monkeypatch: pytest.MonkeyPatch) ->
         return answer
 
     monkeypatch.setattr(broker_metrics, "probe", probe)
-    found = look({"broker-1": "answers", "broker-2": "hangs"})
+    found = find_problems({"broker-1": "answers", "broker-2": "hangs"})
     assert found == [Finding("broker-2 does not say how it is (ReadTimeout)", is_fault=True)]

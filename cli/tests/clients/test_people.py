@@ -1,4 +1,4 @@
-"""Tokens as the demo's commands get them: from the web service's own command."""
+"""Tokens as the commands get them: from the web service's own command."""
 
 import subprocess
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from board_cli.clients.people import log_in, make_staff
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.startup.prepare import make_keys, migrate
 
@@ -21,10 +21,10 @@ def test_who_signed_up_becomes_staff_only_when_that_is_said(tmp_path: Path) -> N
     migrate(layout, WEB, lambda: None)
     command = layout.manage("shell", "--command", SIGN_UP)
     subprocess.run(command, cwd=layout.service_directory(WEB), env=layout.service_env(WEB), check=True, capture_output=True)
-    with pytest.raises(DemoError, match="--existing"):
+    with pytest.raises(CliError, match="--existing"):
         log_in(layout, "minji", staff=True)
     assert log_in(layout, "minji", staff=True, existing=True).keys() == log_in(layout, "minji").keys()
     assert log_in(layout, "minji", sample=True).keys().isdisjoint(log_in(layout, "minji"))
     make_staff(layout, "minji")
-    with pytest.raises(DemoError, match="nobody has signed up as 'minjy'"):
+    with pytest.raises(CliError, match="nobody has signed up as 'minjy'"):
         make_staff(layout, "minjy")

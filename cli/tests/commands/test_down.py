@@ -11,7 +11,7 @@ import pytest
 from board_cli.commands import down
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import State
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 HOLDER = """
 import signal, sys, time
@@ -66,7 +66,7 @@ def test_one_that_does_not_end_is_named(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(down, "DOWN_TIMEOUT_SECONDS", 0.3)
     process = holder_of(Layout(tmp_path), "deaf")
     try:
-        with pytest.raises(DemoError, match=rf"\(process {process.pid}\) is still there .* kill -9 {process.pid}"):
+        with pytest.raises(CliError, match=rf"\(process {process.pid}\) is still there .* kill -9 {process.pid}"):
             run(tmp_path)
     finally:
         process.send_signal(signal.SIGKILL)

@@ -14,7 +14,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import State
 from board_cli.drills import drill_lock
 from board_cli.drills.drill import Drill, Outcome
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_lessons.drills import DRILLS
 from board_lessons.steps import LESSONS
 
@@ -92,7 +92,7 @@ def test_a_run_with_one_replica_is_explained_by_itself(
 
 def test_a_problem_is_in_the_report_and_the_next_drill_may_run(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
     for problem, said in (
-        (DemoError("broker 2 did not end"), "broker 2 did not end"),
+        (CliError("broker 2 did not end"), "broker 2 did not end"),
         (KeyboardInterrupt(), "the drill was interrupted"),
     ):
 
@@ -141,7 +141,7 @@ def test_ctrl_z_ends_it(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None
 
 def test_a_board_that_cannot_run_it_says_why(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(drill, "require_running", lambda data: (Layout(layout.data, brokers=1), State(1, 8000)))
-    with pytest.raises(DemoError, match="acks needs three brokers, and this board has one"):
+    with pytest.raises(CliError, match="acks needs three brokers, and this board has one"):
         run(monkeypatch, lambda name, drill: Outcome(1, True))
 
 

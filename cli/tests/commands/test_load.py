@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from board_cli.clients.api import NoAnswer, Refused
+from board_cli.clients.api import NoResponse, Refused
 from board_cli.commands import load
-from board_cli.commands.load import Article, Figures, Place, Worker
+from board_cli.commands.load import Article, Metrics, Place, Worker
 from board_cli.deployment.layout import Layout
 from board_cli.sample.ledger import Entry, Ledger, read_ledgers
 from board_cli.terminal import Terminal
@@ -52,7 +52,7 @@ def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Worker]:
     monkeypatch.setattr(load, "SAMPLE_SHARE", 0.0)
     ledger = Ledger(tmp_path / "ledger" / "1.jsonl")
     place = Place(Layout(tmp_path), "1", {"7": "token", "8": "token"})
-    one = Worker(place, Figures(), ledger, threading.Event(), threading.Event(), seed="1", rate=1.0)
+    one = Worker(place, Metrics(), ledger, threading.Event(), threading.Event(), seed="1", rate=1.0)
     one.board.close()
     one.articles = [Article("7", 4)]
     yield one
@@ -73,11 +73,11 @@ def test_every_write_that_was_taken_is_a_promise(worker: Worker) -> None:
     ]  # fmt: skip
     assert (found[0].version, found[2].comment_id) == (5, "90")
     assert found[1].user_id == found[3].user_id
-    assert worker.figures.writes == 5
+    assert worker.metrics.writes == 5
     assert worker.articles == []
 
 
-@pytest.mark.parametrize("error", [NoAnswer("no answer"), Refused(503, "busy"), Refused(500, "broken")])
+@pytest.mark.parametrize("error", [NoResponse("no answer"), Refused(503, "busy"), Refused(500, "broken")])
 def test_a_write_whose_effect_is_unknown_is_put_down_as_such(worker: Worker, error: Exception) -> None:
     worker.board = Silent(error)  # type: ignore[assignment]
     worker._do("like")
@@ -85,8 +85,8 @@ def test_a_write_whose_effect_is_unknown_is_put_down_as_such(worker: Worker, err
     assert (entry.operation, entry.certain) == ("like", False)
     assert not worker.articles[0].certain
     assert worker.articles[0].likes == set()
-    assert worker.figures.writes == 0
-    assert worker.figures.refused + worker.figures.unanswered == 1
+    assert worker.metrics.writes == 0
+    assert worker.metrics.refused + worker.metrics.unanswered == 1
 
 
 def test_a_write_that_was_refused_leaves_no_entry(worker: Worker) -> None:
@@ -94,7 +94,7 @@ def test_a_write_that_was_refused_leaves_no_entry(worker: Worker) -> None:
     worker._do("like")
     assert entries(worker) == []
     assert worker.articles[0].certain
-    assert worker.figures.refused == 1
+    assert worker.metrics.refused == 1
 
 
 def test_a_ledger_that_cannot_be_written_ends_the_load(worker: Worker) -> None:
@@ -112,8 +112,8 @@ def test_nobody_waits_for_what_is_not_shown_once_it_has_to_end(worker: Worker, m
     worker.board = Accepting()  # type: ignore[assignment]
     worker.hurry.set()
     worker._do("like")
-    assert worker.figures.unseen == 0
-    assert worker.figures.delays_ms == []
+    assert worker.metrics.unseen == 0
+    assert worker.metrics.delays_ms == []
 
 
 def test_what_is_never_shown_is_counted(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -121,22 +121,22 @@ def test_what_is_never_shown_is_counted(worker: Worker, monkeypatch: pytest.Monk
     monkeypatch.setattr(load, "VIEW_TIMEOUT_SECONDS", 0.05)
     worker.board = Accepting()  # type: ignore[assignment]
     worker._do("like")
-    assert worker.figures.unseen == 1
+    assert worker.metrics.unseen == 1
     assert len(entries(worker)) == 1
 
 
 def test_the_summary_names_rate_errors_and_delays(worker: Worker, capsys: pytest.CaptureFixture[str]) -> None:
-    figures = Figures(requests=100, reads=60, writes=38, delays_ms=[float(n) for n in range(1, 101)])
-    figures.error("refused", "503 busy")
-    figures.error("refused", "503 busy")
-    load._print(Terminal(), figures, worker.ledger, 10.0, 10.0)
+    metrics = Metrics(requests=100, reads=60, writes=38, delays_ms=[float(n) for n in range(1, 101)])
+    metrics.error("refused", "503 busy")
+    metrics.error("refused", "503 busy")
+    load._print(Terminal(), metrics, worker.ledger, 10.0, 10.0)
     out = capsys.readouterr().out
     assert "not reached" not in out
     assert "100 requests in 10.0 s (10.0/s): 60 reads, 38 writes, 2 refused, 0 without an answer, 0 never seen" in out
     assert "event to view: p50 51 ms, p99 100 ms over 100 samples" in out
     assert "  2 x 503 busy" in out
     assert f"0 promises in the ledger {worker.ledger.path}" in out
-    load._print(Terminal(), figures, worker.ledger, 10.0, 100_000.0)
+    load._print(Terminal(), metrics, worker.ledger, 10.0, 100_000.0)
     assert "the rate of 100000/s was not reached: 8 threads" in capsys.readouterr().out
 
 
@@ -171,4 +171,4 @@ def test_a_new_article_is_shown_once_its_event_has_brought_it(worker: Worker, mo
     worker.board = Late()  # type: ignore[assignment]
     worker._do("create")
     assert pages == []
-    assert len(worker.figures.delays_ms) == 1
+    assert len(worker.metrics.delays_ms) == 1

@@ -6,11 +6,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from board_cli.clients.api import NoAnswer, Refused
+from board_cli.clients.api import NoResponse, Refused
 from board_cli.commands import seed
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import State
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 BOARDS = {slug: str(number) for number, slug in enumerate(("free", "questions", "kafka", "django", "show", "notice"), 1)}
 
@@ -26,7 +26,7 @@ class Shown:
 
     def boards(self) -> dict[str, str]:
         if self.silent:
-            raise NoAnswer("GET: ReadTimeout")
+            raise NoResponse("GET: ReadTimeout")
         return BOARDS
 
     def call(self, service: str, method: str, path: str) -> Any:
@@ -93,21 +93,21 @@ def test_a_view_that_is_busy_is_waited_for(run: Callable[[Shown, list[str]], int
 
 
 def test_groups_that_do_not_take_it_are_no_success(run: Callable[[Shown, list[str]], int]) -> None:
-    with pytest.raises(DemoError, match=r"30 posts, .* are written, but not shown within 120 s; see ./board status"):
+    with pytest.raises(CliError, match=r"30 posts, .* are written, but not shown within 120 s; see ./board status"):
         run(Shown(), ["group popular is behind"])
 
 
 def test_a_service_that_is_away_is_said(run: Callable[[Shown, list[str]], int]) -> None:
     board = Shown()
     board.silent = True
-    with pytest.raises(DemoError, match="seeding stopped: GET: ReadTimeout"):
+    with pytest.raises(CliError, match="seeding stopped: GET: ReadTimeout"):
         run(board, [])
 
 
 @pytest.mark.full
 def test_what_a_service_refuses_is_told_in_its_words(tmp_path: Path) -> None:
     """The real commands, without tables to write into."""
-    with pytest.raises(DemoError, match=r"articles: .*(no such table|unable to open)"):
+    with pytest.raises(CliError, match=r"articles: .*(no such table|unable to open)"):
         seed.import_records(
             Layout(tmp_path),
             {

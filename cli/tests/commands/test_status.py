@@ -44,7 +44,7 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
             return [ROW]
 
         monkeypatch.setattr(status, "group_positions", rows)
-        monkeypatch.setattr(status, "look", lambda urls: list(findings) if len(urls) == 3 else [])
+        monkeypatch.setattr(status, "find_problems", lambda urls: list(findings) if len(urls) == 3 else [])
         monkeypatch.setattr(status, "_comparison", lambda url: f"compared at {url}")
         return status.run(argparse.Namespace(data=tmp_path))
 

@@ -9,7 +9,7 @@ import pytest
 from board_cli.__main__ import build_parser
 from board_cli.commands import up
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 
 
@@ -40,7 +40,7 @@ def test_an_end_before_ready_is_never_a_success(tmp_path: Path) -> None:
 
 def test_a_supervisor_that_says_nothing_is_not_waited_for_for_ever(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(up, "DETACH_TIMEOUT_SECONDS", 0.3)
-    with pytest.raises(DemoError, match=r"was not ready within 0 s; see .*supervisor.log"):
+    with pytest.raises(CliError, match=r"was not ready within 0 s; see .*supervisor.log"):
         follow(tmp_path, "import time\ntime.sleep(1000)")
 
 
@@ -83,7 +83,7 @@ def test_a_database_of_the_shell_is_said_to_be_ignored(tmp_path: Path, monkeypat
 def test_a_board_of_another_number_of_brokers_is_not_begun(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(up.EXTERNAL_BROKER, raising=False)
     (tmp_path / "broker").mkdir()
-    with pytest.raises(DemoError, match=r"is of a board with 1 broker; run it as such with ./board up --brokers 1"):
+    with pytest.raises(CliError, match=r"is of a board with 1 broker; run it as such with ./board up --brokers 1"):
         up.run(build_parser().parse_args(["up", "--data", str(tmp_path), "--detach"]))
 
 
@@ -96,7 +96,7 @@ def test_a_broker_elsewhere_is_host_and_port(monkeypatch: pytest.MonkeyPatch, va
 @pytest.mark.parametrize("value", ["kafka", "kafka:", "kafka:port", "a:1,b", "http://kafka"])
 def test_a_bad_address_of_a_broker_is_named(monkeypatch: pytest.MonkeyPatch, value: str) -> None:
     monkeypatch.setenv(up.EXTERNAL_BROKER, value)
-    with pytest.raises(DemoError, match=f"BOARD_BOOTSTRAP_SERVERS='{value}' is not allowed: host:port"):
+    with pytest.raises(CliError, match=f"BOARD_BOOTSTRAP_SERVERS='{value}' is not allowed: host:port"):
         up.external_broker()
 
 
@@ -107,5 +107,5 @@ def test_the_memory_of_valkey_has_a_bound_that_can_be_moved(tmp_path: Path, monk
     assert command[command.index("--maxmemory") + 1] == "2gb"
     for value in ("0", "2", "2 gb", "much"):
         monkeypatch.setenv(up.MAXMEMORY, value)
-        with pytest.raises(DemoError, match=f"BOARD_VALKEY_MAXMEMORY='{value}' is not allowed: a size such as 512mb"):
+        with pytest.raises(CliError, match=f"BOARD_VALKEY_MAXMEMORY='{value}' is not allowed: a size such as 512mb"):
             up.valkey_maxmemory()

@@ -7,7 +7,7 @@ import pytest
 from board_cli.commands import verify
 from board_cli.deployment.layout import Layout
 from board_cli.terminal import Terminal
-from board_cli.verify import Differences, LogView, Origins
+from board_cli.verify import Differences, LogView, SourceData
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def passes(monkeypatch: pytest.MonkeyPatch) -> Callable[..., verify.Findings]:
         def compare(layout: Layout, terminal: Terminal, deadline: float) -> verify.Findings:
             now[0] += 1.0
             events, count, *complete = left.pop(0) if len(left) > 1 else left[0]
-            return verify.Findings(Differences(["differs"] * count), Origins(), LogView(events=events), 0, *complete)
+            return verify.Findings(Differences(["differs"] * count), SourceData(), LogView(events=events), 0, *complete)
 
         monkeypatch.setattr(verify, "_compare", compare)
         return verify._compare_when_quiet(Layout(Path("/data")), Terminal(), timeout)
@@ -61,7 +61,7 @@ def test_a_log_that_never_rests_is_not_waited_for_for_ever(passes: Callable[...,
 
 
 def test_what_differs_is_printed_up_to_a_bound(capsys: pytest.CaptureFixture[str]) -> None:
-    findings = verify.Findings(Differences([f"fact {n}" for n in range(70)], 100), Origins(), LogView(unreadable=2), 3)
+    findings = verify.Findings(Differences([f"fact {n}" for n in range(70)], 100), SourceData(), LogView(unreadable=2), 3)
     verify._print(Terminal(), findings)
     out = capsys.readouterr().out
     assert "  differs: fact 49\n" in out
@@ -69,5 +69,5 @@ def test_what_differs_is_printed_up_to_a_bound(capsys: pytest.CaptureFixture[str
     assert "and 20 more" in out
     assert "2 of the events cannot be read" in out
     assert out.endswith("70 differences\n")
-    verify._print(Terminal(), verify.Findings(Differences(), Origins(), LogView(), 0))
+    verify._print(Terminal(), verify.Findings(Differences(), SourceData(), LogView(), 0))
     assert capsys.readouterr().out.endswith("no difference\n")

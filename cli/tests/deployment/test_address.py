@@ -10,7 +10,7 @@ from board_cli.__main__ import main
 from board_cli.deployment import address, state
 from board_cli.deployment.containers import ComposeLayout
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 
 URL = "https://board.example.org"
@@ -34,20 +34,20 @@ def test_a_bad_one_starts_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 def test_it_is_remembered_until_the_variable_says_otherwise(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(address.VARIABLE, raising=False)
     assert address.chosen(tmp_path, 8000) == ""
-    address.remember(tmp_path, 8000, URL)
+    address.store(tmp_path, 8000, URL)
     assert address.chosen(tmp_path, 8000) == address.chosen(tmp_path, 9000) == URL
     for given in ("https://other.example.org", ""):
         monkeypatch.setenv(address.VARIABLE, given)
         assert address.chosen(tmp_path, 8000) == given
-    address.remember(tmp_path, 8000, "")
-    assert address.remembered(tmp_path, 8000) == ""
+    address.store(tmp_path, 8000, "")
+    assert address.stored(tmp_path, 8000) == ""
 
 
 def test_a_moved_board_keeps_it_and_a_copy_beside_the_original_does_not(tmp_path: Path) -> None:
     (tmp_path / "first").mkdir()
-    address.remember(tmp_path / "first", 8000, URL)
+    address.store(tmp_path / "first", 8000, URL)
     moved = (tmp_path / "first").rename(tmp_path / "second")
-    assert (address.remembered(moved, 8000), address.remembered(moved, 18000)) == (URL, "")
+    assert (address.stored(moved, 8000), address.stored(moved, 18000)) == (URL, "")
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_a_public_board_that_starts_as_a_local_one_says_so(
     if variable is not None:
         monkeypatch.setenv(address.VARIABLE, variable)
     (tmp_path / "first").mkdir()
-    address.remember(tmp_path / "first", 8000, URL)
+    address.store(tmp_path / "first", 8000, URL)
     moved = (tmp_path / "first").rename(tmp_path / "second")
     assert main(["up", "--data", str(moved), "--port-base", str(port_base)]) == 0
     assert ("starts as a local one" in " ".join(capsys.readouterr().out.split())) == is_told
@@ -69,10 +69,10 @@ def test_a_public_board_that_starts_as_a_local_one_says_so(
 
 @pytest.mark.parametrize("damage", ["", "[]", "{}", "\0\0"])
 def test_a_damaged_file_does_not_make_a_public_board_local(tmp_path: Path, damage: str) -> None:
-    address.remember(tmp_path, 8000, URL)
+    address.store(tmp_path, 8000, URL)
     (tmp_path / address.FILE).write_text(damage)
-    with pytest.raises(DemoError, match="set BOARD_PUBLIC_URL for this start"):
-        address.remembered(tmp_path, 8000)
+    with pytest.raises(CliError, match="set BOARD_PUBLIC_URL for this start"):
+        address.stored(tmp_path, 8000)
 
 
 def test_plain_http_gets_a_warning() -> None:

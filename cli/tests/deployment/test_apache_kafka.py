@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from board_cli.deployment.apache_kafka import ApacheKafka, chosen, installed
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.startup.preconditions import check_apache_kafka
 
 
@@ -46,18 +46,18 @@ def test_it_is_found_by_its_variable_or_by_its_script(home: Path, monkeypatch: p
 )
 def test_what_is_missing_is_asked_for(home: Path, missing: str, words: str) -> None:
     (home / missing).unlink()
-    with pytest.raises(DemoError, match=words):
+    with pytest.raises(CliError, match=words):
         installed()
 
 
 def test_what_is_too_old_is_refused(home: Path) -> None:
     jar = home / "libs" / "kafka_2.13-4.3.1.jar"
     jar.rename(jar.with_name("kafka_2.13-4.2.0.jar"))
-    with pytest.raises(DemoError, match="or older"):
+    with pytest.raises(CliError, match="or older"):
         installed()
     java = home / "bin" / "java"
     java.write_text(java.read_text().replace("21.0.4", "11.0.2"))
-    with pytest.raises(DemoError, match="needs Java 17"):
+    with pytest.raises(CliError, match="needs Java 17"):
         installed()
 
 
@@ -66,10 +66,10 @@ def test_a_board_whose_apache_kafka_has_gone_says_how_to_start(home: Path, tmp_p
     kafka.save(tmp_path)
     check_apache_kafka(Layout(tmp_path))
     replace(kafka, home="/gone", brokers=(1,)).save(tmp_path)
-    with pytest.raises(DemoError, match=r"/gone is no longer there.*remove .*apache-kafka\.json"):
+    with pytest.raises(CliError, match=r"/gone is no longer there.*remove .*apache-kafka\.json"):
         check_apache_kafka(Layout(tmp_path))
     (tmp_path / "apache-kafka.json").write_text("{")
-    with pytest.raises(DemoError, match="is damaged: remove it"):
+    with pytest.raises(CliError, match="is damaged: remove it"):
         check_apache_kafka(Layout(tmp_path))
 
 

@@ -7,7 +7,7 @@ import pytest
 from board_cli.__main__ import main
 from board_cli.deployment.containers import MARK
 from board_cli.deployment.state import require_running
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 
 
@@ -36,7 +36,7 @@ def test_addresses_are_those_of_the_containers_also_while_some_are_stopped(monke
 
 def test_a_board_that_is_down_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     running(monkeypatch)
-    with pytest.raises(DemoError, match="docker compose up"):
+    with pytest.raises(CliError, match="docker compose up"):
         require_running(Path("/data"))
 
 

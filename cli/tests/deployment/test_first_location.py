@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from board_cli.deployment import first_location
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.startup.preconditions import check_brokers
 
@@ -36,7 +36,7 @@ def test_a_copy_does_not_share_a_broker_with_its_original(original: Path, copy: 
     check_brokers(Layout(original, 18000, EXTERNAL))
     check_brokers(Layout(copy, 8000, EXTERNAL))
     check_brokers(Layout(copy, 18000))
-    with pytest.raises(DemoError, match=f"is a copy of {original}.*{EXTERNAL}.*remove {copy / first_location.FILE}"):
+    with pytest.raises(CliError, match=f"is a copy of {original}.*{EXTERNAL}.*remove {copy / first_location.FILE}"):
         check_brokers(Layout(copy, 18000, EXTERNAL))
 
 

@@ -8,7 +8,7 @@ from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import History, Record, interval_seconds
 from board_cli.drills import drill_lock
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 HOUR, DAY = 3600, 24 * 3600
 
@@ -68,7 +68,7 @@ def test_while_one_runs_no_other_is_due_and_no_drill_begins(record: Record, cloc
     held = lock.take(record.lock_file)
     assert not record.is_due()
     assert record.finding()[0].startswith("purge: running since ")
-    with pytest.raises(DemoError, match="a purge is running"):
+    with pytest.raises(CliError, match="a purge is running"):
         drill_lock.take(Layout(tmp_path), "leader-dies")
     held.release()
     assert record.is_due()
@@ -98,7 +98,7 @@ def test_a_damaged_history_is_none(record: Record, text: str) -> None:
 def test_the_interval_is_a_number_of_seconds(monkeypatch: pytest.MonkeyPatch, value: str, seconds: int | None) -> None:
     monkeypatch.setenv("BOARD_PURGE_SECONDS", value)
     if seconds is None:
-        with pytest.raises(DemoError, match=f"BOARD_PURGE_SECONDS='{value}' is not allowed: a whole number of seconds"):
+        with pytest.raises(CliError, match=f"BOARD_PURGE_SECONDS='{value}' is not allowed: a whole number of seconds"):
             interval_seconds()
     else:
         assert interval_seconds() == seconds

@@ -7,7 +7,7 @@ import pytest
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import ProcessState, State, require_running, running_state
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 
 def test_what_is_saved_is_loaded(tmp_path: Path) -> None:
@@ -35,7 +35,7 @@ def test_the_state_of_a_killed_supervisor_is_not_believed(tmp_path: Path) -> Non
     layout.lock_file.write_text(str(os.getpid()))
     State(os.getpid(), 8000, phase="ready").save(layout.state_file)
     assert running_state(layout) is None
-    with pytest.raises(DemoError, match="no board is running"):
+    with pytest.raises(CliError, match="no board is running"):
         require_running(tmp_path)
 
 
@@ -57,5 +57,5 @@ def test_a_new_supervisor_is_starting_until_it_says_more(tmp_path: Path) -> None
 
 def test_a_directory_that_cannot_be_read_is_named(tmp_path: Path) -> None:
     (tmp_path / "run").write_text("a file")
-    with pytest.raises(DemoError, match=f"{tmp_path} cannot be read"):
+    with pytest.raises(CliError, match=f"{tmp_path} cannot be read"):
         require_running(tmp_path)

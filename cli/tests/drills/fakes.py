@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from board_cli.clients.api import NoAnswer
+from board_cli.clients.api import NoResponse
 from board_cli.deployment.layout import Layout
 from board_cli.drills.drill import TOPIC, Drill, Facts
 from board_cli.drills.tail import Record
@@ -45,7 +45,7 @@ class FakeView(ClusterView):
         super().__init__("127.0.0.1:1", tell, TOPIC)
         self.looks = list(looks)
 
-    def look(self) -> Cluster:
+    def snapshot(self) -> Cluster:
         return self.looks.pop(0) if len(self.looks) > 1 else self.looks[0]
 
     def becomes(self, so: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
@@ -153,14 +153,14 @@ class FakePeople:
         assert (board_id, writer_id) == (self.board_id, *self.ids)
         self.asked += 1
         if self.asked % 2 == 0:
-            raise NoAnswer("POST")
+            raise NoResponse("POST")
         self.taken.append(len(self.taken) + 100)
         return {"id": str(self.taken[-1])}
 
     def pages(self, service: str, path: str, **query: str) -> Iterator[dict[str, Any]]:
         assert (service, path, query) == ("read-view", "articles", {"board_id": "9"})
         if self.silent:
-            raise NoAnswer("GET")
+            raise NoResponse("GET")
         for number in sorted(self.taken if self.shown else [], reverse=True):
             yield {"id": str(number)}
         yield {"id": "7"}

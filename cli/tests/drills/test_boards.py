@@ -7,7 +7,7 @@ import pytest
 from board_cli.__main__ import build_parser
 from board_cli.deployment.layout import Layout
 from board_cli.drills import boards
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.startup.preconditions import check_data_directory
 from board_lessons.drills import DRILLS
 
@@ -22,10 +22,10 @@ def test_lessons_that_only_write_and_read_run_everywhere(layout: Layout) -> None
 def test_what_breaks_brokers_needs_three_of_the_boards_own() -> None:
     boards.check(Layout(Path("/data")), "leader-dies", 3)
     with pytest.raises(
-        DemoError, match="leader-dies needs three brokers, and those of this board are not its own; on every board run"
+        CliError, match="leader-dies needs three brokers, and those of this board are not its own; on every board run"
     ):
         boards.check(Layout(Path("/data"), external_broker="kafka:9092"), "leader-dies", 3)
-    with pytest.raises(DemoError, match="leader-dies needs three brokers, and this board has one"):
+    with pytest.raises(CliError, match="leader-dies needs three brokers, and this board has one"):
         boards.check(Layout(Path("/data"), brokers=1), "leader-dies", 3)
 
 
@@ -33,13 +33,13 @@ def test_one_replica_is_for_drills_whose_answer_it_changes() -> None:
     for drill in DRILLS.values():
         if drill.single is not None:
             boards.check(Layout(Path("/data")), drill.name, 1)
-    with pytest.raises(DemoError, match="one-post runs with 3 replicas only; with 1 run "):
+    with pytest.raises(CliError, match="one-post runs with 3 replicas only; with 1 run "):
         boards.check(Layout(Path("/data")), "one-post", 1)
 
 
 def test_a_refusal_names_commands_for_a_second_board_that_disturbs_no_first_one(tmp_path: Path) -> None:
     first = Layout(tmp_path / "data", brokers=1)
-    with pytest.raises(DemoError) as refusal:
+    with pytest.raises(CliError) as refusal:
         boards.check(first, "acks", 3)
     lines = str(refusal.value).splitlines()[1:]
     up, drill, down = (build_parser().parse_args(shlex.split(line.partition("./board")[2])) for line in lines)

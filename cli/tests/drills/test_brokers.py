@@ -2,7 +2,7 @@
 
 import pytest
 from board_cli.drills import brokers, playground
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 from .fakes import ALL, FakeDrill, FakePosting, look
 
@@ -43,7 +43,7 @@ def test_a_new_leader_that_takes_no_record_is_not_enough() -> None:
 def test_no_leader_is_killed_before_there_is_something_to_lose() -> None:
     drill = FakeDrill(look(1), *TAKES_OVER)
     drill.fake_posting.flows = False
-    with pytest.raises(DemoError, match="before anything was broken"):
+    with pytest.raises(CliError, match="before anything was broken"):
         brokers.leader_dies(drill)
     assert drill.done == []
 

@@ -10,10 +10,10 @@ from board_cli.deployment.state import ProcessState, State
 from board_cli.drills import drill as drills
 from board_cli.drills import journal
 from board_cli.drills.drill import Drill
-from board_cli.drills.drill_lock import Turn
+from board_cli.drills.drill_lock import DrillLock
 from board_cli.drills.journal import Journal
 from board_cli.drills.report import Report
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 from tinykraft_cluster.values import Cluster
 
@@ -23,7 +23,7 @@ from .fakes import FakeView, look
 
 @pytest.fixture
 def drill(tmp_path: Path) -> Drill:
-    turn = Turn(lock=None, journal=Journal(tmp_path / "journal"), report=Report(tmp_path / "report"))  # type: ignore[arg-type]
+    turn = DrillLock(lock=None, journal=Journal(tmp_path / "journal"), report=Report(tmp_path / "report"))  # type: ignore[arg-type]
     return Drill(Layout(tmp_path), Terminal(), "en", turn)
 
 
@@ -52,14 +52,14 @@ def test_a_broker_that_ends_meanwhile_does_not_keep_the_other_suspended(drill: D
 
 def test_a_full_disk_keeps_no_broker_suspended(drill: Drill, children: Children, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(journal: Journal) -> None:
-        raise DemoError("it cannot be written")
+        raise CliError("it cannot be written")
 
     def suspend() -> None:
         with drill.suspended(1, 2):
             assert became(children["broker-1"], os.WSTOPPED) and became(children["broker-2"], os.WSTOPPED)
             monkeypatch.setattr(Journal, "_save", fail)
 
-    with pytest.raises(DemoError, match="it cannot be written"):
+    with pytest.raises(CliError, match="it cannot be written"):
         suspend()
     assert became(children["broker-1"], os.WCONTINUED) and became(children["broker-2"], os.WCONTINUED)
 
@@ -92,16 +92,16 @@ def test_deleting_posts_is_a_step_when_there_are_some(drill: Drill, monkeypatch:
 
 def test_a_process_that_does_not_run_is_named(drill: Drill, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(drills, "running_state", lambda layout: State(1, 8000, processes=[ProcessState("broker-1")]))
-    with pytest.raises(DemoError, match="broker-1 is not running"):
+    with pytest.raises(CliError, match="broker-1 is not running"):
         drill.pid_of("broker-1")
     monkeypatch.setattr(drills, "running_state", lambda layout: None)
-    with pytest.raises(DemoError, match="stopped during the drill"):
+    with pytest.raises(CliError, match="stopped during the drill"):
         drill.pid_of("broker-1")
 
 
 def test_a_partition_without_a_leader_is_named(drill: Drill) -> None:
     drill.view = FakeView([look(None)], drill.tell)
-    with pytest.raises(DemoError, match=f"it is not so that {drills.TOPIC}-0 has a leader"):
+    with pytest.raises(CliError, match=f"it is not so that {drills.TOPIC}-0 has a leader"):
         drill.leader()
 
 
@@ -125,5 +125,5 @@ def test_a_broker_is_back_when_another_process_is_in_the_isr(drill: Drill, monke
     drill.view = FakeView([look(1), look(1), look(1), look(1, (1, 3)), look(2)], drill.tell)
     drill.restart(2)
     assert states == [("ready", 2)]
-    with pytest.raises(DemoError, match="broker-2 has restarted and is in the ISR"):
+    with pytest.raises(CliError, match="broker-2 has restarted and is in the ISR"):
         drill.restart(2)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from board_cli.drills import journal
 from board_cli.drills.journal import Journal
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 from .conftest import became
 
@@ -65,7 +65,7 @@ def test_a_copy_of_the_directory_leaves_the_processes_of_the_original_alone(
 
 def test_what_cannot_be_written_down_is_not_changed(tmp_path: Path, child: "subprocess.Popen[bytes]") -> None:
     own = Journal(tmp_path / "no such directory" / "changes.json")
-    with pytest.raises(DemoError, match=r"changes.json cannot be written: No such file"):
+    with pytest.raises(CliError, match=r"changes.json cannot be written: No such file"):
         own.suspend(child.pid)
     assert os.waitid(os.P_PID, child.pid, os.WSTOPPED | os.WNOHANG) is None
 

@@ -8,7 +8,7 @@ from board_cli.deployment import apache_kafka
 from board_cli.deployment.apache_kafka import ApacheKafka
 from board_cli.drills import migration
 from board_cli.drills.drill import Drill
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 from .fakes import FakeDrill, look
 
@@ -46,12 +46,12 @@ def test_brokers_move_in_the_order_of_the_check_and_come_back(drill: FakeDrill, 
     outcome = migration.move_to_kafka(drill)
     assert (outcome.answer, outcome.holds) == (migration.SAME_FILES, True)
     assert seen == [(3, (3,)), (1, (1, 3)), (2, (1, 2, 3))]
-    with pytest.raises(DemoError, match="moved already"):
+    with pytest.raises(CliError, match="moved already"):
         migration.move_to_kafka(drill)
     seen.clear()
     assert migration.move_back(drill).holds
     assert seen == [(3, (1, 2)), (1, (2,)), (2, ())]
-    with pytest.raises(DemoError, match="no broker of this board is Apache Kafka"):
+    with pytest.raises(CliError, match="no broker of this board is Apache Kafka"):
         migration.move_back(drill)
 
 
@@ -81,7 +81,7 @@ def test_a_copied_file_is_seen(drill: FakeDrill, monkeypatch: pytest.MonkeyPatch
     assert migration.move_to_kafka(drill).answer == migration.FILES_ARE_COPIED
 
 
-@pytest.mark.parametrize("problem", [DemoError("it does not start"), KeyboardInterrupt()])
+@pytest.mark.parametrize("problem", [CliError("it does not start"), KeyboardInterrupt()])
 def test_a_broker_that_does_not_come_back_is_what_it_was(
     drill: FakeDrill, monkeypatch: pytest.MonkeyPatch, problem: BaseException
 ) -> None:
@@ -109,5 +109,5 @@ def test_what_stands_in_the_way_is_reported(monkeypatch: pytest.MonkeyPatch) -> 
     assert migration.check(drill) == [1, 3, 2]
     assert migration.check(drill, "--back") == []
     monkeypatch.setattr(migration, "CHECK_SECONDS", -1.0)
-    with pytest.raises(DemoError, match="node 2 is not running"):
+    with pytest.raises(CliError, match="node 2 is not running"):
         migration.check(drill)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.drills import playground, producers
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC
 
 from .fakes import FakeDrill, look
@@ -82,5 +82,5 @@ def test_copies_are_looked_for_in_the_files(
 
 
 def test_a_record_that_is_nowhere_is_an_error() -> None:
-    with pytest.raises(DemoError, match="no broker has it"):
+    with pytest.raises(CliError, match="no broker has it"):
         producers.copies(0)

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 from board_cli.drills import records
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 from .fakes import FakeDrill, look, record
 
@@ -26,7 +26,7 @@ def test_how_popular_learned_of_a_post(called: bool, reads_database: bool, has_r
 
 
 def test_not_having_learned_of_it_is_no_answer() -> None:
-    with pytest.raises(DemoError, match="popular did not learn of the post within 20 s"):
+    with pytest.raises(CliError, match="popular did not learn of the post within 20 s"):
         records.way_of_learning(called=False, reads_database=False, has_read_event=False)
 
 
@@ -50,7 +50,7 @@ def test_which_topic_grows_by_a_comment(topics: set[str], answer: int) -> None:
 
 
 def test_a_comment_that_is_in_no_topic_is_an_error() -> None:
-    with pytest.raises(DemoError, match="look at the log of the comment worker"):
+    with pytest.raises(CliError, match="look at the log of the comment worker"):
         records.grown(set())
 
 
@@ -65,7 +65,7 @@ def test_a_comment_that_is_in_no_topic_is_an_error() -> None:
 def test_where_posts_are(partitions: dict[str, tuple[int, ...]], answer: int) -> None:
     found = [record(key, partition=one) for key, several in partitions.items() for one in several]
     assert records.placement(partitions.keys(), found) == answer
-    with pytest.raises(DemoError, match="not all posts reached article-topic"):
+    with pytest.raises(CliError, match="not all posts reached article-topic"):
         records.placement({*partitions, "missing"}, found)
 
 
@@ -82,7 +82,7 @@ WRITTEN = [("a", 1), ("b", 1), ("a", 2), ("b", 2)]
 )
 def test_in_which_order_likes_are_read(read: list[tuple[str, int]], answer: int) -> None:
     assert records.order_of(WRITTEN, read) == answer
-    with pytest.raises(DemoError, match="4 likes were written, and 3 read"):
+    with pytest.raises(CliError, match="4 likes were written, and 3 read"):
         records.order_of(WRITTEN, read[1:])
 
 

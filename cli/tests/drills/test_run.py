@@ -1,10 +1,10 @@
 """A drill begins and ends with a whole cluster."""
 
 import pytest
-from board_cli.clients.api import NoAnswer, Refused
+from board_cli.clients.api import NoResponse, Refused
 from board_cli.drills import run
 from board_cli.drills.drill import Drill, Outcome
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from confluent_kafka import KafkaError, KafkaException
 
 from .fakes import FakeDrill, look
@@ -17,7 +17,7 @@ def script(monkeypatch: pytest.MonkeyPatch) -> None:
     """It breaks something."""
 
     def break_it(drill: Drill) -> Outcome:
-        assert drill.view.look() == look(1)
+        assert drill.view.snapshot() == look(1)
         drill.tell(run.texts.RATE, rate=1.0)
         return Outcome(1, True)
 
@@ -39,7 +39,7 @@ def test_everything_is_waited_for_before_and_after() -> None:
 
 
 def test_what_does_not_come_back_is_an_error() -> None:
-    with pytest.raises(DemoError, match="it is not so that every replica is in the ISR"):
+    with pytest.raises(CliError, match="it is not so that every replica is in the ISR"):
         run.measure("acks", FakeDrill(look(1), look(1), BROKEN))
 
 
@@ -48,7 +48,7 @@ def test_what_does_not_come_back_is_an_error() -> None:
     [
         (KafkaException(KafkaError(KafkaError._TIMED_OUT)), "the brokers do not answer: Local: Timed out"),
         (Refused(503, "POST /v1/articles"), "it could not be measured: 503 POST /v1/articles"),
-        (NoAnswer("POST /v1/articles"), "it could not be measured: POST /v1/articles"),
+        (NoResponse("POST /v1/articles"), "it could not be measured: POST /v1/articles"),
     ],
 )
 def test_what_cannot_be_measured_is_an_error(error: Exception, message: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -56,5 +56,5 @@ def test_what_cannot_be_measured_is_an_error(error: Exception, message: str, mon
         raise error
 
     monkeypatch.setitem(run.SCRIPTS, "acks", fail)
-    with pytest.raises(DemoError, match=message):
+    with pytest.raises(CliError, match=message):
         run.measure("acks", FakeDrill(look(1)))

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from board_cli.drills import view
 from board_cli.drills.view import ClusterView
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import GROUPS
 from board_lessons.text import Text
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC, NoResponse
@@ -47,7 +47,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch, said: list[str]) -> ClusterView:
 def show(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, *looks: Cluster) -> None:
     """These looks, one after the other, and then the last one again and again."""
     left: Iterator[Cluster] = iter(looks)
-    monkeypatch.setattr(cluster, "look", lambda: next(left, looks[-1]))
+    monkeypatch.setattr(cluster, "snapshot", lambda: next(left, looks[-1]))
 
 
 def test_differences_alone_are_said(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, said: list[str]) -> None:
@@ -120,7 +120,7 @@ def test_watching_ends_when_it_is_so(cluster: ClusterView, monkeypatch: pytest.M
 
 def test_watching_has_a_bound(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
     show(cluster, monkeypatch, seen((1,), {PARTITION: MOVED}))
-    with pytest.raises(DemoError, match=r"after 0 s it is not so that every replica is in the ISR; see ./board status"):
+    with pytest.raises(CliError, match=r"after 0 s it is not so that every replica is in the ISR; see ./board status"):
         cluster.watch(lambda look: look.in_sync, 0, "every replica is in the ISR")
 
 
@@ -140,12 +140,12 @@ def looks_at(monkeypatch: pytest.MonkeyPatch, *found: Cluster | None) -> None:
 def test_a_look_takes_the_boards_topics_and_the_offsets(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
     ours = {PARTITION: MOVED, (OFFSETS_TOPIC, 0): WHOLE}
     looks_at(monkeypatch, seen(ALL, {**ours, ("of-somebody-else", 0): WHOLE}))
-    assert cluster.look() == seen(ALL, ours)
+    assert cluster.snapshot() == seen(ALL, ours)
 
 
 def test_a_look_without_an_answer_is_silence(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
     looks_at(monkeypatch, None)
-    assert cluster.look() == SILENT
+    assert cluster.snapshot() == SILENT
 
 
 def behind(lag: int, committed: int = 10) -> Cluster:
@@ -171,7 +171,7 @@ def test_the_lag_is_said_when_it_changes_until_it_is_gone(
 @pytest.mark.parametrize("found", [behind(3), None])
 def test_a_lag_that_stays_is_an_error(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, found: Cluster | None) -> None:
     looks_at(monkeypatch, behind(3), found)
-    with pytest.raises(DemoError, match="after 0 s the groups have not caught up"):
+    with pytest.raises(CliError, match="after 0 s the groups have not caught up"):
         cluster.watch_lag(0)
 
 
@@ -182,7 +182,7 @@ def test_what_is_asked_for_is_waited_for(cluster: ClusterView, monkeypatch: pyte
     assert cluster.committed("popular", PARTITION) == 10
     assert (cluster.readers_of(PARTITION, 9), cluster.readers_of(PARTITION, 10)) == ({"popular"}, set())
     monkeypatch.setattr(view, "KNOWN_SECONDS", 0.0)
-    with pytest.raises(DemoError, match=r"the offset of popular in article-topic-2 cannot be read; see ./board status"):
+    with pytest.raises(CliError, match=r"the offset of popular in article-topic-2 cannot be read; see ./board status"):
         cluster.committed("popular", ("article-topic", 2))
 
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
-from board_cli.sample import Life, live
+from board_cli.sample import History, generate
 from board_cli.sample.texts import chosen
 
 NOW = datetime(2026, 6, 15, 20, 0, tzinfo=ZoneInfo("Asia/Seoul"))
@@ -16,31 +16,31 @@ STAFF = "99"
 
 
 @pytest.fixture(scope="module")
-def life() -> Life:
-    return live(PEOPLE, STAFF, BOARDS, NOW)
+def history() -> History:
+    return generate(PEOPLE, STAFF, BOARDS, NOW)
 
 
-def test_it_is_the_same_every_time(life: Life) -> None:
-    assert live(PEOPLE, STAFF, BOARDS, NOW) == life
+def test_it_is_the_same_every_time(history: History) -> None:
+    assert generate(PEOPLE, STAFF, BOARDS, NOW) == history
 
 
-def test_it_is_as_large_as_a_board_that_is_used(life: Life) -> None:
-    assert len(life.articles) == len({article["title"] for article in life.articles}) == 400
-    assert {article["board_id"] for article in life.articles} == set(BOARDS.values())
-    threads = Counter(comment["article_id"] for comment in life.comments)
+def test_it_is_as_large_as_a_board_that_is_used(history: History) -> None:
+    assert len(history.articles) == len({article["title"] for article in history.articles}) == 400
+    assert {article["board_id"] for article in history.articles} == set(BOARDS.values())
+    threads = Counter(comment["article_id"] for comment in history.comments)
     assert threads.most_common(1)[0][1] == 500
-    assert len({article["writer_id"] for article in life.articles}) > 50
-    hangul = sum(any("가" <= letter <= "힣" for letter in article["title"]) for article in life.articles)
+    assert len({article["writer_id"] for article in history.articles}) > 50
+    hangul = sum(any("가" <= letter <= "힣" for letter in article["title"]) for article in history.articles)
     assert 150 < hangul < 300
 
 
-def test_nothing_is_answered_before_it_is_written(life: Life) -> None:
-    written = {record["id"]: datetime.fromisoformat(record["created_at"]) for record in (*life.articles, *life.comments)}
-    assert len(written) == len(life.articles) + len(life.comments)
+def test_nothing_is_answered_before_it_is_written(history: History) -> None:
+    written = {record["id"]: datetime.fromisoformat(record["created_at"]) for record in (*history.articles, *history.comments)}
+    assert len(written) == len(history.articles) + len(history.comments)
     assert min(written.values()) > NOW - timedelta(days=10)
     assert max(written.values()) <= NOW
     depths: dict[str, int] = {}
-    for comment in life.comments:
+    for comment in history.comments:
         answered = comment["parent_id"] or comment["article_id"]
         assert written[answered] <= written[comment["id"]]
         assert int(answered) < int(comment["id"])
@@ -48,20 +48,20 @@ def test_nothing_is_answered_before_it_is_written(life: Life) -> None:
     assert max(depths.values()) == 5
 
 
-def test_whoever_said_something_had_read_it(life: Life) -> None:
-    said = {article["id"]: {like["user_id"] for like in article["likes"]} for article in life.articles}
-    for comment in life.comments:
+def test_whoever_said_something_had_read_it(history: History) -> None:
+    said = {article["id"]: {like["user_id"] for like in article["likes"]} for article in history.articles}
+    for comment in history.comments:
         said[comment["article_id"]].add(comment["writer_id"])
     views: dict[str, int] = {}
-    for record in life.views:
+    for record in history.views:
         assert record["view_count"] >= views.get(record["article_id"], 0)
         views[record["article_id"]] = record["view_count"]
     assert all(views.get(article_id, 0) >= len(people) for article_id, people in said.items())
-    assert len(views) > 0.95 * len(life.articles)
+    assert len(views) > 0.95 * len(history.articles)
 
 
-def test_staff_write_the_notices(life: Life) -> None:
-    assert {article["board_id"] for article in life.articles if article["writer_id"] == STAFF} == {BOARDS["notice"]}
+def test_staff_write_the_notices(history: History) -> None:
+    assert {article["board_id"] for article in history.articles if article["writer_id"] == STAFF} == {BOARDS["notice"]}
 
 
 @pytest.mark.parametrize(

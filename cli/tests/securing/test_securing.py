@@ -9,7 +9,7 @@ import pytest
 from board_cli.compose import security as compose_security
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.secret_paths import Secrets
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.securing import acls, choice, embedded, files
 from board_cli.services import ROOT, SERVICES, TOPICS
 from tinykraft_wire.client.client_file import ClientFile
@@ -20,7 +20,7 @@ from tinykraft_wire.tls.contexts import client_context
 def test_a_wish_counts_before_what_is_remembered_and_that_before_the_default(tmp_path: Path) -> None:
     assert choice.decide(tmp_path, None, is_new_and_public=False) is None
     assert choice.decide(tmp_path, None, is_new_and_public=True) is True
-    choice.remember(tmp_path, False)
+    choice.store(tmp_path, False)
     assert choice.decide(tmp_path, None, is_new_and_public=True) is False
     assert choice.decide(tmp_path, True, is_new_and_public=False) is True
     (tmp_path / choice.FILE).write_bytes(b"")
@@ -29,7 +29,7 @@ def test_a_wish_counts_before_what_is_remembered_and_that_before_the_default(tmp
 
 def test_an_unknown_word_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(choice.VARIABLE, "maybe")
-    with pytest.raises(DemoError, match="on or off"):
+    with pytest.raises(CliError, match="on or off"):
         choice.wished()
 
 

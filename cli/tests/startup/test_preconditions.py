@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.startup import preconditions
 
@@ -20,7 +20,7 @@ def test_a_file_in_the_way_is_named(tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_text("")
     for data in (path, path / "below"):
-        with pytest.raises(DemoError, match=rf"{data} cannot be used: .*--data DIR"):
+        with pytest.raises(CliError, match=rf"{data} cannot be used: .*--data DIR"):
             preconditions.check_data_directory(Layout(data))
 
 
@@ -30,7 +30,7 @@ def test_a_directory_of_something_else_is_refused_and_left_as_it_is(tmp_path: Pa
     (tmp_path / "broker").mkdir()
     (tmp_path / name).touch()
     before = sorted(tmp_path.rglob("*"))
-    with pytest.raises(DemoError, match=rf"{tmp_path} is not empty and not a board's: it holds {name}; .*--data DIR"):
+    with pytest.raises(CliError, match=rf"{tmp_path} is not empty and not a board's: it holds {name}; .*--data DIR"):
         preconditions.check_data_directory(Layout(tmp_path))
     assert sorted(tmp_path.rglob("*")) == before
 
@@ -48,7 +48,7 @@ def test_a_directory_that_a_board_has_begun_is_used_again(tmp_path: Path) -> Non
 
 def test_too_little_room_is_said_in_figures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preconditions, "FREE_BYTES_MIN", 1 << 60)
-    with pytest.raises(DemoError, match=rf"{tmp_path} has \d+ MiB free, at least \d+ MiB are needed"):
+    with pytest.raises(CliError, match=rf"{tmp_path} has \d+ MiB free, at least \d+ MiB are needed"):
         preconditions.check_data_directory(Layout(tmp_path))
 
 
@@ -57,7 +57,7 @@ def free_layout() -> Layout:
         layout = Layout(Path("/data"), base)
         try:
             preconditions.check_ports(layout)
-        except DemoError:
+        except CliError:
             continue
         return layout
     raise AssertionError("no free ports")
@@ -67,7 +67,7 @@ def test_a_taken_port_is_named_with_who_needs_it() -> None:
     layout = free_layout()
     port = layout.web_port(SERVICES["comment"])
     message = rf"comment needs port {port}, .*in use.*--port-base \d+"
-    with socket.create_server(("127.0.0.1", port)), pytest.raises(DemoError, match=message):
+    with socket.create_server(("127.0.0.1", port)), pytest.raises(CliError, match=message):
         preconditions.check_ports(layout)
     preconditions.check_ports(layout)
 
@@ -76,7 +76,7 @@ def test_a_taken_port_is_named_with_who_needs_it() -> None:
 def test_a_board_of_another_number_of_brokers_is_left_alone(tmp_path: Path, made_with: int, wanted: int) -> None:
     old, new = Layout(tmp_path, brokers=made_with), Layout(tmp_path, brokers=wanted)
     (tmp_path / old.broker_name(1)).mkdir()
-    with pytest.raises(DemoError, match=rf"--brokers {made_with}, or begin another board with --data"):
+    with pytest.raises(CliError, match=rf"--brokers {made_with}, or begin another board with --data"):
         preconditions.check_brokers(new)
     preconditions.check_brokers(old)
     preconditions.check_brokers(Layout(tmp_path, external_broker="kafka.example:9092", brokers=wanted))

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import GROUPS, SERVICES, TOPICS
 from board_cli.startup import prepare
 from confluent_kafka import KafkaError, KafkaException
@@ -53,8 +53,8 @@ def test_topics_are_made_once_and_events_are_kept_for_ever() -> None:
 def test_a_topic_that_loses_events_is_refused_with_the_command_that_mends_it(name: str, value: str) -> None:
     with BrokerThread() as broker:
         admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
-        admin.create_topics([NewTopic(TOPICS[0], 3, config={**prepare.KEPT, name: value})])[TOPICS[0]].result(30)
-        with pytest.raises(DemoError, match=rf"(?s)has {name}={value} .*{TOPICS[0]} --add-config {name}=") as refused:
+        admin.create_topics([NewTopic(TOPICS[0], 3, config={**prepare.RETENTION_SETTINGS, name: value})])[TOPICS[0]].result(30)
+        with pytest.raises(CliError, match=rf"(?s)has {name}={value} .*{TOPICS[0]} --add-config {name}=") as refused:
             prepare.create_topics(broker.bootstrap_servers, go_on)
         setting = ConfigEntry(*str(refused.value).rpartition(" ")[2].split("="), incremental_operation=AlterConfigOpType.SET)
         resource = ConfigResource(ResourceType.TOPIC, TOPICS[0], incremental_configs=[setting])
@@ -66,8 +66,8 @@ def test_a_topic_that_loses_events_is_refused_with_the_command_that_mends_it(nam
 def test_a_topic_with_another_number_of_partitions_is_refused(count: int, remedy: str) -> None:
     with BrokerThread() as broker:
         admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
-        admin.create_topics([NewTopic(TOPICS[1], count, config=prepare.KEPT)])[TOPICS[1]].result(30)
-        with pytest.raises(DemoError, match=rf"(?s){TOPICS[1]} .* needs 3 partitions, and has {count}.*{remedy}"):
+        admin.create_topics([NewTopic(TOPICS[1], count, config=prepare.RETENTION_SETTINGS)])[TOPICS[1]].result(30)
+        with pytest.raises(CliError, match=rf"(?s){TOPICS[1]} .* needs 3 partitions, and has {count}.*{remedy}"):
             prepare.create_topics(broker.bootstrap_servers, go_on)
 
 
@@ -88,9 +88,7 @@ def test_an_account_without_rights_to_administer_needs_only_that_the_topics_exis
         assert ["may not read the settings" in warning for warning in warnings] == [True] * len(TOPICS)
         admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
         admin.delete_topics(["popular-jobs"])["popular-jobs"].result(30)
-        with pytest.raises(
-            DemoError, match=r"may not create.*\n +--topic popular-jobs --partitions 1 --config retention.ms=\d+$"
-        ):
+        with pytest.raises(CliError, match=r"may not create.*\n +--topic popular-jobs --partitions 1 --config retention.ms=\d+$"):
             prepare.create_topics(broker.bootstrap_servers, go_on)
 
 
@@ -98,7 +96,7 @@ def test_an_account_without_rights_to_administer_needs_only_that_the_topics_exis
 def test_three_brokers_get_three_replicas_whatever_their_default_and_a_single_one_is_named() -> None:
     with Cluster(3, {"default.replication.factor": "1", "min.insync.replicas": "1"}) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
-        admin.create_topics([NewTopic(TOPICS[0], 3, config=prepare.KEPT)])[TOPICS[0]].result(30)
+        admin.create_topics([NewTopic(TOPICS[0], 3, config=prepare.RETENTION_SETTINGS)])[TOPICS[0]].result(30)
         warnings: list[str] = []
         prepare.create_topics(cluster.bootstrap_servers, go_on, warnings.append)
         assert len(warnings) == 1
@@ -110,7 +108,7 @@ def test_three_brokers_get_three_replicas_whatever_their_default_and_a_single_on
 def test_a_broker_that_is_not_there_is_said_and_a_stop_is_heard(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(prepare, "REQUEST_TIMEOUT_SECONDS", 0.3)
     monkeypatch.setattr(prepare, "CREATE_TIMEOUT_SECONDS", 0.5)
-    with pytest.raises(DemoError, match=r"could not be created on the broker at 127.0.0.1:1: "):
+    with pytest.raises(CliError, match=r"could not be created on the broker at 127.0.0.1:1: "):
         prepare.create_topics("127.0.0.1:1", go_on)
     with pytest.raises(Stop):
         prepare.create_topics("127.0.0.1:1", stop)
@@ -131,7 +129,7 @@ def test_a_data_directory_stays_with_its_cluster(tmp_path: Path) -> None:
         for _ in range(2):
             prepare.check_cluster(replace(layout, external_broker=first.bootstrap_servers))
         cluster_id = (tmp_path / prepare.CLUSTER_FILE).read_text().strip()
-        with pytest.raises(DemoError, match=f"belongs to the cluster {cluster_id}, the broker at {second.bootstrap_servers}"):
+        with pytest.raises(CliError, match=f"belongs to the cluster {cluster_id}, the broker at {second.bootstrap_servers}"):
             prepare.check_cluster(replace(layout, external_broker=second.bootstrap_servers))
         layout.republish_marker.touch()
         prepare.check_cluster(replace(layout, external_broker=second.bootstrap_servers))
@@ -170,7 +168,7 @@ def test_tables_are_made(tmp_path: Path) -> None:
 @pytest.mark.full
 def test_a_migration_that_fails_is_told_in_its_own_words(tmp_path: Path) -> None:
     (tmp_path / "article" / "db.sqlite3").mkdir(parents=True)
-    with pytest.raises(DemoError, match=r"(?s)manage.py migrate of article failed:\n.*unable to open database file"):
+    with pytest.raises(CliError, match=r"(?s)manage.py migrate of article failed:\n.*unable to open database file"):
         prepare.migrate(Layout(tmp_path), SERVICES["article"], go_on)
 
 

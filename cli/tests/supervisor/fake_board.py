@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from board_cli.deployment.layout import Layout, ProcessSpec
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.startup import feature_levels, prepare
 from board_cli.supervisor import supervisor
 from tinykraft.testing.ports import free_ports
@@ -70,7 +70,7 @@ def main() -> int:
         supervisor.Supervisor(FakeLayout(Path(sys.argv[1]), int(sys.argv[2])), say=lambda text: print(text, flush=True)).run(
             on_ready=lambda: print("ready", flush=True)
         )
-    except DemoError as error:
+    except CliError as error:
         print(f"error: {error}", flush=True)
         return 1
     return 0

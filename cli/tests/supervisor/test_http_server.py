@@ -9,19 +9,19 @@ from types import SimpleNamespace
 
 import pytest
 from board_cli.supervisor import http_server
-from board_cli.supervisor.http_server import CONNECTIONS_MAX, REQUEST_BYTES_MAX, Answer, Request, Server
+from board_cli.supervisor.http_server import CONNECTIONS_MAX, REQUEST_BYTES_MAX, Request, Response, Server
 from tinykraft.testing.ports import free_ports
 
 
-def answer(request: Request) -> Answer:
+def answer(request: Request) -> Response:
     if request.path == "/broken":
         raise KeyError("no such thing")
     if request.path == "/half-a-character":
-        return Answer(HTTPStatus.OK, {"title": "\ud800"})
+        return Response(HTTPStatus.OK, {"title": "\ud800"})
     if request.path == "/no-json":
-        return Answer(HTTPStatus.OK, {"title": object()})
+        return Response(HTTPStatus.OK, {"title": object()})
     size = int(request.path.removeprefix("/") or 0)
-    return Answer(HTTPStatus.OK, {"method": request.method, "body": request.body.decode(), "filling": "x" * size})
+    return Response(HTTPStatus.OK, {"method": request.method, "body": request.body.decode(), "filling": "x" * size})
 
 
 @pytest.fixture
@@ -107,7 +107,7 @@ def test_connections_over_the_limit_are_closed_at_once(port: int) -> None:
 
 def test_a_bell_ends_the_wait() -> None:
     bell, ringing = socket.socketpair()
-    server = Server("127.0.0.1", 0, lambda request: Answer(HTTPStatus.OK, {}))
+    server = Server("127.0.0.1", 0, lambda request: Response(HTTPStatus.OK, {}))
     with bell, ringing:
         server.interrupt_by(bell)
         ringing.send(b"ab")

@@ -18,7 +18,7 @@ from board_cli.__main__ import build_parser, main
 from board_cli.deployment import lock
 from board_cli.deployment.containers import MARK
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 from board_cli.startup.preconditions import FREE_BYTES_MIN, check_data_directory
 from board_cli.upkeep.backups import archive, destination, output
@@ -69,10 +69,10 @@ def test_no_changed_byte_and_no_cut_gives_other_contents() -> None:
     whole = written(MEMBERS)
     assert read(whole) == MEMBERS
     for place in range(len(whole)):
-        with pytest.raises(DemoError, match=r"FILE is (damaged|not a backup)"):
+        with pytest.raises(CliError, match=r"FILE is (damaged|not a backup)"):
             read(whole[:place])
         for bits in (0x01, 0x04, 0x80):
-            with suppress(DemoError):  # some bytes, such as dates, mean nothing
+            with suppress(CliError):  # some bytes, such as dates, mean nothing
                 assert read(whole[:place] + bytes([whole[place] ^ bits]) + whole[place + 1 :]) == MEMBERS
 
 
@@ -103,7 +103,7 @@ def test_a_bad_archive_changes_nothing(content: bytes, said: str, tmp_path: Path
 
 def test_a_member_that_was_replaced_is_found_by_its_checksum() -> None:
     found = archive.Archive(io.BytesIO(zipped(MEMBERS | {"keys/secret": b"t"}, listed=MEMBERS)), "FILE")
-    with pytest.raises(DemoError, match="keys/secret has another checksum"):
+    with pytest.raises(CliError, match="keys/secret has another checksum"):
         found.check(lambda _: None)
 
 
@@ -131,9 +131,9 @@ def test_a_restore_that_fails_takes_its_files_along(tmp_path: Path) -> None:
     for layout in (Layout(tmp_path), Layout(tmp_path / "new")):
         with pytest.raises(OSError, match="full"), destination.filling(layout):  # noqa: PT012 - its end is under test
             (layout.data / "keys").mkdir()
-            with pytest.raises(DemoError, match="has not finished"):
+            with pytest.raises(CliError, match="has not finished"):
                 check_data_directory(layout)
-            with pytest.raises(DemoError, match="another restore"):
+            with pytest.raises(CliError, match="another restore"):
                 destination.check(layout)
             raise OSError(errno.ENOSPC, "full")
         assert os.listdir(tmp_path) == ["lost+found"]
@@ -143,7 +143,7 @@ def test_what_was_put_beside_an_unfinished_restore_is_kept(data: Path) -> None:
     Layout(data).restore_marker.touch()
     destination.check(Layout(data))
     (data / "notes.txt").touch()
-    with pytest.raises(DemoError, match=r"it holds notes\.txt"):
+    with pytest.raises(CliError, match=r"it holds notes\.txt"):
         destination.check(Layout(data))
 
 
@@ -169,17 +169,17 @@ def test_a_file_that_would_end_with_its_container_is_refused(capsys: pytest.Capt
 def test_a_backup_that_fails_is_no_zip_file() -> None:
     def members() -> Iterator[tuple[str, list[bytes]]]:
         yield "keys/secret", [b"s"]
-        raise DemoError("a database has gone")
+        raise CliError("a database has gone")
 
     file = io.BytesIO()
-    with pytest.raises(DemoError):
+    with pytest.raises(CliError):
         archive.write(file.write, members())
     assert file.getvalue() and not zipfile.is_zipfile(file)
 
 
 def test_a_backup_leaves_the_board_its_space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=FREE_BYTES_MIN + 5))
-    with pytest.raises(DemoError, match="too full"), output.new_file(tmp_path / "file", tmp_path) as write:
+    with pytest.raises(CliError, match="too full"), output.new_file(tmp_path / "file", tmp_path) as write:
         write(b"six b.")
     assert os.listdir(tmp_path) == []
 
@@ -191,7 +191,7 @@ def test_of_two_backups_with_one_name_the_first_stays(tmp_path: Path) -> None:
         with output.new_file(tmp_path / "file", tmp_path) as quick:
             quick(b"first")
         assert len(os.listdir(tmp_path)) == 2
-        with pytest.raises(DemoError, match="exists already"):
+        with pytest.raises(CliError, match="exists already"):
             slow.close()
     assert os.listdir(tmp_path) == ["file"] and (tmp_path / "file").read_text() == "first"
 

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any
 
 import requests
-from board_cli.clients.api import Board, Json, NoAnswer, Refused
+from board_cli.clients.api import Board, Json, NoResponse, Refused
 from board_cli.verify import LogView
 from board_cli.verify.log_view import ZONE
 
@@ -65,7 +65,7 @@ class FakeBoard(Board):
         self, service: str, method: str, path: str, body: Json | None = None, *, by: str | None = None, **query: str
     ) -> requests.Response:
         if self.silent:
-            raise NoAnswer(f"{method} {path}")
+            raise NoResponse(f"{method} {path}")
         self.requests += 1
         found = self._answer(service, path.split("/"), by, query)
         if found is None:

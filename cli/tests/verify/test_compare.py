@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 from board_cli.sample.ledger import Entry
 from board_cli.terminal import Terminal
-from board_cli.verify import Differences, Origins, compare_ledger, compare_popular, compare_views
+from board_cli.verify import Differences, SourceData, compare_ledger, compare_popular, compare_views
 
 from .fake_services import FakeBoard, article
 
@@ -28,9 +28,9 @@ def differences_of(board: FakeBoard, ledger: list[Entry], change: Callable[[], o
     change()
     found = Differences()
     with Terminal().progress() as progress:
-        origins = Origins.read(board, log, ledger, progress)
-        compare_ledger(board, ledger, origins, found, progress)
-        compare_views(board, origins, log, found, progress)
+        sources = SourceData.read(board, log, ledger, progress)
+        compare_ledger(board, ledger, sources, found, progress)
+        compare_views(board, sources, log, found, progress)
         compare_popular(board, log, found)
     assert found.checks > 20
     return found.texts

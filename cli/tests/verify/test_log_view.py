@@ -5,7 +5,7 @@ from datetime import date
 from typing import Any
 
 import pytest
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import TOPICS
 from board_cli.startup.prepare import create_topics
 from board_cli.upkeep.purging.reading import records
@@ -116,5 +116,5 @@ def test_verify_and_purge_come_to_an_end_that_is_a_marker() -> None:
 
 def test_a_broker_that_is_gone_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(log_view, "TIMEOUT_SECONDS", 0.5)
-    with pytest.raises(DemoError, match=r"the broker at 127.0.0.1:1 does not answer"):
+    with pytest.raises(CliError, match=r"the broker at 127.0.0.1:1 does not answer"):
         read_log("127.0.0.1:1")

@@ -1,10 +1,10 @@
 """The origins are asked for everything that anybody has ever named."""
 
 import pytest
-from board_cli.clients.api import NoAnswer
+from board_cli.clients.api import NoResponse
 from board_cli.sample.ledger import Entry
 from board_cli.terminal import Terminal
-from board_cli.verify import LogView, Origins
+from board_cli.verify import LogView, SourceData
 
 from .fake_services import FakeBoard, article
 
@@ -14,16 +14,16 @@ def test_everything_the_log_the_lists_and_the_ledger_name_is_read() -> None:
     log = board.log()
     board.articles["6"] = article("6")  # its event is not there yet; the list names it
     with Terminal().progress() as progress:
-        origins = Origins.read(board, log, [Entry("create", "5")], progress)
-    assert origins.articles == {one: {**board.articles[one], "like_count": 2 * (one == "3")} for one in "1236"}
-    assert origins.deleted == {"5"}
-    assert origins.boards == {"1": ["6", "3", "2", "1"], "2": []}
-    assert origins.like_counts == {"1": 0, "2": 0, "3": 2, "6": 0}
-    assert origins.comment_counts == {"1": 0, "2": 0, "3": 1, "6": 0}
+        sources = SourceData.read(board, log, [Entry("create", "5")], progress)
+    assert sources.articles == {one: {**board.articles[one], "like_count": 2 * (one == "3")} for one in "1236"}
+    assert sources.deleted == {"5"}
+    assert sources.boards == {"1": ["6", "3", "2", "1"], "2": []}
+    assert sources.like_counts == {"1": 0, "2": 0, "3": 2, "6": 0}
+    assert sources.comment_counts == {"1": 0, "2": 0, "3": 1, "6": 0}
 
 
 def test_silence_is_no_absence() -> None:
     board = FakeBoard()
     board.silent = True
-    with Terminal().progress() as progress, pytest.raises(NoAnswer):
-        Origins.read(board, LogView(), [Entry("create", "1")], progress)
+    with Terminal().progress() as progress, pytest.raises(NoResponse):
+        SourceData.read(board, LogView(), [Entry("create", "1")], progress)

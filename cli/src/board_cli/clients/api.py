@@ -1,7 +1,7 @@
-"""The board's REST API as the demo's commands use it: one session per thread, every call with a time-out.
+"""The board's REST API as the commands use it: one session per thread, every call with a time-out.
 
 Owns URLs and the parsing of responses. An error status raises `Refused` with the service's message; a missing response raises
-`NoAnswer`: whether the request took effect is then unknown, and callers must not assume either.
+`NoResponse`: whether the request took effect is then unknown, and callers must not assume either.
 """
 
 from collections.abc import Iterator, Sequence
@@ -25,7 +25,7 @@ class Refused(Exception):
         self.status = status
 
 
-class NoAnswer(Exception):
+class NoResponse(Exception):
     """No complete response arrived within the time-out."""
 
 
@@ -51,16 +51,19 @@ class Board:
     def call(
         self, service: str, method: str, path: str, body: Json | None = None, *, by: str | None = None, **query: str
     ) -> requests.Response:
-        """Send one request as the user with this id. Refused, NoAnswer."""
+        """Send one request as the user with this id.
+
+        Raises Refused if the status is 400 or above, and NoResponse if no response arrives.
+        """
         url = f"{self.urls[service]}/v1/{path}"
         headers = {"Authorization": f"Bearer {self._tokens[by]}"} if by is not None else None
         try:
-            answer = self._session.request(method, url, json=body, params=query, headers=headers, timeout=self._timeout_seconds)
+            response = self._session.request(method, url, json=body, params=query, headers=headers, timeout=self._timeout_seconds)
         except requests.RequestException as error:
-            raise NoAnswer(f"{method} {url}: {type(error).__name__}") from error
-        if answer.status_code >= requests.codes.bad_request:
-            raise Refused(answer.status_code, f"{method} {url}: {answer.text[:300]}")
-        return answer
+            raise NoResponse(f"{method} {url}: {type(error).__name__}") from error
+        if response.status_code >= requests.codes.bad_request:
+            raise Refused(response.status_code, f"{method} {url}: {response.text[:300]}")
+        return response
 
     def find(self, service: str, path: str, *, by: str | None = None, **query: str) -> requests.Response | None:
         """GET; None when the resource does not exist, or no longer does."""
@@ -81,9 +84,9 @@ class Board:
         cursor = ""
         while True:
             position = {"cursor": cursor} if cursor else {}
-            answer = self.call(service, "GET", path, None, **query, **position, page_size=str(PAGE_SIZE))
-            page = answer.json()
-            yield answer, page["items"]
+            response = self.call(service, "GET", path, None, **query, **position, page_size=str(PAGE_SIZE))
+            page = response.json()
+            yield response, page["items"]
             cursor = page["next_cursor"] or ""
             if not cursor:
                 return

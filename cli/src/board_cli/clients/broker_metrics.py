@@ -24,7 +24,7 @@ LOOP_DELAY_MS = 'tinykraft_loop_delay_ms{quantile="0.999"}'
 LOOP_DELAY_MS_MAX = 1_000
 FSYNC_MS = re.compile(r'kafka_log_logflushstats_logflushrateandtimems\{lane="\w+",quantile="0.999"\}')
 FSYNC_MS_MAX = 1_000
-Figures = Mapping[str, float]
+Metrics = Mapping[str, float]
 
 
 class Finding(NamedTuple):
@@ -34,26 +34,26 @@ class Finding(NamedTuple):
     is_fault: bool
 
 
-def look(urls: Mapping[str, str]) -> list[Finding]:
+def find_problems(urls: Mapping[str, str]) -> list[Finding]:
     """Read the metrics of all brokers. `urls`: by broker name."""
     found: list[Finding] = []
-    figures: dict[str, Figures] = {}
+    metrics: dict[str, Metrics] = {}
     for name, url in urls.items():
         try:
-            answer = probe(url, TIMEOUT_SECONDS)
-            answer.raise_for_status()
-            figures[name] = read(answer.text)
+            response = probe(url, TIMEOUT_SECONDS)
+            response.raise_for_status()
+            metrics[name] = read(response.text)
         except requests.RequestException as error:
             found.append(Finding(f"{name} does not say how it is ({type(error).__name__})", is_fault=True))
-    return [*found, *judge(figures)]
+    return [*found, *judge(metrics)]
 
 
-def read(text: str) -> Figures:
+def read(text: str) -> Metrics:
     """Samples by name and labels, as in the text."""
     return {found[1]: float(found[2]) for found in map(SAMPLE.fullmatch, text.splitlines()) if found is not None}
 
 
-def judge(figures: Mapping[str, Figures]) -> list[Finding]:
+def judge(figures: Mapping[str, Metrics]) -> list[Finding]:
     """The problems of all brokers. `figures`: by broker name."""
     found = []
     offline = max((one.get(OFFLINE, 0) for one in figures.values()), default=0)
@@ -74,10 +74,10 @@ def judge(figures: Mapping[str, Figures]) -> list[Finding]:
     return found + _behind(figures)
 
 
-def _behind(figures: Mapping[str, Figures]) -> list[Finding]:
+def _behind(metrics: Mapping[str, Metrics]) -> list[Finding]:
     """Each broker whose replicas lag behind, once."""
     lag_ms: dict[str, float] = {}
-    for one in figures.values():
+    for one in metrics.values():
         for key, value in one.items():
             found = FOLLOWER_LAG_MS.fullmatch(key)
             if found is not None and value > LAG_MS_MAX:

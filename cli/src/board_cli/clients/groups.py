@@ -11,17 +11,17 @@ from tinykraft_cluster.snapshots import NoResponse, take_snapshot
 from tinykraft_cluster.values import Position
 
 from board_cli.deployment import kafka_clients
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 TIMEOUT_SECONDS = 10.0
 # For each broker; a machine that has just started a whole board is slow.
-ANSWER_SECONDS = 3.0
+REQUEST_TIMEOUT_SECONDS = 3.0
 POLL_SECONDS = 0.1
-# One look may miss records that are sent while it is taken; the next one has them.
-LOOKS_WITHOUT_LAG = 2
+# One snapshot may miss records that are sent while it is taken; the next one has them.
+SNAPSHOTS_WITHOUT_LAG = 2
 
 
-class BrokerSilent(DemoError):
+class BrokerSilent(CliError):
     """No broker answers, or one does not that knows some groups or how far their partitions reach."""
 
 
@@ -30,7 +30,9 @@ def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> li
     deadline, security = time.monotonic() + TIMEOUT_SECONDS, kafka_clients.security(bootstrap_servers)
     while True:
         try:
-            found = asyncio.run(take_snapshot(bootstrap_servers, ANSWER_SECONDS, with_seconds=with_seconds, security=security))
+            found = asyncio.run(
+                take_snapshot(bootstrap_servers, REQUEST_TIMEOUT_SECONDS, with_seconds=with_seconds, security=security)
+            )
         except NoResponse as error:
             raise BrokerSilent(f"no broker answers: {error}") from error
         if found.lag_is_known:
@@ -55,7 +57,7 @@ def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_se
                 raise
         else:
             without_lag = 0 if behind else without_lag + 1
-            if without_lag == LOOKS_WITHOUT_LAG or time.monotonic() > deadline:
+            if without_lag == SNAPSHOTS_WITHOUT_LAG or time.monotonic() > deadline:
                 return behind
         time.sleep(POLL_SECONDS)
 

@@ -1,4 +1,4 @@
-"""Tokens for the demo's own commands, and who is staff, from the service that owns the accounts: `manage.py tokens` and `staff`.
+"""Tokens for the commands, and who is staff, from the service that owns the accounts: `manage.py tokens` and `staff`.
 
 It reads the private key in the data directory, which the directory's owner may do. Over the network users log in.
 """
@@ -8,9 +8,9 @@ import subprocess
 from contextlib import closing
 from functools import cache
 
-from board_cli.clients.api import Board, Json, NoAnswer, Refused
+from board_cli.clients.api import Board, Json, NoResponse, Refused
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 
 TIMEOUT_SECONDS = 60.0
@@ -28,23 +28,30 @@ def log_in(
     minutes: int = MINUTES_DEFAULT,
     sample: bool = False,
 ) -> dict[str, str]:
-    """User id -> token, in the order of the names. Missing accounts are created without a password. DemoError.
+    """Return a token for each name, by user id and in the order of the names. Missing accounts are created without a password.
 
-    With `staff` they become staff; accounts that have a password only with `existing` as well. `suspended`: such accounts too,
-    so that trying moderation on the sample people stops no seed, load or drill. `sample`: for what the board makes up; a name
-    that a member has gets another account.
+    With `staff` the accounts become staff; those that have a password only with `existing` as well. With `suspended`, suspended
+    accounts get a token too, so that trying moderation on the sample people stops no seed, load or drill. `sample` marks names
+    that the board makes up: if a member has such a name, another account is used. Raises CliError if manage.py fails or times
+    out.
     """
     options = [*(["--staff"] if staff else []), *(["--existing"] if existing else []), *(["--suspended"] if suspended else [])]
     return _tokens(layout, *names, *options, *(["--sample"] if sample else []), "--minutes", str(minutes))
 
 
 def tokens_of(layout: Layout, user_ids: frozenset[str]) -> dict[str, str]:
-    """User id -> token, also for writers from before accounts existed; requested once. DemoError."""
+    """Return a token by user id, also for writers from before accounts existed. The result is cached.
+
+    Raises CliError if manage.py fails or times out.
+    """
     return {person["id"]: person["token"] for person in _by_ids(layout, user_ids)}
 
 
 def who_has_left(layout: Layout, user_ids: frozenset[str]) -> set[str]:
-    """Those of them whose accounts were deleted, from the same request. DemoError."""
+    """Return those of the ids whose accounts were deleted. It shares the cache of `tokens_of`.
+
+    Raises CliError if manage.py fails or times out.
+    """
     return {person["id"] for person in _by_ids(layout, user_ids) if person.get("left")}
 
 
@@ -54,7 +61,7 @@ def _by_ids(layout: Layout, user_ids: frozenset[str]) -> list[Json]:
 
 
 def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:
-    """The id of the board with this slug; a staff user creates it when it does not exist. DemoError."""
+    """Return the id of the board with this slug, which a staff user creates if it is missing. Raises CliError if that fails."""
     with closing(Board.of(layout)) as board:
         try:
             found = board.boards().get(slug)
@@ -63,17 +70,17 @@ def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:
             tokens = log_in(layout, STAFF, staff=True, sample=True)
             with closing(Board.of(layout, tokens)) as staff:
                 return staff.create_board(slug, name_ko, name_en, *tokens)
-        except (Refused, NoAnswer) as error:
-            raise DemoError(f"failed to create board {slug}: {error}") from error
+        except (Refused, NoResponse) as error:
+            raise CliError(f"failed to create board {slug}: {error}") from error
 
 
 def make_staff(layout: Layout, name: str) -> None:
-    """Let a person who has signed up do what staff may. DemoError when nobody has this name."""
+    """Let a person who has signed up do what staff may. Raises CliError if nobody has this name."""
     manage(layout, "staff", name)
 
 
 def revoke_staff(layout: Layout, name: str) -> None:
-    """Make a member of staff an ordinary member, and end their tokens. DemoError when nobody has this name."""
+    """Make a member of staff an ordinary member, and end their tokens. Raises CliError if nobody has this name."""
     manage(layout, "staff", "--revoke", "--", name)
 
 
@@ -82,7 +89,10 @@ def _tokens(layout: Layout, *arguments: str) -> dict[str, str]:
 
 
 def manage(layout: Layout, command: str, *arguments: str) -> str:
-    """The output of a command of the service that has the accounts. DemoError."""
+    """Run a manage.py command of the service that owns the accounts, and return its output.
+
+    Raises CliError if it fails or times out.
+    """
     service = next(service for service in SERVICES.values() if service.keys)
     try:
         done = subprocess.run(
@@ -95,8 +105,8 @@ def manage(layout: Layout, command: str, *arguments: str) -> str:
             check=False,
         )
     except subprocess.TimeoutExpired as error:
-        raise DemoError(f"{service.name} did not answer within {TIMEOUT_SECONDS:.0f} s") from error
+        raise CliError(f"{service.name} did not answer within {TIMEOUT_SECONDS:.0f} s") from error
     if done.returncode != 0:
         why = (done.stderr.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
-        raise DemoError(why)
+        raise CliError(why)
     return done.stdout

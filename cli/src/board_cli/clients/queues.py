@@ -7,7 +7,7 @@ from tinykraft_wire.client.rights import Right, missing_rights
 from tinykraft_wire.protocol.acls import AclOperation, ResourceType
 
 from board_cli.deployment import kafka_clients
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES
 
 NAMESPACE = "board"
@@ -57,7 +57,7 @@ def is_usable(bootstrap_servers: str, queue: str) -> bool:
         if file.properties and not _can_create(bootstrap_servers, file, queue):
             return False
         return not missing_rights(bootstrap_servers, security, rights_to_use(queue))
-    except (DemoError, ConnectionFailed):
+    except (CliError, ConnectionFailed):
         return False
 
 

@@ -13,7 +13,7 @@ from rich.progress import Progress, TaskID
 
 from board_cli.deployment import containers
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES, Service
 from board_cli.startup.preconditions import check_restore_finished
@@ -37,7 +37,7 @@ def run(arguments: argparse.Namespace) -> int:
             archive.write(write, _members(layout, readers, progress))
     except OSError as error:
         place = error.filename if error.filename and output.DRAFT_PREFIX not in str(error.filename) else path
-        raise DemoError(
+        raise CliError(
             f"no backup was made: {place or 'standard output'}: {error.strerror}; fix that, or choose another place"
         ) from error
     written = f"{path} ({decimal(path.stat().st_size)})" if path else "the backup"
@@ -62,9 +62,9 @@ def _check_board(layout: Layout) -> None:
     files = [layout.database_file(service) for service in _owners(layout)]
     missing = [file for file in files if not file.exists()]
     if missing == files:
-        raise DemoError(f"there is no board in {layout.data}; name its directory with --data DIR")
+        raise CliError(f"there is no board in {layout.data}; name its directory with --data DIR")
     if missing:
-        raise DemoError(
+        raise CliError(
             f"{missing[0]} is missing, so a backup would be incomplete. If it was lost, restore an earlier backup; "
             f"if its service is new, {PROGRAM} up makes it"
         )
@@ -92,7 +92,7 @@ def _files(prefix: str, directory: Path, progress: Progress) -> Members:
     for path in _walk(directory):
         name = f"{prefix}/{path.relative_to(directory)}"
         if name != name.encode(errors="replace").decode():
-            raise DemoError(f"no backup was made: the name of {os.fsencode(path)!r} is not UTF-8; rename that file")
+            raise CliError(f"no backup was made: the name of {os.fsencode(path)!r} is not UTF-8; rename that file")
         try:
             file = path.open("rb")
         except FileNotFoundError:  # deleted just now
@@ -103,7 +103,7 @@ def _files(prefix: str, directory: Path, progress: Progress) -> Members:
 
 
 def _walk(directory: Path) -> Iterator[Path]:
-    """The files below it, also behind links. OSError for a directory that cannot be read."""
+    """Yield the files below it, following links. Raises OSError if a directory cannot be read."""
 
     def fail(error: OSError) -> None:
         if not isinstance(error, FileNotFoundError):

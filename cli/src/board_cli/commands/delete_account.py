@@ -5,7 +5,7 @@ import sys
 
 from board_cli.clients.people import manage
 from board_cli.deployment.state import require_running
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.terminal import Terminal
 
@@ -13,7 +13,7 @@ from board_cli.terminal import Terminal
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     if sys.stdin.isatty() and not arguments.yes and not _agrees(arguments.name):
-        raise DemoError("nothing was deleted")
+        raise CliError("nothing was deleted")
     terminal = Terminal()
     terminal.say(manage(layout, "delete_account", f"--reason={arguments.reason}", "--", arguments.name).strip())
     terminal.say(f"the next purge erases the last copies from the disk; {PROGRAM} purge does it now")

@@ -10,7 +10,7 @@ import time
 
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.supervisor.supervisor import take_lock
 from board_cli.terminal import Terminal
 
@@ -24,7 +24,7 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         pid = lock.holder(layout.lock_file)
     except OSError as error:
-        raise DemoError(f"the data directory {layout.data} cannot be read: {error.strerror}") from error
+        raise CliError(f"the data directory {layout.data} cannot be read: {error.strerror}") from error
     if pid is None:
         _clean(layout)
         terminal.say(f"no board is running on {layout.data}")
@@ -34,11 +34,11 @@ def run(arguments: argparse.Namespace) -> int:
     except ProcessLookupError:
         pass  # it has just ended
     except PermissionError as error:
-        raise DemoError(f"the board on {layout.data} (process {pid}) belongs to another user") from error
+        raise CliError(f"the board on {layout.data} (process {pid}) belongs to another user") from error
     deadline = time.monotonic() + DOWN_TIMEOUT_SECONDS
     while lock.holder(layout.lock_file) == pid:
         if time.monotonic() > deadline:
-            raise DemoError(
+            raise CliError(
                 f"the supervisor (process {pid}) is still there after {DOWN_TIMEOUT_SECONDS:.0f} s; "
                 f"see {layout.log_directory}, or end it with kill -9 {pid}"
             )

@@ -5,7 +5,7 @@ import re
 import subprocess
 
 from board_cli.deployment.state import require_running
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
@@ -26,9 +26,9 @@ def run(arguments: argparse.Namespace) -> int:
                 command, cwd=directory, env=env, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
             )
         except subprocess.TimeoutExpired as error:
-            raise DemoError(f"{service.name}: no broker took the jobs within {TIMEOUT_SECONDS:.0f} s") from error
+            raise CliError(f"{service.name}: no broker took the jobs within {TIMEOUT_SECONDS:.0f} s") from error
         if done.returncode != 0:
-            raise DemoError(f"{service.name}: {_why(done.stderr)}")
+            raise CliError(f"{service.name}: {_why(done.stderr)}")
         terminal.say(f"{service.name}: {done.stdout.strip()}")
     terminal.say(f"{PROGRAM} status shows what they have found")
     return 0

@@ -17,11 +17,11 @@ from dataclasses import dataclass, field, replace
 import requests
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
-from board_cli.clients.api import Board, Json, NoAnswer, Refused
+from board_cli.clients.api import Board, Json, NoResponse, Refused
 from board_cli.clients.people import ensure_board, log_in
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.sample.ledger import Entry, Ledger
 from board_cli.terminal import Terminal
@@ -50,7 +50,7 @@ ACTIONS = (
 
 
 @dataclass
-class Figures:
+class Metrics:
     """The counts of all threads."""
 
     requests: int = 0
@@ -86,7 +86,7 @@ class Article:
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     terminal = Terminal()
-    figures = Figures()
+    metrics = Metrics()
     stop, hurry = threading.Event(), threading.Event()
 
     def end_now(number: int, frame: object) -> None:
@@ -101,37 +101,37 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         ledger = Ledger(layout.ledger_directory / f"{time.strftime('%Y%m%d-%H%M%S')}-{seed}.jsonl")
     except OSError as error:
-        raise DemoError(f"the ledger cannot be written: {error}") from error
+        raise CliError(f"the ledger cannot be written: {error}") from error
     workers = [
-        Worker(place, figures, ledger, stop, hurry, seed=f"{seed}-{number}", rate=arguments.rate / THREADS, number=number)
+        Worker(place, metrics, ledger, stop, hurry, seed=f"{seed}-{number}", rate=arguments.rate / THREADS, number=number)
         for number in range(THREADS)
     ]
     threads = [threading.Thread(target=worker.run, daemon=True) for worker in workers]
     began = time.monotonic()
     for thread in threads:
         thread.start()
-    _watch(terminal, arguments.seconds, figures, stop)
+    _watch(terminal, arguments.seconds, metrics, stop)
     seconds = time.monotonic() - began
     stop.set()
     for thread in threads:
         thread.join()
-    _print(terminal, figures, ledger, seconds, arguments.rate)
+    _print(terminal, metrics, ledger, seconds, arguments.rate)
     try:
         ledger.close()
     except OSError as error:
-        raise DemoError(
+        raise CliError(
             f"the ledger could not be written: {error}; it lacks the last writes, so remove {ledger.path} before {PROGRAM} verify"
         ) from error
-    return 0 if figures.refused == 0 and figures.unseen == 0 else 1
+    return 0 if metrics.refused == 0 and metrics.unseen == 0 else 1
 
 
-def _watch(terminal: Terminal, seconds: float, figures: Figures, stop: threading.Event) -> None:
+def _watch(terminal: Terminal, seconds: float, metrics: Metrics, stop: threading.Event) -> None:
     columns = (*Progress.get_default_columns(), TimeElapsedColumn(), TextColumn("{task.fields[counts]}"))
     with terminal.progress(*columns) as progress:
         task = progress.add_task("load", total=seconds, counts="")
         began = time.monotonic()
         while (passed := time.monotonic() - began) < seconds and not stop.wait(0.2):
-            counts = f"{figures.requests} requests, {figures.refused + figures.unanswered} errors"
+            counts = f"{metrics.requests} requests, {metrics.refused + metrics.unanswered} errors"
             progress.update(task, completed=passed, counts=counts)
 
 
@@ -153,7 +153,7 @@ class Worker:
     def __init__(
         self,
         place: Place,
-        figures: Figures,
+        figures: Metrics,
         ledger: Ledger,
         stop: threading.Event,
         hurry: threading.Event,
@@ -166,7 +166,7 @@ class Worker:
         self.board_id = place.board_id
         self.user_ids = list(place.tokens)
         self.writer_id = self.user_ids[number]
-        self.figures = figures
+        self.metrics = figures
         self.ledger = ledger
         self.stop = stop
         # Do not wait for writes to appear.
@@ -179,35 +179,35 @@ class Worker:
         names, weights = zip(*ACTIONS, strict=True)
         due = time.monotonic() + self.rng.random() * self.interval_seconds
         while not self.stop.wait(max(0.0, due - time.monotonic())):
-            # A late thread skips missed turns: the rate is a goal, and the actual one is printed.
+            # A late thread skips the requests that it has missed: the rate is a goal, and the actual one is printed.
             due = max(due + self.interval_seconds, time.monotonic() - self.interval_seconds)
             action = self.rng.choices(names, weights)[0] if self.articles else "create"
             self._do(action)
 
     def _do(self, action: str) -> None:
-        with self.figures.lock:
-            self.figures.requests += 1
+        with self.metrics.lock:
+            self.metrics.requests += 1
         try:
             getattr(self, f"_{action}")()
         except Refused as refusal:
-            self.figures.error("refused", str(refusal))
-        except NoAnswer as error:
-            self.figures.error("unanswered", str(error).split("?")[0])
+            self.metrics.error("refused", str(refusal))
+        except NoResponse as error:
+            self.metrics.error("unanswered", str(error).split("?")[0])
         except OSError:  # of the ledger, which tells it when it is closed
             self.stop.set()
             self.hurry.set()
 
     def _read(self) -> None:
         self.board.find("read-view", f"articles/{self.rng.choice(self.articles).article_id}")
-        self.figures.reads += 1
+        self.metrics.reads += 1
 
     def _list(self) -> None:
         self.board.call("read-view", "GET", "articles", board_id=self.board_id)
-        self.figures.reads += 1
+        self.metrics.reads += 1
 
     def _popular(self) -> None:
         self.board.call("popular", "GET", "popular")
-        self.figures.reads += 1
+        self.metrics.reads += 1
 
     def _create(self) -> None:
         number = self.rng.randint(1, 10**9)
@@ -278,7 +278,7 @@ class Worker:
             self.ledger.sent(entry)
         try:
             return send() or {}
-        except (NoAnswer, Refused) as error:
+        except (NoResponse, Refused) as error:
             no_effect = isinstance(error, Refused) and error.status < SERVER_ERROR
             article.certain = article.certain and no_effect
             if entry is not None:
@@ -290,19 +290,19 @@ class Worker:
 
     def _promised(self, entry: Entry) -> None:
         self.ledger.add(entry)
-        with self.figures.lock:
-            self.figures.writes += 1
+        with self.metrics.lock:
+            self.metrics.writes += 1
 
     def _newest(self, article: Article) -> Json | None:
-        """Find a new article in the list of its board, where only its event adds it: a request by id would ask the origin."""
+        """Find a new article in the list of its board, where only its event adds it: a read by id would ask `article`."""
         page = _projected(self.board.call("read-view", "GET", "articles", board_id=self.board_id, page_size=PAGE_SIZE))
         return next((item for item in page.get("items", []) if item["id"] == article.article_id), None)
 
     def _known(self, article: Article) -> Json | None:
-        answer = self.board.find("read-view", f"articles/{article.article_id}")
-        return _projected(answer) if answer is not None else None
+        response = self.board.find("read-view", f"articles/{article.article_id}")
+        return _projected(response) if response is not None else None
 
-    def _sample(self, article: Article, shown: Callable[[Json], bool], look: Callable[[], Json | None] | None = None) -> None:
+    def _sample(self, article: Article, shown: Callable[[Json], bool], read: Callable[[], Json | None] | None = None) -> None:
         """For a share of the writes: wait until the projection shows the write, and record the delay."""
         if not article.certain or self.rng.random() >= SAMPLE_SHARE:
             return
@@ -311,35 +311,35 @@ class Worker:
             if self.hurry.is_set():
                 return
             try:
-                view = look() if look is not None else self._known(article)
-            except (NoAnswer, Refused):
+                view = read() if read is not None else self._known(article)
+            except (NoResponse, Refused):
                 view = None
             if view and shown(view):
-                with self.figures.lock:
-                    self.figures.delays_ms.append((time.monotonic() - began) * 1000)
+                with self.metrics.lock:
+                    self.metrics.delays_ms.append((time.monotonic() - began) * 1000)
                 return
             time.sleep(VIEW_POLL_SECONDS)
-        self.figures.error(
+        self.metrics.error(
             "unseen", f"article {article.article_id} was not shown by the projection in {VIEW_TIMEOUT_SECONDS:.0f} s"
         )
 
 
-def _projected(answer: requests.Response) -> Json:
+def _projected(response: requests.Response) -> Json:
     """The body of a response from the projection; empty when it came from elsewhere."""
-    return dict(answer.json()) if answer.headers.get("X-Source") == "projection" else {}
+    return dict(response.json()) if response.headers.get("X-Source") == "projection" else {}
 
 
-def _print(terminal: Terminal, figures: Figures, ledger: Ledger, seconds: float, aim: float) -> None:
+def _print(terminal: Terminal, metrics: Metrics, ledger: Ledger, seconds: float, aim: float) -> None:
     terminal.say(
-        f"{figures.requests} requests in {seconds:.1f} s ({figures.requests / seconds:.1f}/s): {figures.reads} reads, "
-        f"{figures.writes} writes, {figures.refused} refused, {figures.unanswered} without an answer, {figures.unseen} never seen"
+        f"{metrics.requests} requests in {seconds:.1f} s ({metrics.requests / seconds:.1f}/s): {metrics.reads} reads, "
+        f"{metrics.writes} writes, {metrics.refused} refused, {metrics.unanswered} without an answer, {metrics.unseen} never seen"
     )
-    if figures.requests / seconds < aim * REACHED_SHARE:
+    if metrics.requests / seconds < aim * REACHED_SHARE:
         terminal.say(f"the rate of {aim:g}/s was not reached: {THREADS} threads send one request after the other")
-    delays = sorted(figures.delays_ms)
+    delays = sorted(metrics.delays_ms)
     if delays:
         p50, p99 = delays[len(delays) // 2], delays[min(len(delays) - 1, int(len(delays) * 0.99))]
         terminal.say(f"event to view: p50 {p50:.0f} ms, p99 {p99:.0f} ms over {len(delays)} samples")
-    for text, count in sorted(figures.errors.items(), key=lambda item: -item[1]):
+    for text, count in sorted(metrics.errors.items(), key=lambda item: -item[1]):
         terminal.say(f"  {count} x {text}")
     terminal.say(f"{ledger.count} promises in the ledger {ledger.path}")

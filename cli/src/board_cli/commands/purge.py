@@ -19,7 +19,7 @@ from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import RETRY_SECONDS, History, Record, interval_seconds
 from board_cli.deployment.state import require_running
 from board_cli.drills import drill_lock
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import TOPICS
 from board_cli.terminal import Terminal
 from board_cli.upkeep.purging import cluster, reading, task
@@ -37,7 +37,7 @@ def run(arguments: argparse.Namespace) -> int:
             _watch(arguments.data, terminal)
         _once(arguments.data, terminal, is_job=arguments.job)
     except OSError as error:
-        raise DemoError(f"the purge cannot keep its record: {error}") from error
+        raise CliError(f"the purge cannot keep its record: {error}") from error
     return 0
 
 
@@ -50,7 +50,7 @@ def _watch(data: Path, terminal: Terminal) -> NoReturn:
         try:
             if record.is_due():
                 _once(data, terminal, is_job=True)
-        except DemoError as error:
+        except CliError as error:
             terminal.say(f"the purge has failed: {error}")
             time.sleep(min(RETRY_SECONDS, seconds))
 
@@ -58,23 +58,23 @@ def _watch(data: Path, terminal: Terminal) -> NoReturn:
 def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
     layout, state = require_running(data)
     if state.phase != "ready":
-        raise DemoError(f"the board is {state.phase}; purge when it is ready")
+        raise CliError(f"the board is {state.phase}; purge when it is ready")
     drill = drill_lock.latest(layout)
     if drill is not None and drill.state == "running":
-        raise DemoError(f"the drill {drill.name} is running; purge when it has ended")
+        raise CliError(f"the drill {drill.name} is running; purge when it has ended")
     record = Record(data)
     try:
         held = lock.take(record.lock_file)
     except lock.Held:
-        raise DemoError("another purge is running; wait until it has ended") from None
+        raise CliError("another purge is running; wait until it has ended") from None
     try:
         before = record.history()
         record.note(replace(before, tried_at=time.time(), failures=before.failures + 1, problem="it was interrupted"))
         _attempt(layout, record, terminal, is_job=is_job)
-    except (DemoError, KafkaException, RedisError, OSError) as error:
+    except (CliError, KafkaException, RedisError, OSError) as error:
         problem = _explain(error)
         record.note(replace(record.history(), problem=problem))
-        raise DemoError(problem) from error
+        raise CliError(problem) from error
     finally:
         held.release()
 

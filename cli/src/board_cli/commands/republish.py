@@ -3,7 +3,7 @@
 import argparse
 
 from board_cli.deployment.state import require_running
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 from board_cli.upkeep.republishing import repair
 
@@ -14,7 +14,7 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         layout.unfinished_republish_marker.touch()
     except OSError as error:
-        raise DemoError(f"{layout.unfinished_republish_marker} cannot be written: {error.strerror}") from error
+        raise CliError(f"{layout.unfinished_republish_marker} cannot be written: {error.strerror}") from error
     repair(layout, terminal.say, accept_loss=arguments.accept_loss)
     layout.unfinished_republish_marker.unlink(missing_ok=True)
     terminal.say("the log and the projections have the state of the databases")

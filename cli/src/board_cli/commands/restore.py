@@ -18,7 +18,7 @@ from typing import IO
 
 from board_cli.deployment import containers, first_location
 from board_cli.deployment.layout import PORT_BASE, Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
@@ -40,7 +40,7 @@ def run(arguments: argparse.Namespace) -> int:
             archive = Archive(_open(arguments.file, stack), str(arguments.file or "standard input"))
             _restore(layout, archive, terminal)
     except OSError as error:
-        raise DemoError(
+        raise CliError(
             f"nothing was restored: {error.filename or layout.data}: {error.strerror}; fix that, and restore again"
         ) from error
     terminal.say(f"restored the backup of {archive.created}; start the board with")
@@ -56,18 +56,18 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _check_container(layout: Layout) -> None:
     if not all(os.access(directory, os.W_OK) for directory in places.key_directories(layout)):
-        raise DemoError(f"this container cannot write the keys; use: {COMPOSE_COMMAND}")
+        raise CliError(f"this container cannot write the keys; use: {COMPOSE_COMMAND}")
 
 
 def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
     """The archive as a file that can be read twice: what comes through a pipe is kept in a temporary one."""
     if path is None and sys.stdin.isatty():
-        raise DemoError(f"standard input is a terminal; use: {COMPOSE_COMMAND if containers.is_inside() else 'restore - < FILE'}")
+        raise CliError(f"standard input is a terminal; use: {COMPOSE_COMMAND if containers.is_inside() else 'restore - < FILE'}")
     try:
         file = stack.enter_context(path.open("rb")) if path else sys.stdin.buffer
     except OSError as error:
         remedy = f"use: {COMPOSE_COMMAND}" if containers.is_inside() else "name a file that the command backup has written"
-        raise DemoError(f"{path} cannot be read: {error.strerror}; {remedy}") from error
+        raise CliError(f"{path} cannot be read: {error.strerror}; {remedy}") from error
     if file.seekable():
         return file
     try:
@@ -75,7 +75,7 @@ def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
         shutil.copyfileobj(file, copy)
         copy.flush()
     except OSError as error:
-        raise DemoError(
+        raise CliError(
             f"the archive cannot be kept in {tempfile.gettempdir()}: {error.strerror}; name another place with TMPDIR"
         ) from error
     return copy
@@ -84,7 +84,7 @@ def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
 def _restore(layout: Layout, archive: Archive, terminal: Terminal) -> None:
     for name in archive.services:
         if name not in SERVICES or not SERVICES[name].database:
-            raise DemoError(f"the backup has a database of {name}, and this board has none; install the release that wrote it")
+            raise CliError(f"the backup has a database of {name}, and this board has none; install the release that wrote it")
     total = sum(archive.sizes.values())
     destination.check_space(layout, total + (GROWTH - 1) * sum(archive.sizes[database_member(one)] for one in archive.services))
     command = ("load_rows", "--replace") if layout.restore_marker.exists() else ("load_rows",)

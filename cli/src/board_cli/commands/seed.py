@@ -14,14 +14,14 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Any
 
-from board_cli.clients.api import Board, NoAnswer, Refused
+from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.clients.groups import wait_for_groups
 from board_cli.clients.people import log_in
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
-from board_cli.sample import Life, live
+from board_cli.sample import History, generate
 from board_cli.sample.texts import names
 from board_cli.services import GROUPS, SERVICES
 from board_cli.terminal import Terminal
@@ -48,23 +48,23 @@ def run(arguments: argparse.Namespace) -> int:
             progress.add_task("writing", total=None)
             people = list(log_in(layout, *names(), sample=True))
             (staff,) = log_in(layout, STAFF, staff=True, sample=True)
-            life = live(people, staff, board.boards(), datetime.now(ZONE), **sizes)
-            import_records(layout, {"articles": life.articles, "comments": life.comments, "views": life.views})
+            history = generate(people, staff, board.boards(), datetime.now(ZONE), **sizes)
+            import_records(layout, {"articles": history.articles, "comments": history.comments, "views": history.views})
             progress.add_task("waiting until the projections show it", total=None)
-            shown = _wait_shown(board, life) and wait_for_groups(layout.bootstrap_servers, GROUPS, SHOWN_TIMEOUT_SECONDS) == []
-    except (Refused, NoAnswer) as error:
-        raise DemoError(f"seeding stopped: {error}") from error
+            shown = _wait_shown(board, history) and wait_for_groups(layout.bootstrap_servers, GROUPS, SHOWN_TIMEOUT_SECONDS) == []
+    except (Refused, NoResponse) as error:
+        raise CliError(f"seeding stopped: {error}") from error
     finally:
         board.close()
-    count = f"{len(people)} people, {len(life.articles)} posts, {len(life.comments)} comments, {life.likes} likes"
+    count = f"{len(people)} people, {len(history.articles)} posts, {len(history.comments)} comments, {history.likes} likes"
     if not shown:
-        raise DemoError(f"{count} are written, but not shown within {SHOWN_TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
+        raise CliError(f"{count} are written, but not shown within {SHOWN_TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
     terminal.say(f"seeded {count} in {time.monotonic() - began:.1f} s")
     return 0
 
 
 def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> None:
-    """Run `manage.py import_articles` and the others at the same time; DemoError with the message of one that fails."""
+    """Run `manage.py import_articles` and the other imports at the same time. Raises CliError if one fails or times out."""
     running = []
     for noun, found in records.items():
         service = SERVICES[OWNERS[noun]]
@@ -85,23 +85,23 @@ def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> 
         try:
             said, _ = process.communicate(timeout=IMPORT_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired as error:
-            raise DemoError(f"no {noun} were imported within {IMPORT_TIMEOUT_SECONDS:.0f} s") from error
+            raise CliError(f"no {noun} were imported within {IMPORT_TIMEOUT_SECONDS:.0f} s") from error
         finally:
             for _, other in running:
                 if process.returncode != 0:
                     other.kill()
         if process.returncode != 0:
-            raise DemoError(f"{noun}: {(said.strip().splitlines() or ['it ended without output'])[-1]}")
+            raise CliError(f"{noun}: {(said.strip().splitlines() or ['it ended without output'])[-1]}")
 
 
-def _wait_shown(board: Board, life: Life) -> bool:
+def _wait_shown(board: Board, history: History) -> bool:
     """Whether all events are sent, and read-view shows the last article and the last thread, in time."""
-    counts = Counter(comment["article_id"] for comment in life.comments)
-    last, last_thread = life.articles[-1], life.comments[-1]["article_id"]
+    counts = Counter(comment["article_id"] for comment in history.comments)
+    last, last_thread = history.articles[-1], history.comments[-1]["article_id"]
     expected = [(last["id"], "like_count", len(last["likes"])), (last_thread, "comment_count", counts[last_thread])]
     deadline = time.monotonic() + SHOWN_TIMEOUT_SECONDS
     while time.monotonic() < deadline:
-        # The counts alone prove nothing: read-view fetches them from their origins when it lacks an article.
+        # The counts alone prove nothing: read-view fetches them from the owning services when it lacks an article.
         if _is_sent(board) and all(_projected(board, article_id).get(name) == count for article_id, name, count in expected):
             return True
         time.sleep(POLL_SECONDS)
@@ -116,10 +116,10 @@ def _is_sent(board: Board) -> bool:
 
 def _projected(board: Board, article_id: str) -> dict[str, Any]:
     try:
-        answer = board.find("read-view", f"articles/{article_id}")
+        response = board.find("read-view", f"articles/{article_id}")
     except Refused as refusal:
-        # Until the projection has the article, read-view asks its origin, which may be busy with the import.
+        # Until the projection has the article, read-view asks the owning service, which may be busy with the import.
         if refusal.status != HTTPStatus.SERVICE_UNAVAILABLE:
             raise
         return {}
-    return dict(answer.json()) if answer is not None and answer.headers.get("X-Source") == "projection" else {}
+    return dict(response.json()) if response is not None and response.headers.get("X-Source") == "projection" else {}

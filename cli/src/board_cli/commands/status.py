@@ -9,7 +9,7 @@ import contextlib
 
 import requests
 
-from board_cli.clients.broker_metrics import look
+from board_cli.clients.broker_metrics import find_problems
 from board_cli.clients.groups import BrokerSilent, group_positions
 from board_cli.deployment import containers
 from board_cli.deployment.layout import Layout, ProcessSpec
@@ -45,7 +45,7 @@ def run(arguments: argparse.Namespace) -> int:
         if service.jobs:
             terminal.say(f"{service.name} and its origins: {_comparison(layout.url(service))}")
     ready = [process.name for process in state.processes if process.status == "ready"]
-    findings = look({name: url for name in ready if (url := specs[name].metrics_url) is not None})
+    findings = find_problems({name: url for name in ready if (url := specs[name].metrics_url) is not None})
     for finding in findings:
         terminal.say(finding.text)
     healthy &= not problem and not any(finding.is_fault for finding in findings)
@@ -101,27 +101,27 @@ def _health(process: ProcessState, spec: ProcessSpec) -> str:
 
 def _readiness(url: str) -> str:
     try:
-        answer = probe(url, PROBE_TIMEOUT_SECONDS)
+        response = probe(url, PROBE_TIMEOUT_SECONDS)
     except requests.RequestException as error:
         return f"no answer ({type(error).__name__})"
     with contextlib.suppress(ValueError, LookupError, TypeError):
-        return f"{NEEDS_REPAIR}: {republishing.with_program(answer.json()['warnings'][LOG_WATCH])}"
+        return f"{NEEDS_REPAIR}: {republishing.with_program(response.json()['warnings'][LOG_WATCH])}"
     with contextlib.suppress(ValueError, LookupError, TypeError):
-        return f"{REFUSES_VISITORS}: {answer.json()['warnings'][PROXY]}"
+        return f"{REFUSES_VISITORS}: {response.json()['warnings'][PROXY]}"
     with contextlib.suppress(ValueError, LookupError, TypeError):
-        if answer.ok and (notes := [text for name, text in answer.json()["warnings"].items() if name in OF_TASKS]):
+        if response.ok and (notes := [text for name, text in response.json()["warnings"].items() if name in OF_TASKS]):
             return NOTED + "; ".join(notes)
-    return "ok" if answer.ok else f"not ready: {answer.text[:120]}"
+    return "ok" if response.ok else f"not ready: {response.text[:120]}"
 
 
 def _comparison(url: str) -> str:
     """What the last run of the job has seen that compares a projection."""
     try:
-        answer = probe(f"{url}/v1/comparison", PROBE_TIMEOUT_SECONDS)
-        if answer.status_code == requests.codes.not_found:
+        response = probe(f"{url}/v1/comparison", PROBE_TIMEOUT_SECONDS)
+        if response.status_code == requests.codes.not_found:
             return "not compared yet"
-        answer.raise_for_status()
-        found = answer.json()
+        response.raise_for_status()
+        found = response.json()
     except (requests.RequestException, ValueError) as error:
         return f"no answer ({type(error).__name__})"
     text = f"compared {found['compared']} articles at {found['began']}, repaired {found['repaired']}"

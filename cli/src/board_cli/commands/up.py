@@ -16,7 +16,7 @@ from pathlib import Path
 from board_cli.deployment import address, kafka_clients, lock
 from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.securing import choice
 from board_cli.services import SERVICES
@@ -37,7 +37,7 @@ END_TIMEOUT_SECONDS = 15.0
 
 def run(arguments: argparse.Namespace) -> int:
     if not SERVICES:
-        raise DemoError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
+        raise CliError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
     servers, config = _cluster()
     public_url = address.chosen(arguments.data, arguments.port_base)
     layout = Layout(arguments.data, arguments.port_base, servers, arguments.brokers, valkey_maxmemory(), public_url, config)
@@ -57,7 +57,10 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _cluster() -> tuple[str, str]:
-    """The address of brokers that run elsewhere, and the path of the client properties; each may be empty. DemoError."""
+    """Return the address of external brokers and the path of the client properties; each may be empty.
+
+    Raises CliError if the variables or the file are invalid, or if the file has security settings and no brokers are named.
+    """
     if not (path := os.environ.get(KAFKA_CONFIG, "").strip()):
         return external_broker(), ""
     file = kafka_clients.read(path)
@@ -66,7 +69,7 @@ def _cluster() -> tuple[str, str]:
     if EXTERNAL_BROKER in os.environ:  # empty on purpose, as for the second board of the lessons
         return "", "" if file.is_secured else file.path
     if file.is_secured and not file.bootstrap_servers:
-        raise DemoError(
+        raise CliError(
             f"{KAFKA_CONFIG} has the security settings of a cluster, but nothing names its brokers; set {EXTERNAL_BROKER}, or "
             f"bootstrap.servers in {file.path}. For brokers of the board's own, unset it and use {PROGRAM} up --secure"
         )
@@ -74,22 +77,22 @@ def _cluster() -> tuple[str, str]:
 
 
 def external_broker() -> str:
-    """The value of BOARD_BOOTSTRAP_SERVERS; DemoError when it is not host:port."""
+    """The value of BOARD_BOOTSTRAP_SERVERS. Raises CliError if it is not host:port."""
     return _checked(EXTERNAL_BROKER, os.environ.get(EXTERNAL_BROKER, "").strip())
 
 
 def _checked(name: str, value: str) -> str:
     if value and not all(re.fullmatch(r"[^\s@]+:\d{1,5}", one) for one in value.split(",")):
         shown = value.rpartition("@")[2]  # before it may be a password
-        raise DemoError(f"{name}={shown!r} is not allowed: host:port, several with commas between")
+        raise CliError(f"{name}={shown!r} is not allowed: host:port, several with commas between")
     return value
 
 
 def valkey_maxmemory() -> str:
-    """The value of BOARD_VALKEY_MAXMEMORY; DemoError when it is not a size."""
+    """The value of BOARD_VALKEY_MAXMEMORY. Raises CliError if it is not a size."""
     value = os.environ.get(MAXMEMORY, "").strip() or VALKEY_MAXMEMORY
     if not re.fullmatch(r"[1-9]\d{0,5}[mg]b", value):
-        raise DemoError(f"{MAXMEMORY}={value!r} is not allowed: a size such as 512mb or 2gb")
+        raise CliError(f"{MAXMEMORY}={value!r} is not allowed: a size such as 512mb or 2gb")
     return value
 
 
@@ -154,4 +157,4 @@ def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Termin
             if ended:
                 return process.returncode or 1
             time.sleep(POLL_SECONDS)
-    raise DemoError(f"the board was not ready within {seconds:.0f} s; see {log_path}")
+    raise CliError(f"the board was not ready within {seconds:.0f} s; see {log_path}")

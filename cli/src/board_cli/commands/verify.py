@@ -1,11 +1,11 @@
-"""`./board verify`: compare the projections with the origins, the event log and the load's ledger; exit 1 on any difference.
+"""`./board verify`: compare the projections with the owning services, the event log and the load's ledger.
 
 Six checks, all without the projections' own code:
-1. the origins have every acknowledged write of the ledger
-2. read-view shows the origins' data from the projection, article by article and list by list
-3. the log is complete, and the counts in its newest events equal those of the origins
+1. the owning services have every acknowledged write of the ledger
+2. read-view shows the owning services' data from the projection, article by article and list by list
+3. the log is complete, and the counts in its newest events equal those of the owning services
 4. the popular lists equal those computed from the log, read again from its beginning
-5. the search index has the origins' articles and comments, and finds them
+5. the search index has the owning services' articles and comments, and finds them
 6. each member has one notification for every cause in the log, and no others
 """
 
@@ -16,19 +16,19 @@ from dataclasses import dataclass
 
 from rich.progress import Progress
 
-from board_cli.clients.api import Board, NoAnswer, Refused
+from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.clients.groups import wait_for_groups
 from board_cli.clients.people import tokens_of, who_has_left
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.state import require_running
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.sample.ledger import read_ledgers
 from board_cli.services import GROUPS
 from board_cli.terminal import Terminal
 from board_cli.verify import (
     Differences,
     LogView,
-    Origins,
+    SourceData,
     compare_ledger,
     compare_popular,
     compare_search,
@@ -51,7 +51,7 @@ class Findings:
     """The result of one pass. `complete`: read-view's projection reported that it was complete."""
 
     differences: Differences
-    origins: Origins
+    origins: SourceData
     log: LogView
     promises: int
     complete: bool = True
@@ -62,8 +62,8 @@ def run(arguments: argparse.Namespace) -> int:
     terminal = Terminal()
     try:
         findings = _compare_when_quiet(layout, terminal, time.monotonic() + arguments.timeout)
-    except (Refused, NoAnswer) as error:
-        raise DemoError(f"verification could not be completed: {error}") from error
+    except (Refused, NoResponse) as error:
+        raise CliError(f"verification could not be completed: {error}") from error
     _print(terminal, findings)
     return 1 if findings.differences.texts else 0
 
@@ -72,7 +72,7 @@ def _compare_when_quiet(layout: Layout, terminal: Terminal, deadline: float) -> 
     """Compare until nothing differs, or the log has stopped growing.
 
     A difference that no later event explains counts, even if it has disappeared since: read-view repairs missing data by asking
-    the origin, so a mere request can hide the difference.
+    the owning service, so a mere request can hide the difference.
     """
     events, grew_at = -1, 0.0
     unexplained: Findings | None = None
@@ -105,16 +105,16 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
         # After reading the log, so that the projections have applied everything in it.
         behind = wait_for_groups(layout.bootstrap_servers, GROUPS, max(0.0, deadline - time.monotonic()))
         if behind:
-            raise DemoError("the groups do not reach the end: " + "; ".join(behind))
+            raise CliError("the groups do not reach the end: " + "; ".join(behind))
         listed = board.call("read-view", "GET", "articles", board_id="1", page_size="1")
-        origins = Origins.read(board, log, ledger, progress)
-        compare_ledger(board, promised, origins, differences, progress)
-        compare_views(board, origins, log, differences, progress)
+        sources = SourceData.read(board, log, ledger, progress)
+        compare_ledger(board, promised, sources, differences, progress)
+        compare_views(board, sources, log, differences, progress)
         compare_popular(board, log, differences)
-        compare_search(board, origins, differences, progress)
+        compare_search(board, sources, differences, progress)
         _compare_notifications(layout, log, differences, progress)
     board.close()
-    return Findings(differences, origins, log, len(ledger), listed.headers.get("X-Source") == "projection")
+    return Findings(differences, sources, log, len(ledger), listed.headers.get("X-Source") == "projection")
 
 
 def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress) -> None:
@@ -138,9 +138,9 @@ def _compare_notifications(layout: Layout, log: LogView, differences: Difference
 
 
 def _print(terminal: Terminal, findings: Findings) -> None:
-    origins, texts = findings.origins, findings.differences.texts
+    sources, texts = findings.origins, findings.differences.texts
     terminal.say(
-        f"compared {len(origins.articles)} articles ({len(origins.deleted)} deleted ones), {findings.differences.checks} facts, "
+        f"compared {len(sources.articles)} articles ({len(sources.deleted)} deleted ones), {findings.differences.checks} facts, "
         f"{findings.promises} promises of the ledger, {findings.log.events} events of the log"
     )
     if findings.log.unreadable:

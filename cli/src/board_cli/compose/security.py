@@ -1,7 +1,7 @@
 """The containers `secrets` and `acls` of docker-compose.yml: `python -m board_cli.compose.security start|renew|acls`.
 
 The other containers always read the same files, which are empty on a plain board. So one docker-compose.yml runs both kinds, and
-the choice is remembered in a volume.
+the choice is stored in a volume.
 """
 
 import os
@@ -13,7 +13,7 @@ from board_cli.deployment import kafka_clients
 from board_cli.deployment.containers import BROKERS_DIRECTORY, SECRETS
 from board_cli.deployment.layout import BROKERS, HOST, KAFKA_CONFIG
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, VALKEY_PASSWORD_FILE, Secrets
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.securing import choice
 from board_cli.services import SERVICES
 
@@ -27,10 +27,14 @@ HOSTS = (*(f"broker-{one}" for one in range(1, BROKERS + 1)), HOST, "localhost")
 
 
 def start(places: Secrets, keys: Path, brokers: Path) -> None:
-    """`brokers` has their data directories. DemoError, OSError."""
+    """Decide whether the board is secured, and write its secrets, or empty files if it is not.
+
+    `brokers` contains the data directories of the brokers. Raises CliError if BOARD_SECURE is invalid, and OSError if a file
+    cannot be written.
+    """
     is_public, is_new = bool(os.environ.get("BOARD_PUBLIC_URL", "").strip()), not any(brokers.glob("*/meta.properties"))
     is_secure = choice.decide(keys, choice.wished(), is_new_and_public=is_new and is_public)
-    choice.remember(keys, is_secure)
+    choice.store(keys, is_secure)
     if is_secure:
         _secure(places)
     else:
@@ -44,7 +48,7 @@ def start(places: Secrets, keys: Path, brokers: Path) -> None:
 
 
 def renew(places: Secrets, keys: Path) -> None:
-    """OSError."""
+    """Issue new certificates if the board is secured. Raises OSError if a file cannot be written."""
     if _environment_file(places).stat().st_size:
         _secure(places)
         _hand_over(places, keys)
@@ -74,7 +78,7 @@ def _hand_over(places: Secrets, keys: Path) -> None:
 
 
 def grant(bootstrap_servers: str, client_file: str) -> None:
-    """DemoError."""
+    """Give each service its ACLs on the brokers. Raises CliError if they cannot be set."""
     from board_cli.securing import acls  # noqa: PLC0415 - it imports Kafka's protocol
 
     kafka_clients.use_file(bootstrap_servers, client_file)
@@ -90,7 +94,7 @@ def main(step: str) -> None:
             renew(places, KEYS)
         else:
             grant(os.environ["KAFKA_BOOTSTRAP_SERVERS"], os.environ[KAFKA_CONFIG])
-    except (DemoError, OSError) as error:
+    except (CliError, OSError) as error:
         sys.exit(f"board: {error}")
 
 

@@ -1,4 +1,4 @@
-"""The address under which people reach a board: as BOARD_PUBLIC_URL gives it, as the board remembers it, and as a running
+"""The address under which people reach a board: as BOARD_PUBLIC_URL gives it, as the board stores it, and as a running
 board says it.
 """
 
@@ -11,7 +11,7 @@ from pathlib import Path
 from board_cli.deployment import first_location
 from board_cli.deployment.inherited import inherited
 from board_cli.deployment.loopback import probe
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 VARIABLE = "BOARD_PUBLIC_URL"
@@ -21,23 +21,23 @@ FILE = Path("keys", "public-url.json")
 
 
 def public_url() -> str:
-    """The variable as the services will read it; empty when it is not set. DemoError when they would refuse it."""
+    """The variable as the services will read it; empty when it is not set. Raises CliError if they would refuse it."""
     if not os.environ.get(VARIABLE, "").strip():
         return ""
     command = [sys.executable, "-P", "-m", "servicekit.runtime.public_url"]
     done = subprocess.run(command, env=inherited(), capture_output=True, text=True, check=False)
     if done.returncode != 0:
-        raise DemoError(done.stderr.strip())
+        raise CliError(done.stderr.strip())
     return done.stdout.strip()
 
 
 def chosen(data: Path, port_base: int) -> str:
-    """The address for this start: the variable if it is set, even to nothing, or else the remembered one. Raises DemoError."""
-    return public_url() if VARIABLE in os.environ else remembered(data, port_base)
+    """The address for this start: the variable if it is set, even to nothing, or else the stored one. Raises CliError."""
+    return public_url() if VARIABLE in os.environ else stored(data, port_base)
 
 
-def remembered(data: Path, port_base: int) -> str:
-    """The address of the last start. A copy beside its original does not take the original's address. Raises DemoError."""
+def stored(data: Path, port_base: int) -> str:
+    """The address of the last start. A copy beside its original does not take the original's address. Raises CliError."""
     try:
         stored = json.loads((data / FILE).read_bytes())
         return "" if first_location.is_elsewhere(stored, data, port_base) else str(stored["url"])
@@ -45,13 +45,13 @@ def remembered(data: Path, port_base: int) -> str:
         return ""
     except (OSError, ValueError, KeyError, TypeError) as error:
         # Starting without the address would open the console, and make the next person who signs up staff.
-        raise DemoError(
+        raise CliError(
             f"the board's public address cannot be read from {data / FILE} ({error}); set {VARIABLE} for this start, "
             "to nothing if the board is not public"
         ) from error
 
 
-def remember(data: Path, port_base: int, url: str) -> None:
+def store(data: Path, port_base: int, url: str) -> None:
     """Store the address of this start, or forget it when it is empty. Raises OSError."""
     path = data / FILE
     if not url:

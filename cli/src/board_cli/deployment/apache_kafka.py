@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 FILE = "apache-kafka.json"
@@ -55,44 +55,50 @@ class ApacheKafka:
         temporary.replace(data / FILE)
 
     def check(self, data: Path) -> None:
-        """DemoError when brokers need the installation, and it no longer exists."""
+        """Raises CliError if brokers need the installation, and it no longer exists."""
         for path in (self.java, self.home) if self.brokers else ():
             if not Path(path).exists():
-                raise DemoError(
+                raise CliError(
                     f"brokers of this board are Apache Kafka, and {path} is no longer there: put it back, "
                     f"or remove {data / FILE} and they start as tinykraft"
                 )
 
 
 def chosen(data: Path) -> ApacheKafka | None:
-    """The installation for this data directory; None when no broker ever ran Apache Kafka. DemoError."""
+    """Return the installation for this data directory, or None if no broker ever ran Apache Kafka.
+
+    Raises CliError if the file that names it is damaged.
+    """
     try:
         found = json.loads((data / FILE).read_text("utf-8"))
         return ApacheKafka(found["java"], found["home"], tuple(found["brokers"]))
     except FileNotFoundError:
         return None
     except (ValueError, KeyError, TypeError) as error:
-        raise DemoError(f"{data / FILE} is damaged: remove it, and all brokers start as tinykraft") from error
+        raise CliError(f"{data / FILE} is damaged: remove it, and all brokers start as tinykraft") from error
 
 
 def installed() -> ApacheKafka:
-    """The installation in KAFKA_HOME, or that of the start script in PATH. DemoError."""
+    """Return the installation in KAFKA_HOME, or that of the start script in PATH.
+
+    Raises CliError if Apache Kafka or Java is missing or too old.
+    """
     found = [shutil.which("java", path=f"{os.environ.get('JAVA_HOME')}/bin"), shutil.which("java")]
     java = next((one for one in found if one is not None and _java_version(one) >= OLDEST_JAVA), None)
     if java is None:
-        raise DemoError(
+        raise CliError(
             f"Apache Kafka needs Java {OLDEST_JAVA} or newer, and there is none in "
             "JAVA_HOME or PATH (Debian: default-jre-headless)"
         )
     script = shutil.which(START_SCRIPT)
     home = os.environ.get(HOME) or (str(Path(script).resolve().parents[1]) if script else "")
     if not home:
-        raise DemoError(
+        raise CliError(
             f"unpack Apache Kafka 4.3 or newer (https://kafka.apache.org/downloads), and name its directory in {HOME}, "
             f"as in {HOME}=/opt/kafka_2.13-4.3.1 {PROGRAM} drill move-to-kafka"
         )
     if not any(_is_new_enough(jar.name) for jar in Path(home).glob(JARS)):
-        raise DemoError(f"{home} is not an unpacked Apache Kafka 4.3 or newer: its {JARS} is missing, or older")
+        raise CliError(f"{home} is not an unpacked Apache Kafka 4.3 or newer: its {JARS} is missing, or older")
     return ApacheKafka(java, str(Path(home).resolve()))
 
 

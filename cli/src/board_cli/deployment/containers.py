@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from board_cli.deployment.layout import KAFKA_CONFIG, Layout
 from board_cli.deployment.secret_paths import ADMIN
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES, Service
 
 # The variable that docker-compose.yml sets in that container.
@@ -64,20 +64,20 @@ def database_env(service: Service) -> dict[str, str]:
 
 
 def require_offered(command: str) -> None:
-    """DemoError for a command that cannot work in the container."""
+    """Raises CliError if this process runs under Docker Compose, and the command cannot work there."""
     if is_inside() and command not in COMMANDS:
-        raise DemoError(
+        raise CliError(
             f"{command} does not work under Docker Compose; these do: {', '.join(COMMANDS)}. "
             "`docker compose ps`, `up` and `down` show, start and stop the containers"
         )
 
 
 def require_up(layout: Layout) -> None:
-    """DemoError when no service runs: Docker resolves the names of running containers only."""
+    """Raises CliError if no service runs: Docker resolves the names of running containers only."""
     for service in SERVICES.values():
         try:
             socket.getaddrinfo(urlsplit(layout.url(service)).hostname, None)
         except OSError:
             continue
         return
-    raise DemoError("the board is not running; start it with docker compose up --build --wait")
+    raise CliError("the board is not running; start it with docker compose up --build --wait")

@@ -11,7 +11,7 @@ from tinykraft_wire.client.client_file import ClientFile, ClientFileError
 from tinykraft_wire.client.security import ClientSecurity
 
 from board_cli.deployment.layout import KAFKA_CONFIG, Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 # Consumers that are in no group name this one, as those of the services do: the client wants one, and needs DESCRIBE on it.
 READER_GROUP = "board-reader"
@@ -31,19 +31,22 @@ def use_file(bootstrap_servers: str, path: str) -> None:
 
 
 def read(path: str) -> ClientFile:
-    """DemoError."""
+    """Read a file of client properties, and try it with the clients. Raises CliError if it cannot be read or is invalid."""
     from confluent_kafka import Consumer, Producer  # noqa: PLC0415 - not every command has a client
 
     try:
         file = ClientFile.read(path)
         file.try_out(Producer, Consumer)
     except ClientFileError as error:
-        raise DemoError(f"{KAFKA_CONFIG}: {error}") from None
+        raise CliError(f"{KAFKA_CONFIG}: {error}") from None
     return file
 
 
 def file_of(bootstrap_servers: str) -> ClientFile:
-    """DemoError."""
+    """Return the client properties that `use` has registered for these brokers. The result is cached.
+
+    Raises CliError if the client properties file cannot be read or is invalid.
+    """
     path = _paths.get(bootstrap_servers.partition(",")[0], "")
     if path not in _files:
         _files[path] = read(path) if path else ClientFile()
@@ -51,7 +54,11 @@ def file_of(bootstrap_servers: str) -> ClientFile:
 
 
 def for_producer(bootstrap_servers: str, own: Mapping[str, Any] | None = None) -> dict[str, Any]:
-    """Also for an admin client. Commands report trouble themselves, so the client logs none. DemoError."""
+    """Return the settings of a producer or an admin client, with `own` on top.
+
+    Commands report problems themselves, so the client logs none. Raises CliError if the client properties file cannot be read or
+    is invalid.
+    """
     return {**file_of(bootstrap_servers).for_producer(), "bootstrap.servers": bootstrap_servers, "log_level": 0, **(own or {})}
 
 
@@ -62,11 +69,14 @@ def for_consumer(bootstrap_servers: str, own: Mapping[str, Any]) -> dict[str, An
 
 
 def security(bootstrap_servers: str) -> ClientSecurity:
-    """For `tinykraft_cluster`. DemoError."""
+    """Return the TLS and login settings in the form that `tinykraft_cluster` takes.
+
+    Raises CliError if the client properties are invalid, or cannot be used by that client.
+    """
     try:
         return file_of(bootstrap_servers).security
     except ClientFileError as error:
-        raise DemoError(f"{KAFKA_CONFIG}: {error}") from None
+        raise CliError(f"{KAFKA_CONFIG}: {error}") from None
 
 
 def options(layout: Layout) -> tuple[str, ...]:

@@ -50,7 +50,7 @@ class Lock:
 
 
 def take(path: Path) -> Lock:
-    """Lock `path` for this process. Held when another one has it, OSError when the file cannot be written."""
+    """Lock `path` for this process. Raises Held if another process has the lock, and OSError if the file cannot be written."""
     path.parent.mkdir(parents=True, exist_ok=True)
     own_path = path.with_name(f"{path.name}.{os.getpid()}")
     with contextlib.ExitStack() as undo:

@@ -9,7 +9,7 @@ CONNECTIONS = 4
 
 
 def new_session() -> "requests.Session":
-    """A session for the demo's HTTP requests; each thread has its own."""
+    """A session for the commands' HTTP requests; each thread has its own."""
     import requests.adapters  # noqa: PLC0415 - the supervisor imports this module, and does without these 8 MB
 
     session = requests.Session()

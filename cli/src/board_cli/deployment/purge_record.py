@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from board_cli.deployment import lock
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 VARIABLE = "BOARD_PURGE_SECONDS"
@@ -62,12 +62,12 @@ class Record:
         return _read(History, self.directory / "history.json")
 
     def note_start(self, seconds: int) -> None:
-        """OSError."""
+        """Store the interval of the periodic purge, and the time of this start. Raises OSError if the file cannot be written."""
         now = time.time()
         write_json(self.directory / "schedule.json", asdict(Schedule(seconds, self.schedule().first_start or now, now)))
 
     def note(self, history: History) -> None:
-        """OSError."""
+        """Store how the latest purge went. Raises OSError if the file cannot be written."""
         write_json(self.directory / "history.json", asdict(history))
 
     def is_running(self) -> bool:
@@ -109,15 +109,15 @@ class Record:
 
 
 def interval_seconds() -> int:
-    """The value of BOARD_PURGE_SECONDS; DemoError when it is not a number of seconds."""
+    """The value of BOARD_PURGE_SECONDS. Raises CliError if it is not a number of seconds."""
     value = os.environ.get(VARIABLE, "").strip() or str(SECONDS_DEFAULT)
     if not (value.isascii() and value.isdigit()) or int(value[:20]) > SECONDS_MAX:
-        raise DemoError(f"{VARIABLE}={value!r} is not allowed: a whole number of seconds up to {SECONDS_MAX}, or 0 for never")
+        raise CliError(f"{VARIABLE}={value!r} is not allowed: a whole number of seconds up to {SECONDS_MAX}, or 0 for never")
     return int(value)
 
 
 def write_json(path: Path, value: Any) -> None:
-    """Atomically and durably. OSError."""
+    """Write the file atomically and durably. Raises OSError if that fails."""
     path.parent.mkdir(exist_ok=True)
     temporary = path.with_suffix(".tmp")
     with temporary.open("w", encoding="utf-8") as file:

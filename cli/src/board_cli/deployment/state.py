@@ -10,7 +10,7 @@ from pathlib import Path
 
 from board_cli.deployment import containers, kafka_clients, lock
 from board_cli.deployment.layout import BROKERS, PORT_BASE, Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 
@@ -68,7 +68,7 @@ def running_state(layout: Layout) -> State | None:
 
 
 def require_running(data: Path) -> tuple[Layout, State]:
-    """Layout and state of the board that runs on `data`, which `clients` then serves; DemoError when none does."""
+    """Return the layout and state of the board on `data`, and point `kafka_clients` to it. Raises CliError if none runs."""
     if containers.is_inside():
         layout: Layout = containers.ComposeLayout(data, external_broker=os.environ["KAFKA_BOOTSTRAP_SERVERS"])
         containers.require_up(layout)
@@ -77,9 +77,9 @@ def require_running(data: Path) -> tuple[Layout, State]:
     try:
         state = running_state(Layout(data))
     except OSError as error:
-        raise DemoError(f"the data directory {data} cannot be read: {error.strerror}") from error
+        raise CliError(f"the data directory {data} cannot be read: {error.strerror}") from error
     if state is None:
-        raise DemoError(f"no board is running on {data}; start it with {PROGRAM} up")
+        raise CliError(f"no board is running on {data}; start it with {PROGRAM} up")
     layout = Layout(data, state.port_base, state.external_broker, state.brokers, public_url=state.public_url)
     layout = replace(layout, kafka_config=state.kafka_config, secure=state.secure)
     kafka_clients.use(layout)

@@ -4,7 +4,7 @@ from board_lessons import tools
 from board_lessons.drills import DRILLS
 
 from board_cli.deployment.layout import BROKERS, Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 ON_ANY_BOARD = frozenset(
     {
@@ -22,10 +22,10 @@ def offered(layout: Layout) -> list[str]:
 
 
 def check(layout: Layout, name: str, replicas: int) -> None:
-    """DemoError when this board cannot run the drill."""
+    """Raises CliError if this board cannot run the drill."""
     if replicas != BROKERS and DRILLS[name].single is None:
         single = ", ".join(drill.name for drill in DRILLS.values() if drill.single is not None)
-        raise DemoError(f"{name} runs with {BROKERS} replicas only; with 1 run {single}")
+        raise CliError(f"{name} runs with {BROKERS} replicas only; with 1 run {single}")
     if name in offered(layout):
         return
     if layout.external_broker:
@@ -33,4 +33,4 @@ def check(layout: Layout, name: str, replicas: int) -> None:
     else:
         why = f"{name} needs three brokers, and this board has one"
     others = f"on every board run {', '.join(sorted(ON_ANY_BOARD))}"
-    raise DemoError("\n    ".join([f"{why}; {others}. A second board can run it:", *tools.on_second_board(DRILLS[name])]))
+    raise CliError("\n    ".join([f"{why}; {others}. A second board can run it:", *tools.on_second_board(DRILLS[name])]))

@@ -11,7 +11,7 @@ from board_cli.drills.direct import PARTITION, DirectWriting, has_enough_replica
 from board_cli.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
 from board_cli.drills.posting import Posting
 from board_cli.drills.view import has_left
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 GROUP = "read-view"
@@ -54,26 +54,26 @@ def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -
     """Kill the leader of a partition; whether another broker leads it and takes records while the first is away, and who led."""
     # Without something acknowledged before the death, nothing could be lost by it.
     if not writing.wait_for_next(SESSION_SECONDS):
-        raise DemoError(f"nothing arrived within {SESSION_SECONDS:.0f} s, before anything was broken; see {PROGRAM} status")
+        raise CliError(f"nothing arrived within {SESSION_SECONDS:.0f} s, before anything was broken; see {PROGRAM} status")
     victim, place = drill.leader(topic), (topic, PARTITION)
     with drill.killed(victim):
         began = time.monotonic()
 
-        def is_decided(look: Cluster) -> bool:
-            is_leaderless = place in look.partitions and look.partitions[place].leader is None
-            return _is_led_by_others(look, victim, topic) or (is_leaderless and time.monotonic() - began > LEADERLESS_SECONDS)
+        def is_decided(snapshot: Cluster) -> bool:
+            is_leaderless = place in snapshot.partitions and snapshot.partitions[place].leader is None
+            return _is_led_by_others(snapshot, victim, topic) or (is_leaderless and time.monotonic() - began > LEADERLESS_SECONDS)
 
-        look = drill.view.becomes(is_decided, AWAY_SECONDS)
-        if look is None or not _is_led_by_others(look, victim, topic):
-            seconds = AWAY_SECONDS if look is None else LEADERLESS_SECONDS
+        snapshot = drill.view.becomes(is_decided, AWAY_SECONDS)
+        if snapshot is None or not _is_led_by_others(snapshot, victim, topic):
+            seconds = AWAY_SECONDS if snapshot is None else LEADERLESS_SECONDS
             drill.tell(texts.NO_SUCCESSOR, partition=f"{topic}-{PARTITION}", seconds=seconds)
             return False, {"old_leader": victim}
-        successor = look.partitions[place].leader
+        successor = snapshot.partitions[place].leader
         assert successor is not None
         end = drill.view.ends(topic)[place]
 
-        def has_grown(look: Cluster) -> bool:
-            return place in look.partitions and (look.partitions[place].log_end or 0) > end
+        def has_grown(snapshot: Cluster) -> bool:
+            return place in snapshot.partitions and (snapshot.partitions[place].log_end or 0) > end
 
         grows = drill.view.becomes(has_grown, SESSION_SECONDS) is not None
         if grows:
@@ -87,8 +87,8 @@ def after_death(*, lost: bool, silence_seconds: float) -> int:
     return STOPS if silence_seconds > STOPPED_SECONDS else HARDLY_STOPS
 
 
-def _is_led_by_others(look: Cluster, broker_id: int, topic: str) -> bool:
-    leaders = {one.leader for one in look.partitions.values() if one.topic == topic}
+def _is_led_by_others(snapshot: Cluster, broker_id: int, topic: str) -> bool:
+    leaders = {one.leader for one in snapshot.partitions.values() if one.topic == topic}
     return bool(leaders) and not {None, broker_id} & leaders
 
 
@@ -99,7 +99,7 @@ def follower_falls_behind(drill: Drill) -> Outcome:
     with drill.posting() as posting:
         follower = drill.follower()
         with drill.suspended(follower):
-            left = drill.view.becomes(lambda look: has_left(look, follower), SESSION_SECONDS) is not None
+            left = drill.view.becomes(lambda snapshot: has_left(snapshot, follower), SESSION_SECONDS) is not None
             flows = left and posting.wait_for_next(SHORT_SECONDS)
         facts = drill.settle(posting)
     answer = while_follower_hangs(refused=posting.refused, silence_seconds=posting.silence_seconds, flows=flows)
@@ -127,7 +127,7 @@ def no_majority(drill: Drill) -> Outcome:
         with drill.suspended(first, second):
             # Posts from before may still arrive.
             began = time.monotonic()
-            drill.view.becomes(lambda look: False, NO_MAJORITY_SECONDS)
+            drill.view.becomes(lambda snapshot: False, NO_MAJORITY_SECONDS)
             shown, waited = posting.newest_shown > began, posting.waiting
             drill.tell(texts.EVENTS_WAIT, count=waited)
         facts = drill.settle(posting)
@@ -146,8 +146,8 @@ def _try_minimum(drill: Drill) -> tuple[bool, dict[str, str]]:
     away = drill.follower(topics[3])
     drill.tell(texts.ONE_IS_AWAY)
     with drill.killed(away):
-        look = drill.view.watch(lambda look: has_left(look, away), SESSION_SECONDS, f"broker {away} has left the ISR")
-        others = ",".join(f"{one.host}:{one.port}" for one in look.brokers.values() if one.node_id != away)
+        snapshot = drill.view.watch(lambda snapshot: has_left(snapshot, away), SESSION_SECONDS, f"broker {away} has left the ISR")
+        others = ",".join(f"{one.host}:{one.port}" for one in snapshot.brokers.values() if one.node_id != away)
         taken = {minimum: has_enough_replicas(others, topic) for minimum, topic in topics.items()}
         facts = {f"minimum_{minimum}": "OK" if taken[minimum] else "NOT_ENOUGH_REPLICAS" for minimum in (3, 2)}
         for name, value in facts.items():
@@ -166,22 +166,28 @@ CLUSTER_STOPS, OTHERS_ELECT, ALL_RESTART = range(3)
 
 
 def controller_dies(drill: Drill) -> Outcome:
-    before = drill.view.watch(lambda look: look.quorum is not None, SHORT_SECONDS, "a controller is active").quorum
+    before = drill.view.watch(lambda snapshot: snapshot.quorum is not None, SHORT_SECONDS, "a controller is active").quorum
     assert before is not None
     others = [drill.layout.broker_name(one) for one in drill.layout.broker_ids if one != before.leader]
     pids = [drill.pid_of(name) for name in others]
 
-    def is_elected(look: Cluster) -> bool:
-        return look.quorum is not None and look.quorum.epoch > before.epoch and look.quorum.leader in drill.layout.broker_ids
+    def is_elected(snapshot: Cluster) -> bool:
+        return (
+            snapshot.quorum is not None
+            and snapshot.quorum.epoch > before.epoch
+            and snapshot.quorum.leader in drill.layout.broker_ids
+        )
 
     with drill.posting() as posting:
         with drill.killed(before.leader):
-            look = drill.view.becomes(is_elected, SHORT_SECONDS)
+            snapshot = drill.view.becomes(is_elected, SHORT_SECONDS)
             # To change the state of the cluster, the two that are left must agree on a record.
-            agree = look is not None and drill.view.becomes(lambda now: has_left(now, before.leader), SESSION_SECONDS) is not None
+            agree = (
+                snapshot is not None and drill.view.becomes(lambda now: has_left(now, before.leader), SESSION_SECONDS) is not None
+            )
         facts = drill.settle(posting)
-    answer = after_controller(elected=look is not None, restarted=[drill.pid_of(name) for name in others] != pids)
-    after = look.quorum if look is not None else None
+    answer = after_controller(elected=snapshot is not None, restarted=[drill.pid_of(name) for name in others] != pids)
+    after = snapshot.quorum if snapshot is not None else None
     if after is not None:
         facts |= {"before": before.leader, "after": after.leader, "epoch_before": before.epoch, "epoch_after": after.epoch}
     return Outcome(answer, answer == OTHERS_ELECT and agree, facts)
@@ -197,22 +203,22 @@ FROM_THE_BEGINNING, TAKEN_OVER, GROUP_STOPS = range(3)
 
 
 def coordinator_dies(drill: Drill) -> Outcome:
-    def is_taken_over(look: Cluster) -> bool:
-        return GROUP in look.groups and look.groups[GROUP].coordinator != victim
+    def is_taken_over(snapshot: Cluster) -> bool:
+        return GROUP in snapshot.groups and snapshot.groups[GROUP].coordinator != victim
 
     with drill.posting() as posting:
         # On a new board the group has no offsets before these posts.
-        known = drill.view.watch(lambda look: _offsets(look) > 0, SHORT_SECONDS, f"the offsets of {GROUP} can be read")
+        known = drill.view.watch(lambda snapshot: _offsets(snapshot) > 0, SHORT_SECONDS, f"the offsets of {GROUP} can be read")
         victim, before = known.groups[GROUP].coordinator, _offsets(known)
         with drill.killed(victim):
-            look = drill.view.becomes(is_taken_over, SHORT_SECONDS)
-            flows = look is not None and posting.wait_for_next(SHORT_SECONDS)
+            snapshot = drill.view.becomes(is_taken_over, SHORT_SECONDS)
+            flows = snapshot is not None and posting.wait_for_next(SHORT_SECONDS)
         facts = drill.settle(posting)
-    after = _offsets(look) if look is not None else 0
+    after = _offsets(snapshot) if snapshot is not None else 0
     answer = after_coordinator(before=before, after=after, flows=flows)
-    if look is not None:
-        drill.tell(texts.COORDINATOR_CHANGED, group=GROUP, before=victim, after=look.groups[GROUP].coordinator)
-        facts |= {"before": victim, "after": look.groups[GROUP].coordinator}
+    if snapshot is not None:
+        drill.tell(texts.COORDINATOR_CHANGED, group=GROUP, before=victim, after=snapshot.groups[GROUP].coordinator)
+        facts |= {"before": victim, "after": snapshot.groups[GROUP].coordinator}
     return Outcome(answer, answer == TAKEN_OVER, facts)
 
 
@@ -223,9 +229,9 @@ def after_coordinator(*, before: int, after: int, flows: bool) -> int:
     return FROM_THE_BEGINNING if after < before else TAKEN_OVER
 
 
-def _offsets(look: Cluster) -> int:
+def _offsets(snapshot: Cluster) -> int:
     """The sum of the group's committed offsets."""
-    return sum(one.committed or 0 for one in look.groups[GROUP].positions) if GROUP in look.groups else 0
+    return sum(one.committed or 0 for one in snapshot.groups[GROUP].positions) if GROUP in snapshot.groups else 0
 
 
 SILENT_EACH_TIME, HARDLY_NOTICED, SOME_REFUSED = range(3)
@@ -253,7 +259,7 @@ def busy_and_broken(drill: Drill) -> Outcome:
     with drill.posting(BUSY_WRITERS, interval_seconds=0.0) as posting:
         began = time.monotonic()
         has_successor, _leaders = _is_taken_over(drill, TOPIC, posting)
-        drill.view.becomes(lambda look: time.monotonic() - began > BUSY_SECONDS, BUSY_SECONDS)
+        drill.view.becomes(lambda snapshot: time.monotonic() - began > BUSY_SECONDS, BUSY_SECONDS)
         posting.stop()
         rate = posting.taken / (time.monotonic() - began)
         drill.tell(texts.RATE, rate=rate)

@@ -7,13 +7,13 @@ from collections.abc import Collection, Mapping, Sequence
 
 from confluent_kafka import OFFSET_STORED
 
-from board_cli.clients.api import NoAnswer, Refused
+from board_cli.clients.api import NoResponse, Refused
 from board_cli.drills import texts
 from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, TOPIC, Drill, Outcome
 from board_cli.drills.people import People
 from board_cli.drills.process_log import ProcessLog
 from board_cli.drills.tail import Place, Record, Tail
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 GROUP, OTHER_GROUP = "popular", "read-view"
@@ -38,7 +38,7 @@ def popular_stops(drill: Drill) -> Outcome:
         lag = drill.view.known_lag(GROUP)
         drill.tell(texts.GROUP_LAG, group=GROUP, lag=lag)
     if len(written) < len(posts):
-        raise DemoError(f"{len(posts) - len(written)} posts did not reach {TOPIC}; look at the log of the article worker")
+        raise CliError(f"{len(posts) - len(written)} posts did not reach {TOPIC}; look at the log of the article worker")
     began = _wait_for_offsets(log, {one.place for one in written})
     read = _wait_until_read(drill, [one for one in written if began[one.place] <= one.offset])
     drill.tell(texts.GROUP_HAS_READ_POSTS, group=GROUP, count=read)
@@ -53,7 +53,7 @@ def _post(people: People) -> tuple[set[str], int]:
     for _ in range(POSTS):
         try:
             posts.add(people.post())
-        except (Refused, NoAnswer):
+        except (Refused, NoResponse):
             refused += 1
     return posts, refused
 
@@ -78,7 +78,7 @@ def _wait_for_offsets(log: ProcessLog, places: Collection[Place]) -> Mapping[Pla
     deadline = time.monotonic() + BACK_SECONDS
     while not set(places) <= (found := log.first_offsets()).keys():
         if time.monotonic() > deadline:
-            raise DemoError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see {PROGRAM} groups")
+            raise CliError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see {PROGRAM} groups")
         time.sleep(POLL_SECONDS)
     return found
 
@@ -96,7 +96,7 @@ def popular_is_killed(drill: Drill) -> Outcome:
     with drill.tail_from(ends) as tail:
         read = _post_into(people, tail, places)
         if _wait_until_read(drill, list(read.values())) < len(read):
-            raise DemoError(f"{GROUP} did not read new posts, before anything was killed; see {PROGRAM} groups")
+            raise CliError(f"{GROUP} did not read new posts, before anything was killed; see {PROGRAM} groups")
         with drill.held(WORKER, signal.SIGKILL):
             log = drill.log_of(WORKER)
             missed = _post_into(people, tail, places)
@@ -125,7 +125,7 @@ def _post_into(people: People, tail: Tail, places: Collection[Place]) -> dict[Pl
         first.setdefault(found[0].place, found[0])
         if len(first) == len(places):
             return first
-    raise DemoError(f"posts did not reach every partition of {TOPIC}; look at the log of the article worker")
+    raise CliError(f"posts did not reach every partition of {TOPIC}; look at the log of the article worker")
 
 
 def _where_a_newcomer_begins(drill: Drill, places: Collection[Place]) -> dict[Place, int]:
@@ -160,7 +160,7 @@ def one_group_stops(drill: Drill) -> Outcome:
         for group, lag in lags.items():
             drill.tell(texts.GROUP_LAG, group=group, lag=lag)
     if None in before:
-        raise DemoError(f"{OTHER_GROUP} did not show a post within {SHORT_SECONDS:.0f} s, before anything was stopped")
+        raise CliError(f"{OTHER_GROUP} did not show a post within {SHORT_SECONDS:.0f} s, before anything was stopped")
     answer = effect(before, meanwhile)
     shown = [one for one in meanwhile if one is not None]
     if shown:

@@ -8,7 +8,7 @@ from confluent_kafka import KafkaError, Message, Producer
 from board_cli.deployment import kafka_clients
 from board_cli.drills import texts
 from board_cli.drills.tail import Tail
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 POLL_SECONDS = 0.01
@@ -46,9 +46,10 @@ class Writer:
 
 
 def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
-    """Write with acks=all: True when it is acknowledged, False when the leader answers NOT_ENOUGH_REPLICAS.
+    """Write with acks=all. Return True if that is acknowledged, and False if the leader responds with NOT_ENOUGH_REPLICAS.
 
-    Other answers, such as those of a broker that leads no longer, say nothing about it. DemoError when there are only those.
+    Other errors, such as those of a former leader, say nothing about the replicas. Raises CliError if only such errors arrive
+    before the timeout.
     """
     # A producer that retries hides the answer behind a time-out.
     settings = {"acks": "all", "retries": 0, "request.timeout.ms": ATTEMPT_MS}
@@ -62,11 +63,11 @@ def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
             if error is None or error.code() == KafkaError.NOT_ENOUGH_REPLICAS:
                 return error is None
         time.sleep(INTERVAL_SECONDS)
-    raise DemoError(f"{topic} neither took nor refused a record within {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
+    raise CliError(f"{topic} neither took nor refused a record within {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
 
 
 class DirectWriting:
-    """Numbered records in one partition while a drill runs: a context manager with the figures of `Posting`."""
+    """Numbered records in one partition while a drill runs: a context manager with the measurements of `Posting`."""
 
     SUMMARY = texts.RECORDS_MEANWHILE
 
@@ -99,7 +100,7 @@ class DirectWriting:
         self._thread.join()
         with Tail(self._bootstrap_servers, {(self._topic, PARTITION): self._start}) as tail:
             if not tail.read_to_the_end(timeout_seconds):
-                raise DemoError(f"{self._topic}-{PARTITION} cannot be read within {timeout_seconds:.0f} s; see {PROGRAM} status")
+                raise CliError(f"{self._topic}-{PARTITION} cannot be read within {timeout_seconds:.0f} s; see {PROGRAM} status")
         return len(self._accepted - {one.value for one in tail.records})
 
     def _write(self) -> None:

@@ -19,13 +19,13 @@ from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.deployment.state import ProcessState, running_state
 from board_cli.drills import texts
 from board_cli.drills.direct import DirectWriting
-from board_cli.drills.drill_lock import Turn
+from board_cli.drills.drill_lock import DrillLock
 from board_cli.drills.people import People
 from board_cli.drills.posting import INTERVAL_SECONDS, Posting
 from board_cli.drills.process_log import ProcessLog
 from board_cli.drills.tail import Place, Tail
 from board_cli.drills.view import ClusterView
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.terminal import Terminal
 
@@ -56,7 +56,7 @@ class Drill:
         layout: Layout,
         terminal: Terminal,
         language: str,
-        turn: Turn,
+        turn: DrillLock,
         replicas: int = BROKERS,
         *,
         topic: str = TOPIC,
@@ -81,7 +81,7 @@ class Drill:
         """Leave the cluster as it is for a moment: a failover is over before a person has found it on the map."""
         if self._is_watched:
             self.tell(texts.LOOK, seconds=LINGER_SECONDS)
-            self.view.becomes(lambda look: False, LINGER_SECONDS)
+            self.view.becomes(lambda snapshot: False, LINGER_SECONDS)
 
     # People and records.
 
@@ -114,17 +114,17 @@ class Drill:
         return ProcessLog(self.layout.log_directory / f"{name.replace(' ', '-')}.log")
 
     def process(self, name: str) -> ProcessState:
-        """DemoError when the board has ended."""
+        """Return the state of the process with this name. Raises CliError if the board has stopped."""
         state = running_state(self.layout)
         if state is None:
-            raise DemoError("the board stopped during the drill")
+            raise CliError("the board stopped during the drill")
         return next(process for process in state.processes if process.name == name)
 
     def pid_of(self, name: str) -> int:
-        """DemoError when it does not run."""
+        """Return the id of the process with this name. Raises CliError if it is not running."""
         pid = self.process(name).pid
         if pid is None:
-            raise DemoError(f"{name} is not running; see {PROGRAM} status")
+            raise CliError(f"{name} is not running; see {PROGRAM} status")
         return pid
 
     def end(self, name: str, number: signal.Signals) -> None:
@@ -173,7 +173,7 @@ class Drill:
         deadline = time.monotonic() + BACK_SECONDS
         while not so(self.process(name)):
             if time.monotonic() > deadline:
-                raise DemoError(f"{name} is not {what} after {BACK_SECONDS:.0f} s; see {PROGRAM} status")
+                raise CliError(f"{name} is not {what} after {BACK_SECONDS:.0f} s; see {PROGRAM} status")
             time.sleep(POLL_SECONDS)
 
     # The cluster.
@@ -181,10 +181,12 @@ class Drill:
     def in_sync(self) -> None:
         """Wait until every broker is alive, and every replica in the ISR."""
         whole = self._is_whole
-        self.view.watch(lambda look: whole(look) and self.view.all_say(whole), BACK_SECONDS, "every replica is in the ISR")
+        self.view.watch(
+            lambda snapshot: whole(snapshot) and self.view.all_say(whole), BACK_SECONDS, "every replica is in the ISR"
+        )
 
     def leader(self, topic: str = TOPIC, partition: int = 0) -> int:
-        """DemoError when it has none."""
+        """Return the id of the broker that leads the partition. Raises CliError if it has no leader."""
         return self._leader_and_controller(topic, partition)[0]
 
     def follower(self, topic: str = TOPIC, partition: int = 0) -> int:
@@ -193,19 +195,21 @@ class Drill:
         return next(one for one in self.layout.broker_ids if one not in taken)
 
     def _leader_and_controller(self, topic: str, partition: int) -> tuple[int, int]:
-        """From one look that knows both: a busy broker may leave a look without an answer."""
+        """Both come from one snapshot. This waits, because a busy broker may not respond in time for a snapshot."""
 
-        def found(look: Cluster) -> tuple[int | None, int | None]:
-            place = look.partitions.get((topic, partition))
-            return None if place is None else place.leader, look.controller
+        def found(snapshot: Cluster) -> tuple[int | None, int | None]:
+            place = snapshot.partitions.get((topic, partition))
+            return None if place is None else place.leader, snapshot.controller
 
-        look = self.view.watch(lambda look: None not in found(look), SHORT_SECONDS, f"{topic}-{partition} has a leader")
-        leader, controller = found(look)
+        snapshot = self.view.watch(
+            lambda snapshot: None not in found(snapshot), SHORT_SECONDS, f"{topic}-{partition} has a leader"
+        )
+        leader, controller = found(snapshot)
         assert leader is not None and controller is not None
         return leader, controller
 
     def settle(self, writing: Posting | DirectWriting) -> Facts:
-        """Wait until everything that was accepted has arrived; the figures."""
+        """Wait until everything that was accepted has arrived, and return the measurements."""
         self.in_sync()
         lost = writing.lost(BACK_SECONDS)
         self.tell(writing.SUMMARY, taken=writing.taken, refused=writing.refused, lost=lost)
@@ -214,16 +218,16 @@ class Drill:
         return {"taken": writing.taken, "refused": writing.refused, "lost": lost, "silence_seconds": silence}
 
     def restart(self, broker_id: int, timeout_seconds: float = BACK_SECONDS) -> None:
-        """End a broker in order; the supervisor starts it again. DemoError when it does not come back."""
+        """End a broker in order; the supervisor starts it again. Raises CliError if it does not come back."""
         name = self.layout.broker_name(broker_id)
         pid = self.pid_of(name)
 
-        def is_back(look: Cluster) -> bool:
+        def is_back(snapshot: Cluster) -> bool:
             process = self.process(name)
-            return process.status == "ready" and process.pid != pid and self._is_whole(look)
+            return process.status == "ready" and process.pid != pid and self._is_whole(snapshot)
 
         self.end(name, signal.SIGTERM)
         self.view.watch(is_back, timeout_seconds, f"{name} has restarted and is in the ISR")
 
-    def _is_whole(self, look: Cluster) -> bool:
-        return look.in_sync and len(look.unfenced) >= len(self.layout.broker_ids)
+    def _is_whole(self, snapshot: Cluster) -> bool:
+        return snapshot.in_sync and len(snapshot.unfenced) >= len(self.layout.broker_ids)

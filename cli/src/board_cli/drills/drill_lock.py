@@ -17,14 +17,14 @@ from board_cli.deployment.purge_record import Record
 from board_cli.drills import journal, report
 from board_cli.drills.journal import Journal
 from board_cli.drills.report import Report, Run
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 END_SECONDS = 4.0
 POLL_SECONDS = 0.05
 DIED = "the drill was killed; what it had changed was restored"
 
 
-class Busy(DemoError):
+class Busy(CliError):
     """Another drill runs."""
 
     def __init__(self, run: Run | None) -> None:
@@ -34,34 +34,37 @@ class Busy(DemoError):
 
 
 @dataclass(frozen=True)
-class Turn:
-    """What the drill that runs holds."""
+class DrillLock:
+    """The drill lock, with the journal and the report that only its holder may write."""
 
     lock: lock.Lock
     journal: Journal
     report: Report
 
 
-def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> Turn:
-    """Begin a run; the caller releases the lock at its end. Busy when another one is running, DemoError when it cannot begin."""
+def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> DrillLock:
+    """Take the drill lock and begin a run; the caller releases the lock at its end.
+
+    Raises Busy if another drill is running, and CliError if a purge is running or the files cannot be written.
+    """
     if Record(layout.data).is_running():
-        raise DemoError("a purge is running, and its events would disturb the drill: wait until it has ended")
+        raise CliError("a purge is running, and its events would disturb the drill: wait until it has ended")
     if lock.holder(layout.drill_lock_file) is None:  # asked first: to take a lock that is held needs half a second
         try:
             held = lock.take(layout.drill_lock_file)
             journal.restore(layout.drill_journal)
             report.begin(layout.drill_report, name, by=by, replicas=replicas)
-            return _turn(layout, held)
+            return _with_files(layout, held)
         except lock.Held:
-            pass  # by another drill, since the look
+            pass  # another drill has taken it since the check above
         except OSError as error:
-            raise DemoError(f"{layout.drill_directory} cannot be written: {error.strerror}") from error
+            raise CliError(f"{layout.drill_directory} cannot be written: {error.strerror}") from error
     raise Busy(latest(layout))
 
 
-def inherited(layout: Layout, descriptor: int) -> Turn:
-    """The turn that the supervisor has taken for this process (`board_cli.supervisor.control`)."""
-    return _turn(layout, lock.inherited(layout.drill_lock_file, descriptor))
+def inherited(layout: Layout, descriptor: int) -> DrillLock:
+    """The drill lock that the supervisor has taken for this process (`board_cli.supervisor.control`)."""
+    return _with_files(layout, lock.inherited(layout.drill_lock_file, descriptor))
 
 
 def latest(layout: Layout) -> Run | None:
@@ -85,7 +88,7 @@ def restore_dead(layout: Layout) -> bool:
 
 
 def is_suspended(layout: Layout) -> bool:
-    """Whether a drill has the turn, and a signal has stopped it."""
+    """Whether a drill holds the drill lock, and a signal has stopped it."""
     pid = lock.holder(layout.drill_lock_file)
     return pid is not None and journal.is_suspended(pid)
 
@@ -104,5 +107,5 @@ def end(layout: Layout) -> None:
             time.sleep(POLL_SECONDS)
 
 
-def _turn(layout: Layout, held: lock.Lock) -> Turn:
-    return Turn(held, Journal(layout.drill_journal), Report(layout.drill_report))
+def _with_files(layout: Layout, held: lock.Lock) -> DrillLock:
+    return DrillLock(held, Journal(layout.drill_journal), Report(layout.drill_report))

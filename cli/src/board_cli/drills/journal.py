@@ -1,7 +1,7 @@
 """What a drill has changed and not yet restored: a file that is written before each change, and that outlives the drill.
 
-A drill restores everything itself. When it has died, the supervisor or the next drill does (`turn`). Only holders of the drills'
-lock write the file. Without changes there is no file. A copy of the file names the processes of another board, and is ignored.
+A drill restores everything itself. When it has died, the supervisor or the next drill does (`drill_lock`). Only holders of
+the drill lock write the file. Without changes there is no file. A copy names another board's processes, and is ignored.
 """
 
 import contextlib
@@ -10,14 +10,14 @@ import os
 import signal
 from pathlib import Path
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 # Fields of /proc/PID/stat, counted from behind the name of the program.
 STATE, START_TIME = 0, 19
 
 
 class Journal:
-    """The changes of the drill that runs in this process. Every method raises DemoError when the file cannot be written."""
+    """The changes of the drill that runs in this process. Every method raises CliError when the file cannot be written."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -27,7 +27,7 @@ class Journal:
         self._held: list[str] = []
 
     def suspend(self, pid: int) -> None:
-        """Stop a process with SIGSTOP. ProcessLookupError when it has ended."""
+        """Stop a process with SIGSTOP. Raises ProcessLookupError if it has ended."""
         self._suspended[pid] = start_time(pid)
         self._save()
         os.kill(pid, signal.SIGSTOP)
@@ -57,7 +57,7 @@ class Journal:
             temporary.write_text(json.dumps({"suspended": self._suspended, "held": self._held, "place": _place(self._path)}))
             temporary.replace(self._path)
         except OSError as error:
-            raise DemoError(f"{self._path} cannot be written: {error.strerror}") from error
+            raise CliError(f"{self._path} cannot be written: {error.strerror}") from error
 
 
 def held(path: Path) -> frozenset[str]:

@@ -19,7 +19,7 @@ from tinykraft_wire.client.offers import offers_consumer_groups
 from board_cli.deployment import kafka_clients
 from board_cli.drills import playground, texts
 from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, Drill, Facts, Outcome
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.startup.prepare import PARTITIONS
 
@@ -173,27 +173,27 @@ def _wait_for_shares(drill: Drill, teams: Teams) -> Shares:
         counts = {protocol: sum(not one.is_refused for one in members) for protocol, members in teams.items()}
         return {protocol: count for protocol, count in counts.items() if count or protocol == CLASSIC}
 
-    def is_divided(look: Cluster) -> bool:
-        found = [(_shares(look, protocol), count) for protocol, count in admitted().items()]
+    def is_divided(snapshot: Cluster) -> bool:
+        found = [(_shares(snapshot, protocol), count) for protocol, count in admitted().items()]
         return all(len(shares) == count and sum(shares.values()) >= PARTITIONS for shares, count in found)
 
     # Each step of the consumer protocol takes a heartbeat, and other clusters may ask for one in 15 seconds.
-    look = drill.view.watch(is_divided, BACK_SECONDS, f"{len(teams[CLASSIC])} consumers share the partitions")
-    shares, settled = {protocol: _shares(look, protocol) for protocol in admitted()}, time.monotonic()
+    snapshot = drill.view.watch(is_divided, BACK_SECONDS, f"{len(teams[CLASSIC])} consumers share the partitions")
+    shares, settled = {protocol: _shares(snapshot, protocol) for protocol in admitted()}, time.monotonic()
     for protocol, found in shares.items():
         listed = ", ".join(f"{name}: {count}" for name, count in sorted(found.items()))
         drill.tell(texts.SHARES, shares=f"{listed} (group.protocol={protocol})")
     owners = [one for protocol, found in shares.items() for one in teams[protocol] if found.get(one.name)]
     while not all(one.read_at and one.read_at[-1] > settled for one in owners):
         if time.monotonic() > settled + SHORT_SECONDS:
-            raise DemoError(f"the consumers read nothing within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
+            raise CliError(f"the consumers read nothing within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
         time.sleep(POLL_SECONDS)
     return shares
 
 
-def _shares(look: Cluster, protocol: str) -> dict[str, int]:
+def _shares(snapshot: Cluster, protocol: str) -> dict[str, int]:
     """Consumer -> number of its partitions; nothing during a rebalance."""
-    group = look.groups.get(GROUPS[protocol])
+    group = snapshot.groups.get(GROUPS[protocol])
     return {one.client_id: len(one.assignment) for one in group.members} if group is not None and group.state == "Stable" else {}
 
 
@@ -225,7 +225,7 @@ def _write(bootstrap_servers: str, topic: str) -> set[bytes]:
     for number, value in enumerate(written):
         producer.produce(topic, value, partition=number % PARTITIONS)
     if producer.flush(SHORT_SECONDS):
-        raise DemoError(f"the records did not reach {topic} within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
+        raise CliError(f"the records did not reach {topic} within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     return written
 
 

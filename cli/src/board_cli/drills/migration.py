@@ -16,7 +16,7 @@ from board_cli.deployment import apache_kafka, kafka_clients
 from board_cli.deployment.apache_kafka import ApacheKafka
 from board_cli.drills import texts
 from board_cli.drills.drill import BACK_SECONDS, TOPIC, Drill, Outcome
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
 
 # A JVM starts slowly on a busy machine.
@@ -39,7 +39,7 @@ def move_to_kafka(drill: Drill) -> Outcome:
 def move_back(drill: Drill) -> Outcome:
     kafka = apache_kafka.chosen(drill.layout.data)
     if kafka is None or not kafka.brokers:
-        raise DemoError(f"no broker of this board is Apache Kafka; {PROGRAM} drill move-to-kafka moves them there")
+        raise CliError(f"no broker of this board is Apache Kafka; {PROGRAM} drill move-to-kafka moves them there")
 
     def move_next(left: Sequence[int]) -> None:
         _move(drill, left[0], replace(kafka, brokers=tuple(left[1:])), texts.BACK_FROM_KAFKA)
@@ -60,7 +60,7 @@ def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options
             move_next(left)
             took.append(time.monotonic() - began)
         if not took:
-            raise DemoError("every broker has been moved already, so there is nothing to measure")
+            raise CliError("every broker has been moved already, so there is nothing to measure")
         copied = not all(_is_same(path, file) for path, file in segments.items())
         facts = drill.settle(posting)
     stopped = bool(posting.refused) or posting.silence_seconds > min(took)
@@ -100,17 +100,17 @@ def _move(drill: Drill, broker_id: int, kafka: ApacheKafka, text: Text) -> None:
 
 
 def check(drill: Drill, *options: str) -> list[int]:
-    """The order in which `tinykraft migrate check` would take the brokers; DemoError with what stands in the way."""
+    """Return the order in which `tinykraft migrate check` would move the brokers. Raises CliError if they cannot be moved now."""
     command = (tinykraft(), "migrate", "check", *options, *kafka_clients.options(drill.layout))
     deadline = time.monotonic() + CHECK_SECONDS
     while True:
         try:
             done = subprocess.run(command, capture_output=True, text=True, timeout=BACK_SECONDS, check=False)
         except subprocess.TimeoutExpired as error:
-            raise DemoError(f"the brokers did not answer within {BACK_SECONDS:.0f} s; see {PROGRAM} status") from error
+            raise CliError(f"the brokers did not answer within {BACK_SECONDS:.0f} s; see {PROGRAM} status") from error
         order = ORDER.search(done.stdout)
         if done.returncode == 0:
             return [int(one) for one in order[1].split(",")] if order is not None else []
         if time.monotonic() > deadline:
-            raise DemoError(f"the brokers cannot be moved now:\n{done.stdout}{done.stderr}")
+            raise CliError(f"the brokers cannot be moved now:\n{done.stdout}{done.stderr}")
         time.sleep(CHECK_AGAIN_SECONDS)

@@ -16,7 +16,10 @@ DELETE_SECONDS = 30.0
 
 
 class People:
-    """One connection for all of them. Refused, NoAnswer."""
+    """The users that a drill posts as. They share one connection.
+
+    Each request raises Refused if its response has an error status, and NoResponse if there is none.
+    """
 
     def __init__(self, layout: Layout, count: int = 1) -> None:
         self._layout = layout
@@ -37,8 +40,8 @@ class People:
     def post_with_request_id(self) -> tuple[str, str]:
         """The second id is in the log of every service that took part in the request."""
         body = {"board_id": self.board_id, "title": TITLE, "content": ""}
-        answer = self.board.call("article", "POST", "articles", body, by=self.ids[0])
-        return str(answer.json()["id"]), answer.headers["X-Correlation-Id"]
+        response = self.board.call("article", "POST", "articles", body, by=self.ids[0])
+        return str(response.json()["id"]), response.headers["X-Correlation-Id"]
 
     def have_posts(self) -> bool:
         """Whether there is something to delete."""
@@ -59,7 +62,7 @@ class People:
     def seconds_until_shown(self, article_id: str, timeout_seconds: float) -> float | None:
         """How long it takes until read-view lists the article; None when it does not in time.
 
-        An article by its id would be fetched from its origin.
+        An article by its id would be fetched from the owning service.
         """
         began = time.monotonic()
         while (passed := time.monotonic() - began) < timeout_seconds:

@@ -14,7 +14,7 @@ from tinykraft_celery.topics import QueueTopics
 
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import BROKERS
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.startup.prepare import PARTITIONS
 
@@ -26,18 +26,24 @@ POLL_SECONDS = 0.1
 
 
 def ensure(bootstrap_servers: str, replicas: int) -> str:
-    """The name of the topic with one replica, or with as many as the board's topics. DemoError."""
+    """Return the name of the topic with one replica, or with as many as the board's topics.
+
+    Raises CliError if it cannot be created.
+    """
     name, factor = (SINGLE, 1) if replicas == 1 else (NAME, -1)
     return _create(bootstrap_servers, name, PARTITIONS, factor, {})
 
 
 def ensure_strict(bootstrap_servers: str) -> str:
-    """The name of the topic that is below its min.insync.replicas as soon as one broker is away. DemoError."""
+    """Return the name of the topic that falls below its min.insync.replicas as soon as one broker is away.
+
+    Raises CliError if it cannot be created.
+    """
     return _create(bootstrap_servers, STRICT, 1, BROKERS, {"min.insync.replicas": str(BROKERS)})
 
 
 def ensure_orders(bootstrap_servers: str) -> str:
-    """The name of the topic with one partition for transactions. DemoError."""
+    """Return the name of the topic with one partition for transactions. Raises CliError if it cannot be created."""
     return _create(bootstrap_servers, ORDERS, 1, -1, {})
 
 
@@ -52,7 +58,7 @@ def _create(bootstrap_servers: str, name: str, partitions: int, factor: int, set
                 raise
         _wait_for_leaders(admin, name)
     except KafkaException as error:
-        raise DemoError(f"the topic {name} could not be created: {error.args[0].str()}") from error
+        raise CliError(f"the topic {name} could not be created: {error.args[0].str()}") from error
     return name
 
 
@@ -63,5 +69,5 @@ def _wait_for_leaders(admin: AdminClient, name: str) -> None:
         if partitions and all(one.leader >= 0 for one in partitions):
             return
         if time.monotonic() > deadline:
-            raise DemoError(f"some partitions of {name} have no leader after {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
+            raise CliError(f"some partitions of {name} have no leader after {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
         time.sleep(POLL_SECONDS)

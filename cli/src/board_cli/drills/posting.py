@@ -3,7 +3,7 @@
 import threading
 import time
 
-from board_cli.clients.api import Board, NoAnswer, Refused
+from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.drills import texts
 from board_cli.drills.people import TITLE, People
 
@@ -14,7 +14,7 @@ class Posting:
     """A context manager: each writer is a thread, and one more looks for what they have written.
 
     Posts are looked for in the list of a board that has the drills' posts alone: an article by its id would be fetched from its
-    origin.
+    owning service.
     """
 
     SUMMARY = texts.POSTS_MEANWHILE
@@ -35,17 +35,17 @@ class Posting:
         self._lock = threading.Lock()
         self._stop, self._all_written = threading.Event(), threading.Event()
         self._writers = [threading.Thread(target=self._write, args=(one,), daemon=True) for one in people.ids]
-        self._looker = threading.Thread(target=self._look_for_all, daemon=True)
+        self._checker = threading.Thread(target=self._check_until_stopped, daemon=True)
 
     def __enter__(self) -> "Posting":
-        for thread in (*self._writers, self._looker):
+        for thread in (*self._writers, self._checker):
             thread.start()
         return self
 
     def __exit__(self, *_: object) -> None:
         self.stop()
         self._all_written.set()
-        self._looker.join()
+        self._checker.join()
 
     @property
     def waiting(self) -> int:
@@ -81,7 +81,7 @@ class Posting:
             began = time.monotonic()
             try:
                 article = board.create_article(self._people.board_id, TITLE, "", writer_id)
-            except (Refused, NoAnswer):
+            except (Refused, NoResponse):
                 with self._lock:
                     self.refused += 1
             else:
@@ -90,13 +90,13 @@ class Posting:
                     self.taken += 1
         board.close()
 
-    def _look_for_all(self) -> None:
+    def _check_until_stopped(self) -> None:
         board = self._people.open()
         while not self._all_written.wait(INTERVAL_SECONDS):
-            self._look(board)
+            self._check(board)
         board.close()
 
-    def _look(self, board: Board) -> None:
+    def _check(self, board: Board) -> None:
         """Take what is shown by now from what is waited for. Ids grow with time, and the list has the newest first."""
         with self._lock:
             waiting = dict(self._waiting)
@@ -115,5 +115,5 @@ class Posting:
                     # Last, because `lost` returns when nothing is waited for.
                     with self._lock:
                         del self._waiting[item["id"]]
-        except (Refused, NoAnswer):
+        except (Refused, NoResponse):
             return

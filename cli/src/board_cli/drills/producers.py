@@ -16,7 +16,7 @@ from board_cli.drills import playground, texts
 from board_cli.drills.direct import Writer
 from board_cli.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
 from board_cli.drills.view import has_left
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 # A follower that hangs leaves the ISR when its session expires, after about nine seconds.
@@ -55,14 +55,14 @@ def reach(with_one: float | None, with_all: float | None) -> int:
 def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
     """A partition that `wanted` leads, as the question says, while other brokers lead others."""
 
-    def by_leader(look: Cluster) -> dict[int, Partition]:
-        return {one.leader: one for one in look.partitions.values() if one.topic == topic and one.leader is not None}
+    def by_leader(snapshot: Cluster) -> dict[int, Partition]:
+        return {one.leader: one for one in snapshot.partitions.values() if one.topic == topic and one.leader is not None}
 
     admin = AdminClient(kafka_clients.for_producer(drill.layout.bootstrap_servers))
     partitions = [TopicPartition(*place) for place in drill.view.ends(topic)]
 
-    def is_spread(look: Cluster) -> bool:
-        if by_leader(look).keys() > {wanted}:
+    def is_spread(snapshot: Cluster) -> bool:
+        if by_leader(snapshot).keys() > {wanted}:
             return True
         # Leaders that have moved return to the first replica, once that is in the ISR.
         admin.elect_leaders(ElectionType.PREFERRED, partitions).result(SHORT_SECONDS)
@@ -80,7 +80,7 @@ def three_copies(drill: Drill) -> Outcome:
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
     text = f"record {uuid.uuid4()}"
     if Writer(drill.layout.bootstrap_servers, topic, 0).write(text.encode()) is None:
-        raise DemoError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
+        raise CliError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     drill.tell(texts.RECORD_WRITTEN, value=text, topic=topic)
     directories = {one: drill.layout.data / drill.layout.broker_name(one) / f"{topic}-0" for one in drill.layout.broker_ids}
     having: dict[int, Path] = {}
@@ -96,7 +96,7 @@ def three_copies(drill: Drill) -> Outcome:
 
 def copies(count: int) -> int:
     if not count:
-        raise DemoError("the record is acknowledged, and no broker has it in its files")
+        raise CliError("the record is acknowledged, and no broker has it in its files")
     return (ON_ONE, ON_TWO, ON_THREE)[count - 1]
 
 
@@ -137,7 +137,7 @@ def acks(drill: Drill) -> Outcome:
                 drill.tell(texts.NOT_WAITED)
             else:
                 if seconds > AT_ONCE_SECONDS:  # what it waited for comes first
-                    left = drill.view.becomes(lambda look: has_left(look, hanging), SHORT_SECONDS) is not None
+                    left = drill.view.becomes(lambda snapshot: has_left(snapshot, hanging), SHORT_SECONDS) is not None
                 drill.tell(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
     facts = {f"acks_{name}_seconds": round(seconds, 3) for name, seconds in took.items() if seconds is not None}
     answer = answered_at_once(took)

@@ -13,7 +13,7 @@ from board_cli.drills import texts
 from board_cli.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
 from board_cli.drills.people import TITLE
 from board_cli.drills.tail import Record, Tail
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import GROUPS
 
@@ -53,7 +53,7 @@ def way_of_learning(*, called: bool, reads_database: bool, has_read_event: bool)
     if called or reads_database:
         return CALLED if called else READ_DATABASE
     if not has_read_event:
-        raise DemoError(f"{READER} did not learn of the post within {SHORT_SECONDS:.0f} s; see {PROGRAM} groups")
+        raise CliError(f"{READER} did not learn of the post within {SHORT_SECONDS:.0f} s; see {PROGRAM} groups")
     return READ_EVENT
 
 
@@ -109,7 +109,7 @@ def one_comment(drill: Drill) -> Outcome:
 
 def grown(topics: Collection[str]) -> int:
     if not topics:
-        raise DemoError("the comment did not reach any topic; look at the log of the comment worker")
+        raise CliError("the comment did not reach any topic; look at the log of the comment worker")
     if len(topics) > 1:
         return BOTH_GROW
     return COMMENT_TOPIC_GROWS if COMMENT_TOPIC in topics else ARTICLE_TOPIC_GROWS
@@ -140,7 +140,7 @@ def six_posts(drill: Drill) -> Outcome:
 def placement(posts: Collection[str], records: Sequence[Record]) -> int:
     places = {key: {one.partition for one in records if one.key == key} for key in posts}
     if not all(places.values()):
-        raise DemoError(f"not all posts reached {TOPIC}; look at the log of the article worker")
+        raise CliError(f"not all posts reached {TOPIC}; look at the log of the article worker")
     if any(len(partitions) > 1 for partitions in places.values()):
         return COPIED
     return SPREAD if len(set.union(*places.values())) > 1 else INTO_ONE
@@ -180,12 +180,12 @@ def _in_different_partitions(tail: Tail, post: Callable[[], str]) -> tuple[str, 
         other = tail.of({post()}, 1)
         if first and other and first[0].partition != other[0].partition:
             return first[0].key, other[0].key
-    raise DemoError(f"{ROUNDS_MAX} posts are in one partition, or did not reach {TOPIC}")
+    raise CliError(f"{ROUNDS_MAX} posts are in one partition, or did not reach {TOPIC}")
 
 
 def order_of(written: Sequence[Like], read: Sequence[Like]) -> int:
     if sorted(written) != sorted(read):
-        raise DemoError(f"{len(written)} likes were written, and {len(read)} read")
+        raise CliError(f"{len(written)} likes were written, and {len(read)} read")
     if written == read:
         return ALL_IN_ORDER
     per_post = all([one for one in read if one[0] == key] == [one for one in written if one[0] == key] for key, _ in written)
@@ -207,7 +207,7 @@ def deleted_post(drill: Drill) -> Outcome:
     for record in written:
         drill.tell(texts.RECORD, record=record, type=record.event["type"])
     if len(before) < 2 or len(written) < 3:
-        raise DemoError(f"not every change of the post reached {TOPIC}; look at the log of the article worker")
+        raise CliError(f"not every change of the post reached {TOPIC}; look at the log of the article worker")
     created, changed, deleted = written
     with drill.tail_from({created.place: created.offset}) as again:
         now = again.of({article_id}, 3)

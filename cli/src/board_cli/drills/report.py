@@ -1,6 +1,6 @@
 """The report of the latest run of a drill: a line of JSON for its beginning, each step, and its end.
 
-Written while it runs, from the shell and from the page alike; the next run replaces it. `turn.latest` reads it.
+Written while it runs, from the shell and from the page alike; the next run replaces it. `drill_lock.latest` reads it.
 """
 
 import contextlib

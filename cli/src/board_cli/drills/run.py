@@ -6,10 +6,10 @@ from dataclasses import replace
 
 from confluent_kafka import KafkaException
 
-from board_cli.clients.api import NoAnswer, Refused
+from board_cli.clients.api import NoResponse, Refused
 from board_cli.drills import brokers, consumers, members, migration, producers, records, tasks, texts, transactions
 from board_cli.drills.drill import BACK_SECONDS, Drill, Outcome
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
     "one-post": records.one_post,
@@ -39,16 +39,16 @@ SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
 
 
 def measure(name: str, drill: Drill) -> Outcome:
-    """From a whole cluster to a whole cluster. DemoError when it cannot be measured, or something does not come back."""
+    """Run a drill, with a healthy cluster before and after. Raises CliError if it cannot measure or restore something."""
     drill.in_sync()
     try:
         outcome = SCRIPTS[name](drill)
     except KafkaException as error:
-        raise DemoError(f"it could not be measured, the brokers do not answer: {error.args[0].str()}") from error
-    except (Refused, NoAnswer) as error:
-        raise DemoError(f"it could not be measured: {error}") from error
+        raise CliError(f"it could not be measured, the brokers do not answer: {error.args[0].str()}") from error
+    except (Refused, NoResponse) as error:
+        raise CliError(f"it could not be measured: {error}") from error
     drill.in_sync()
-    with contextlib.suppress(Refused, NoAnswer):  # the next drill that posts deletes what is left
+    with contextlib.suppress(Refused, NoResponse):  # the next drill that posts deletes what is left
         if deleted := drill.delete_posts():
             # Their events move the map as well, which would seem to contradict the other facts.
             outcome = replace(outcome, facts={**outcome.facts, "deleted_posts": deleted})

@@ -33,7 +33,7 @@ class Record:
 
     @property
     def event(self) -> dict[str, Any]:
-        """The event in it. ValueError."""
+        """Return the event in the record's value. Raises ValueError if that is not JSON."""
         return dict(json.loads(self.value))
 
     def __str__(self) -> str:
@@ -41,7 +41,10 @@ class Record:
 
 
 class Tail:
-    """A context manager. All records that were read are kept, in the order in which they arrived. KafkaException."""
+    """A context manager that reads topics, and collects their records in the order of arrival.
+
+    Reading raises KafkaException if a broker reports an error.
+    """
 
     def __init__(
         self, bootstrap_servers: str, starts: Mapping[Place, int], group: str = "board-drill", isolation: str = "read_committed"

@@ -17,7 +17,7 @@ from celery import Celery  # type: ignore[import-untyped]
 from celery.exceptions import SecurityWarning  # type: ignore[import-untyped]
 from kombu.exceptions import OperationalError
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 TASK = "drill.steps"
 STEPS, STEP_SECONDS = 6, 0.5
@@ -46,12 +46,12 @@ def _steps(task: Any, token: str) -> None:
 
 
 def send(url: str, client_file: str, token: str) -> None:
-    """A task whose lines begin with this token. DemoError."""
+    """Send a task whose lines of output begin with this token. Raises CliError if it cannot be sent."""
     try:
         with _app(url, client_file) as app:
             app.send_task(TASK, (token,))
     except OperationalError as error:
-        raise DemoError(f"the task could not be sent: {error}") from error
+        raise CliError(f"the task could not be sent: {error}") from error
 
 
 def _end_with_input() -> None:

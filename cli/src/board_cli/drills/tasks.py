@@ -22,7 +22,7 @@ from tinykraft_cluster.values import Cluster
 
 from board_cli.drills import texts
 from board_cli.drills.drill import BACK_SECONDS, POLL_SECONDS, SHORT_SECONDS, Drill, Facts, Outcome
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 WORKERS = ("worker-1", "worker-2")
 KILLED_IN_STEP = 3
@@ -49,24 +49,26 @@ def task_is_interrupted(drill: Drill) -> Outcome:
             tasks.purge()
             return _interrupt(drill, url, path, tasks)
     except TransportError as error:
-        raise DemoError(f"it could not be measured: {error}") from error
+        raise CliError(f"it could not be measured: {error}") from error
 
 
 def _interrupt(drill: Drill, url: str, path: str, tasks: Queue) -> Outcome:
     from board_cli.drills import task_worker  # noqa: PLC0415 - no other drill needs Celery
 
     steps: queue.SimpleQueue[Step] = queue.SimpleQueue()
-    token, earlier = uuid.uuid4().hex, _members(drill.view.look())
+    token, earlier = uuid.uuid4().hex, _members(drill.view.snapshot())
     command = (sys.executable, "-P", "-m", task_worker.__name__, url, path)
     with ExitStack() as stack:
         drill.tell(texts.WORKERS_START, queue=TASKS)
         workers = {name: stack.enter_context(_worker(command, name, token, steps)) for name in WORKERS}
-        drill.view.watch(lambda look: len(_members(look) - earlier) >= len(WORKERS), BACK_SECONDS, "both workers have joined")
+        drill.view.watch(
+            lambda snapshot: len(_members(snapshot) - earlier) >= len(WORKERS), BACK_SECONDS, "both workers have joined"
+        )
         task_worker.send(url, path, token)
         drill.tell(texts.TASK_SENT, steps=task_worker.STEPS)
         seen = _follow(drill, steps, KILLED_IN_STEP)
         if not seen:
-            raise DemoError(f"no worker began the task within {SHORT_SECONDS:.0f} s")
+            raise CliError(f"no worker began the task within {SHORT_SECONDS:.0f} s")
         victim = seen[0].worker
         drill.tell(texts.KILL, name=victim, pid=workers[victim].pid)
         killed_at = time.monotonic()
@@ -108,9 +110,9 @@ def _worker(command: Sequence[str], name: str, token: str, steps: "queue.SimpleQ
             listener.join()
 
 
-def _members(look: Cluster) -> set[str]:
+def _members(snapshot: Cluster) -> set[str]:
     """Those that have the queue's partition. One that an earlier run has killed is there until its session ends."""
-    group = look.share_groups.get(TASKS)
+    group = snapshot.share_groups.get(TASKS)
     return set() if group is None else {one.member_id for one in group.members if one.assignment}
 
 

@@ -16,7 +16,7 @@ from board_cli.drills import playground, texts, worker
 from board_cli.drills.direct import Writer
 from board_cli.drills.drill import SHORT_SECONDS, Drill, Facts, Outcome
 from board_cli.drills.tail import Place, Tail
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 # The record without a transaction.
@@ -41,7 +41,7 @@ def worker_dies(drill: Drill) -> Outcome:
     with _nothing_left_open(servers):
         first = _write_and_die(drill, topic)
         if Writer(servers, topic).write(PLAIN.encode()) is None:
-            raise DemoError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
+            raise CliError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
         drill.tell(texts.PLAIN_WRITTEN, value=PLAIN)
         while_open = _see(drill, place, first, end=first + len(worker.ORDERS) + 1)
         drill.tell(texts.WORKER_REPLACED)
@@ -89,7 +89,7 @@ def _write_and_die(drill: Drill, topic: str) -> int:
             assert process.stdout is not None
             said = process.stdout.readline().strip()
             if not said.isdigit():
-                raise DemoError(f"the worker could not write in a transaction: {said or 'it has ended'}; see {PROGRAM} status")
+                raise CliError(f"the worker could not write in a transaction: {said or 'it has ended'}; see {PROGRAM} status")
             drill.tell(texts.ORDERS_WRITTEN, orders=" ".join(worker.ORDERS))
             drill.tell(texts.KILL, name=worker.TRANSACTIONAL_ID, pid=process.pid)
         finally:
@@ -100,8 +100,8 @@ def _write_and_die(drill: Drill, topic: str) -> int:
 def _see(drill: Drill, place: Place, first: int, *, end: int) -> Seen:
     """As soon as the log has reached this end: markers are written after the producer has its answer."""
 
-    def has_reached(look: Cluster) -> bool:
-        found = look.partitions.get(place)
+    def has_reached(snapshot: Cluster) -> bool:
+        found = snapshot.partitions.get(place)
         return found is not None and found.last_stable is not None and (found.log_end or 0) >= end
 
     found = drill.view.watch(has_reached, SHORT_SECONDS, f"{place[0]} has reached offset {end}").partitions[place]
@@ -116,7 +116,7 @@ def _read(drill: Drill, place: Place, first: int, isolation: str) -> tuple[str, 
     """For a reader with read_committed the partition ends at the last stable offset."""
     with Tail(drill.layout.bootstrap_servers, {place: first}, isolation=isolation) as tail:
         if not tail.read_to_the_end(SHORT_SECONDS):
-            raise DemoError(f"{place[0]} cannot be read within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
+            raise CliError(f"{place[0]} cannot be read within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     values = tuple(one.value.decode(errors="replace") for one in tail.records)
     drill.tell(texts.READER_SAW, isolation=isolation, values=_listed(values))
     return values

@@ -1,6 +1,6 @@
 """What can be seen of the cluster while it is broken: brokers, leaders, ISRs and lag, in short sentences.
 
-`tinykraft_cluster` looks and finds the differences; here they become words. A look that gets no answer is shown as well.
+`tinykraft_cluster` takes snapshots and compares them; here the changes become words. A cluster that is silent is reported too.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ from tinykraft_cluster.values import Cluster
 
 from board_cli.deployment import kafka_clients
 from board_cli.drills import playground, texts
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import GROUPS, TOPICS
 
@@ -36,25 +36,25 @@ T = TypeVar("T")
 
 
 class ClusterView:
-    """Looks at the board's topics again and again, and tells what changed."""
+    """Polls the board's topics, and reports what has changed."""
 
     def __init__(self, bootstrap_servers: str, tell: Callable[..., None], topic: str) -> None:
         """`tell` takes a text and its values. `topic`: the one whose leaders are told; a broker leads many partitions."""
         self._bootstrap_servers, self._topic = bootstrap_servers, topic
         self._tell = tell
-        # The last look that was answered.
+        # The last snapshot for which a broker responded.
         self._last: Cluster | None = None
         self._silent = False
 
-    def look(self) -> Cluster:
+    def snapshot(self) -> Cluster:
         """With the partitions of the board, the playgrounds and the coordinators; without any broker when none answers."""
-        return self._look_at(self._bootstrap_servers)
+        return self._snapshot_of(self._bootstrap_servers)
 
     def all_say(self, so: Callable[[Cluster], bool]) -> bool:
         """Whether each broker that answers sees it so. One that has just been resumed still has the metadata from before."""
-        return all(so(one) for one in map(self._look_at, self._bootstrap_servers.split(",")) if one.brokers)
+        return all(so(one) for one in map(self._snapshot_of, self._bootstrap_servers.split(",")) if one.brokers)
 
-    def _look_at(self, servers: str) -> Cluster:
+    def _snapshot_of(self, servers: str) -> Cluster:
         try:
             found = asyncio.run(take_snapshot(servers, with_seconds=False, security=kafka_clients.security(servers)))
         except NoResponse:
@@ -62,13 +62,13 @@ class ClusterView:
         return replace(found, partitions={key: one for key, one in found.partitions.items() if one.topic in SHOWN})
 
     def tell_changes(self) -> Cluster:
-        """Look, and tell what is different from the last look."""
-        now, silent = self.look(), self._silent
+        """Take a snapshot, and report how it differs from the last one."""
+        now, silent = self.snapshot(), self._silent
         self._silent = not now.brokers
         if self._silent != silent:
             self._tell(texts.SILENT if self._silent else texts.ANSWERED)
         if not self._silent:
-            # While there is no controller, the last one is remembered and compared with the next one.
+            # While there is no controller, the last known one is compared with the next one.
             quorum = now.quorum or (self._last.quorum if self._last is not None else None)
             known = replace(now, quorum=quorum)
             if self._last is not None:
@@ -97,7 +97,7 @@ class ClusterView:
                 self._tell(text, broker=broker, count=count)
 
     def becomes(self, so: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
-        """Tell every change until a look is like that, and return it; None after this long."""
+        """Report every change until a snapshot satisfies `so`, and return that snapshot. Return None after `seconds`."""
         deadline = time.monotonic() + seconds
         while not so(now := self.tell_changes()):
             if time.monotonic() > deadline:
@@ -106,33 +106,35 @@ class ClusterView:
         return now
 
     def watch(self, until: Callable[[Cluster], bool], timeout_seconds: float, what: str) -> Cluster:
-        """The same; DemoError when it does not happen in time."""
+        """Report every change until a snapshot satisfies the condition, and return it. Raises CliError if none does in time."""
         found = self.becomes(until, timeout_seconds)
         if found is None:
-            raise DemoError(f"after {timeout_seconds:.0f} s it is not so that {what}; see {PROGRAM} status and the logs")
+            raise CliError(f"after {timeout_seconds:.0f} s it is not so that {what}; see {PROGRAM} status and the logs")
         return found
 
     def ends(self, *topics: str) -> dict[Place, int]:
         """Where the next record of each partition will be."""
-        return self._known(lambda look: _ends(look, topics), f"the ends of {', '.join(topics)}")
+        return self._known(lambda snapshot: _ends(snapshot, topics), f"the ends of {', '.join(topics)}")
 
     def committed(self, group: str, place: Place) -> int:
-        return self._known(lambda look: _committed(look, group).get(place), f"the offset of {group} in {place[0]}-{place[1]}")
+        return self._known(
+            lambda snapshot: _committed(snapshot, group).get(place), f"the offset of {group} in {place[0]}-{place[1]}"
+        )
 
     def known_lag(self, *groups: str) -> int:
-        return self._known(lambda look: lag_of(look, *groups), f"the lag of {', '.join(groups)}")
+        return self._known(lambda snapshot: lag_of(snapshot, *groups), f"the lag of {', '.join(groups)}")
 
     def readers_of(self, place: Place, offset: int) -> set[str]:
         """The groups of the board that have read this record, as far as can be seen now."""
-        look = self.look()
-        return {group for group in GROUPS if _committed(look, group).get(place, -1) > offset}
+        snapshot = self.snapshot()
+        return {group for group in GROUPS if _committed(snapshot, group).get(place, -1) > offset}
 
     def _known(self, find: Callable[[Cluster], T | None], what: str) -> T:
-        """Look until it is found; DemoError when a broker does not answer in time."""
+        """Take snapshots until `find` returns a value. Raises CliError if it returns none in time."""
         deadline = time.monotonic() + KNOWN_SECONDS
-        while (found := find(self.look())) is None:
+        while (found := find(self.snapshot())) is None:
             if time.monotonic() > deadline:
-                raise DemoError(f"{what} cannot be read; see {PROGRAM} status")
+                raise CliError(f"{what} cannot be read; see {PROGRAM} status")
             time.sleep(POLL_SECONDS)
         return found
 
@@ -141,12 +143,12 @@ class ClusterView:
         ends = self.ends(*TOPICS)
         deadline = time.monotonic() + timeout_seconds
         shown: int | None = None
-        while (lag := _lag_until(ends, self.look())) != 0:
+        while (lag := _lag_until(ends, self.snapshot())) != 0:
             if lag is not None and lag != shown:
                 self._tell(texts.LAG, lag=lag)
                 shown = lag
             if time.monotonic() > deadline:
-                raise DemoError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
+                raise CliError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
             time.sleep(POLL_SECONDS)
 
 
@@ -163,20 +165,20 @@ def lag_of(look: Cluster, *groups: str) -> int | None:
     return sum((one.log_end or 0) if one.lag is None else one.lag for one in positions)
 
 
-def _lag_until(ends: Mapping[Place, int], look: Cluster) -> int | None:
+def _lag_until(ends: Mapping[Place, int], snapshot: Cluster) -> int | None:
     """How many records before these ends the groups of the board have not read; None when it is not known."""
-    if not look.groups_complete or not set(GROUPS) <= look.groups.keys():
+    if not snapshot.groups_complete or not set(GROUPS) <= snapshot.groups.keys():
         return None
-    positions = [one for name in GROUPS for one in look.groups[name].positions]
+    positions = [one for name in GROUPS for one in snapshot.groups[name].positions]
     return sum(max(0, ends.get((one.topic, one.partition), 0) - (one.committed or 0)) for one in positions)
 
 
-def _committed(look: Cluster, group: str) -> dict[Place, int]:
-    positions = look.groups[group].positions if group in look.groups else ()
+def _committed(snapshot: Cluster, group: str) -> dict[Place, int]:
+    positions = snapshot.groups[group].positions if group in snapshot.groups else ()
     return {(one.topic, one.partition): one.committed for one in positions if one.committed is not None}
 
 
-def _ends(look: Cluster, topics: Sequence[str]) -> dict[Place, int] | None:
-    found = {key: one.log_end for key, one in look.partitions.items() if one.topic in topics}
+def _ends(snapshot: Cluster, topics: Sequence[str]) -> dict[Place, int] | None:
+    found = {key: one.log_end for key, one in snapshot.partitions.items() if one.topic in topics}
     known = {key: end for key, end in found.items() if end is not None}
     return known if known and len(known) == len(found) else None

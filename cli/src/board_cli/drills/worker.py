@@ -17,7 +17,10 @@ TRANSACTION_TIMEOUT_MS = 120_000
 
 
 def take_over(bootstrap_servers: str) -> Producer:
-    """A producer that has fenced all earlier ones with this id; their open transaction is aborted. KafkaException."""
+    """Return a producer that has fenced all earlier ones with this id, which aborts their open transaction.
+
+    Raises KafkaException if the coordinator refuses or does not respond.
+    """
     settings = {"transactional.id": TRANSACTIONAL_ID, "transaction.timeout.ms": TRANSACTION_TIMEOUT_MS}
     producer = Producer(kafka_clients.for_producer(bootstrap_servers, settings))
     producer.init_transactions(TIMEOUT_SECONDS)
@@ -25,7 +28,10 @@ def take_over(bootstrap_servers: str) -> Producer:
 
 
 def write_orders(producer: Producer, topic: str) -> int:
-    """In a new transaction, which stays open; the offset of the first one. KafkaException."""
+    """Write the orders in a new transaction, which stays open, and return the offset of the first.
+
+    Raises KafkaException if one is not acknowledged.
+    """
     answers: list[tuple[KafkaError | None, Message]] = []
     producer.begin_transaction()
     for order in ORDERS:

@@ -45,7 +45,7 @@ class Child:
         self.backoff_seconds = 0.0
 
     def start(self) -> None:
-        """Start the process. OSError when the program or the log file cannot be opened."""
+        """Start the process. Raises OSError if the program or the log file cannot be opened."""
         self.spec.cwd.mkdir(parents=True, exist_ok=True)
         with self.log_path.open("ab") as log:
             self._log_begins = log.tell()

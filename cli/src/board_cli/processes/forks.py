@@ -33,7 +33,10 @@ class ForkServer:
     """The supervisor's side of one `board_cli.processes.fork_server`. `check` raises an exception when a wait must end."""
 
     def __init__(self, check: Callable[[], None], start: Callable[[int], Process]) -> None:
-        """`start` gets the descriptor of its standard input. It imports while the caller goes on. OSError."""
+        """Start the server, which imports its modules while the caller goes on.
+
+        `start` gets the descriptor for its standard input. Raises OSError if it cannot be started.
+        """
         self._check = check
         self._orders, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         try:
@@ -45,7 +48,7 @@ class ForkServer:
         self.has_worked = False
 
     def fork(self, spec: ProcessSpec, output: IO[bytes], stdin: int | None = None) -> Forked:
-        """A copy that runs the script of `spec`. OSError."""
+        """Fork a process that runs the script of `spec`. Raises OSError if the server has died, or does not respond in time."""
         command = spec.command if spec.command[0] == sys.executable else (sys.executable, *spec.command)
         order = json.dumps(asdict(fork_server.Order(list(command), str(spec.cwd), spec.env))).encode()
         reading, writing = os.pipe()
@@ -74,7 +77,10 @@ class ForkServer:
 
 
 class Forks:
-    """See the module. `modules`: the libraries."""
+    """Starts and ends the fork servers of one board, and forks each process from the server that suits it best.
+
+    `modules` are the libraries that the long-lived fork server imports.
+    """
 
     def __init__(
         self, layout: Layout, check: Callable[[], None], say: Callable[[str], None], modules: tuple[str, ...] = MODULES
@@ -91,12 +97,12 @@ class Forks:
         return self._lasting.process.pid if self._lasting is not None and self._lasting.process.poll() is None else None
 
     def begin(self) -> None:
-        """Start the one that lasts. OSError."""
+        """Start the long-lived fork server, where the platform allows one. Raises OSError if it cannot be started."""
         if self._is_possible:
             self._revive()
 
     def prepare(self, specs: Sequence[ProcessSpec]) -> None:
-        """Start one for each `shares` that several have. OSError."""
+        """Start a fork server for each value of `shares` that several specs have. Raises OSError if one cannot be started."""
         if not self._is_possible:
             return
         counts = Counter(spec.shares for spec in specs)

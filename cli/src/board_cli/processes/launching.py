@@ -49,7 +49,7 @@ Fork = Callable[[ProcessSpec, IO[bytes], int | None], Forked | None]
 
 
 def launch(spec: ProcessSpec, output: IO[bytes], fork: Fork | None = None, stdin: int | None = None) -> Process:
-    """Start it, as a copy if `fork` makes one. OSError when the program cannot be run."""
+    """Start it, as a copy if `fork` makes one. Raises OSError if the program cannot be run."""
     copy = fork(spec, output, stdin) if fork is not None else None
     return copy or subprocess.Popen(
         spec.command,

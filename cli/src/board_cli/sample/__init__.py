@@ -1,5 +1,5 @@
 """Realistic sample data: users, posts of the last ten days, threads. Generated from the text files in this directory."""
 
-from board_cli.sample.history import Life, live
+from board_cli.sample.history import History, generate
 
-__all__ = ["Life", "live"]
+__all__ = ["History", "generate"]

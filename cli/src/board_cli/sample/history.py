@@ -35,8 +35,8 @@ Record = dict[str, Any]
 
 
 @dataclass(frozen=True)
-class Life:
-    """All generated records."""
+class History:
+    """The generated articles, comments and views of the sample board."""
 
     articles: list[Record]
     comments: list[Record]
@@ -47,10 +47,12 @@ class Life:
         return sum(len(article["likes"]) for article in self.articles)
 
 
-def live(people: list[str], staff: str, boards: dict[str, str], now: datetime, *, count: int = POSTS, crowd: int = CROWD) -> Life:
+def generate(
+    people: list[str], staff: str, boards: dict[str, str], now: datetime, *, count: int = POSTS, crowd: int = CROWD
+) -> History:
     """Generate the data. `people`, `staff`: user ids; `boards`: slug -> id; `now`: in the users' time zone."""
     rng = random.Random(SEED)
-    written = Life([], [], [])
+    written = History([], [], [])
     times = sorted(_time(rng, now) for _ in range(count))
     for time, (template, title) in zip(times, _titles(rng, count), strict=True):
         article: Record = {

@@ -44,15 +44,21 @@ class Ledger:
         self.count = 0
 
     def sent(self, entry: Entry) -> None:
-        """Record a write that is about to be sent; `add` or `refused` completes it. OSError as in `add`."""
+        """Record a write that is about to be sent; `add` or `refused` completes it.
+
+        Raises OSError if the line cannot be written.
+        """
         self._append({SENT: asdict(entry)})
 
     def refused(self, entry: Entry) -> None:
-        """Record that a write was refused and has no effect. OSError as in `add`."""
+        """Record that a write was refused and has no effect. Raises OSError if the line cannot be written."""
         self._append({REFUSED: asdict(entry)})
 
     def add(self, entry: Entry) -> None:
-        """Record a write. OSError when the line cannot be written; later calls then fail too, so that no line hides the gap."""
+        """Record a write.
+
+        Raises OSError if the line cannot be written; later calls then fail too, so that no line hides the gap.
+        """
         self._append(asdict(entry))
         with self._lock:
             self.count += 1

@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest, 
 
 from board_cli.clients import queues
 from board_cli.deployment import kafka_clients
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.services import SERVICES, Service
 
 READ, WRITE, DESCRIBE = AclOperation.READ, AclOperation.WRITE, AclOperation.DESCRIBE
@@ -53,12 +53,12 @@ def wanted() -> set[Acl]:
         if service.has_queue:
             rights = (*queues.rights_to_use(service.jobs_topic), *queues.rights_to_create(service.jobs_topic))
             found |= {_allow(service, right) for right in rights}
-    looks = [Right(READ, TOPIC, right.name) for right in needed() if right.resource_type == TOPIC]
-    looks += [Right(DESCRIBE, kind, WILDCARD) for kind in (TOPIC, GROUP, ResourceType.TRANSACTIONAL_ID)]
-    looks += [Right(AclOperation.DESCRIBE_CONFIGS, TOPIC, WILDCARD), Right(DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)]
+    read_only = [Right(READ, TOPIC, right.name) for right in needed() if right.resource_type == TOPIC]
+    read_only += [Right(DESCRIBE, kind, WILDCARD) for kind in (TOPIC, GROUP, ResourceType.TRANSACTIONAL_ID)]
+    read_only += [Right(AclOperation.DESCRIBE_CONFIGS, TOPIC, WILDCARD), Right(DESCRIBE, ResourceType.CLUSTER, CLUSTER_NAME)]
     for service in SERVICES.values():
         if service.keys:
-            found |= {_allow(service, right) for right in looks}
+            found |= {_allow(service, right) for right in read_only}
             prefixes = (PLAYGROUND, f"{queues.NAMESPACE}.")
             found |= {_allow(service, Right(READ, TOPIC, prefix), PatternType.PREFIXED) for prefix in prefixes}
     return found
@@ -70,7 +70,10 @@ def _allow(service: Service, right: Right, pattern: PatternType = PatternType.LI
 
 
 def grant(bootstrap_servers: str, check: Callable[[], None]) -> None:
-    """Until every broker knows that the services are allowed exactly `wanted`. Other users' ACLs stay. DemoError."""
+    """Give the services exactly the ACLs of `wanted`, and wait until every broker has them. The ACLs of other users stay.
+
+    Raises CliError if they cannot be set.
+    """
     deadline = time.monotonic() + GRANT_SECONDS
     security = kafka_clients.security(bootstrap_servers)
     for server in bootstrap_servers.split(","):
@@ -83,7 +86,7 @@ def grant(bootstrap_servers: str, check: Callable[[], None]) -> None:
             except (OSError, RequestFailed) as error:
                 problem = str(error)
             if time.monotonic() > deadline:
-                raise DemoError(f"the ACLs could not be set on the broker at {server}: {problem}")
+                raise CliError(f"the ACLs could not be set on the broker at {server}: {problem}")
             check()
             time.sleep(PAUSE_SECONDS)
 
@@ -141,11 +144,11 @@ def _filter(acl: Acl) -> DeleteAclsFilter:
 
 
 def require(bootstrap_servers: str, check: Callable[[], None]) -> None:
-    """DemoError unless the user of BOARD_KAFKA_CONFIG can log in, and may do what the services need."""
+    """Raises CliError if the user of BOARD_KAFKA_CONFIG cannot log in, or lacks a right that the services need."""
     file, deadline = kafka_clients.file_of(bootstrap_servers), time.monotonic() + CHECK_SECONDS
     try:
         security = kafka_clients.security(bootstrap_servers)
-    except DemoError:
+    except CliError:
         return  # a mechanism that only librdkafka has
     while True:
         try:
@@ -153,9 +156,9 @@ def require(bootstrap_servers: str, check: Callable[[], None]) -> None:
             break
         except ConnectionFailed as error:
             if isinstance(error, LoginFailed) or time.monotonic() > deadline:
-                raise DemoError(f"{error}; check {file.path}") from None
+                raise CliError(f"{error}; check {file.path}") from None
         check()
         time.sleep(PAUSE_SECONDS)
     unused = {service.jobs_topic for service in SERVICES.values()} - set(queues.classic_topics(bootstrap_servers))
     if missing := [right for right in missing if right.name not in unused]:
-        raise DemoError("\n    ".join([f"ACLs are missing; grant the user of {file.path}", *map(str, missing)]))
+        raise CliError("\n    ".join([f"ACLs are missing; grant the user of {file.path}", *map(str, missing)]))

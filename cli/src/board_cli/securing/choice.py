@@ -6,7 +6,7 @@ It is written before any secret. Everything else is made from it at each start, 
 import os
 from pathlib import Path
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 VARIABLE = "BOARD_SECURE"
 FILE = "secure"
@@ -15,14 +15,17 @@ _WORDS = dict.fromkeys((ON, "1", "true", "yes"), True) | dict.fromkeys((OFF, "0"
 
 
 def wished(option: bool | None = None) -> bool | None:
-    """`--secure` or `--no-secure`, or else the variable; None when nothing was said. DemoError."""
+    """Return the choice of `--secure` or `--no-secure`, or else that of the variable, or None if there is neither.
+
+    Raises CliError if the variable is invalid.
+    """
     value = os.environ.get(VARIABLE, "").strip()
     if value and value.lower() not in _WORDS:
-        raise DemoError(f"{VARIABLE}={value!r} is not allowed: {ON} or {OFF}")
+        raise CliError(f"{VARIABLE}={value!r} is not allowed: {ON} or {OFF}")
     return _WORDS.get(value.lower()) if option is None else option
 
 
-def remembered(keys: Path) -> bool | None:
+def stored(keys: Path) -> bool | None:
     """None when no choice was ever made. A damaged file means secured."""
     try:
         return (keys / FILE).read_bytes().strip().lower() != OFF.encode()
@@ -34,12 +37,12 @@ def remembered(keys: Path) -> bool | None:
 
 def decide(keys: Path, wish: bool | None, *, is_new_and_public: bool) -> bool | None:
     """None for a plain board that nobody has chosen."""
-    return next((one for one in (wish, remembered(keys)) if one is not None), is_new_and_public or None)
+    return next((one for one in (wish, stored(keys)) if one is not None), is_new_and_public or None)
 
 
-def remember(keys: Path, is_secure: bool | None) -> None:
-    """OSError."""
-    if is_secure is None or is_secure == remembered(keys):
+def store(keys: Path, is_secure: bool | None) -> None:
+    """Store the choice in the directory of the keys; None changes nothing. Raises OSError if the file cannot be written."""
+    if is_secure is None or is_secure == stored(keys):
         return
     keys.mkdir(mode=0o700, exist_ok=True)
     with open(keys / FILE, "w", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:

@@ -21,8 +21,11 @@ class Security:
         self._tuning: dict[str, str] = {}
 
     def prepare(self) -> None:
-        """Before any process starts. OSError, DemoError."""
-        choice.remember(self._layout.public_key_file.parent, self._layout.secure)
+        """Store the choice and write the secrets. Call this before any process starts.
+
+        Raises OSError if a file cannot be written, and CliError if the client properties are invalid.
+        """
+        choice.store(self._layout.public_key_file.parent, self._layout.secure)
         if self._layout.secure:
             if self._layout.kafka_config and not self._layout.external_broker:
                 self._tuning = kafka_clients.read(self._layout.kafka_config).tuning()
@@ -30,7 +33,10 @@ class Security:
         kafka_clients.use(self._layout)
 
     def admit(self, check: Callable[[], None]) -> None:
-        """Once the brokers listen. DemoError."""
+        """Grant the ACLs on the board's own brokers, or check them on external ones. Call this once the brokers listen.
+
+        Raises CliError if they cannot be set, or are missing.
+        """
         layout = self._layout
         if layout.has_secured_brokers or (layout.external_broker and layout.kafka_config):
             from board_cli.securing import acls  # noqa: PLC0415 - see the class

@@ -26,7 +26,11 @@ CLIENTS = (ADMIN, *SERVICES)
 
 
 def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> None:
-    """`hosts`: those of the board's own brokers; without any, only Valkey is secured. `tuning`: for every client. OSError."""
+    """Write the passwords, certificates and client properties of a board.
+
+    `hosts` are those of the board's own brokers; without any, only Valkey is secured. `tuning` is added to the properties of
+    every client. Raises OSError if a file cannot be written.
+    """
     for directory in (places.root, places.authority):
         _make(directory)
     passwords = _passwords(places.authority / "passwords.json")

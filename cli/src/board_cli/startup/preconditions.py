@@ -6,7 +6,7 @@ import tempfile
 
 from board_cli.deployment import apache_kafka, first_location
 from board_cli.deployment.layout import BROKERS, HOST, PORT_BASE, Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.startup.prepare import CLUSTER_FILE
@@ -27,11 +27,11 @@ def check_data_directory(layout: Layout) -> None:
         with tempfile.NamedTemporaryFile(dir=layout.log_directory, prefix=".probe-"):
             pass
     except OSError as error:
-        raise DemoError(
+        raise CliError(
             f"the data directory {layout.data} cannot be used: {error.strerror}; fix that, or choose another with --data DIR"
         ) from error
     if free < FREE_BYTES_MIN:
-        raise DemoError(
+        raise CliError(
             f"the disk of {layout.data} has {free // 2**20} MiB free, at least {FREE_BYTES_MIN // 2**20} MiB are needed; "
             "free some, or choose another place with --data DIR"
         )
@@ -40,7 +40,7 @@ def check_data_directory(layout: Layout) -> None:
 def check_restore_finished(layout: Layout) -> None:
     """The directory is not what a restore has begun."""
     if layout.restore_marker.exists():
-        raise DemoError(f"the restore into {layout.data} has not finished; if it was interrupted, run it again")
+        raise CliError(f"the restore into {layout.data} has not finished; if it was interrupted, run it again")
 
 
 def _check_owner(layout: Layout) -> None:
@@ -57,7 +57,7 @@ def _check_owner(layout: Layout) -> None:
         own |= {layout.data / made.broker_name(one) for one in made.broker_ids}
     for path in sorted(layout.data.iterdir()):
         if path not in (layout.cluster_id_file, layout.republish_marker) and not (path in own and path.is_dir()):
-            raise DemoError(
+            raise CliError(
                 f"the directory {layout.data} is not empty and not a board's: it holds {path.name}; nothing was changed there. "
                 "Choose an empty or a new one with --data DIR"
             )
@@ -71,7 +71,7 @@ def check_brokers(layout: Layout) -> None:
     for made_with in (1, BROKERS):
         first = layout.data / Layout(layout.data, brokers=made_with).broker_name(1)
         if made_with != layout.brokers and first.is_dir():
-            raise DemoError(
+            raise CliError(
                 f"the data in {layout.data} is of a board with {made_with} broker{'s' * (made_with > 1)}; run it as such with "
                 f"{PROGRAM} up --brokers {made_with}, or begin another board with --data DIR (nothing is taken over or removed)"
             )
@@ -81,7 +81,7 @@ def _check_no_copy(layout: Layout) -> None:
     """A board's data belongs to one cluster. There a copy would join the groups of its original, and write to its topics."""
     original = first_location.copied_from(layout.data, layout.port_base)
     if original is not None:
-        raise DemoError(
+        raise CliError(
             f"{layout.data} is a copy of {original}, and both would use the same topics and groups at {layout.external_broker}. "
             f"If the original no longer runs, or this broker is a copy as well, remove {layout.data / first_location.FILE}"
         )
@@ -103,7 +103,7 @@ def check_ports(layout: Layout) -> None:
                 probe.bind((HOST, port))
             except OSError as error:
                 other = PORT_BASE + 10000 if layout.port_base == PORT_BASE else PORT_BASE
-                raise DemoError(
+                raise CliError(
                     f"{owner} needs port {port}, which is not available: {error.strerror}; "
                     f"stop the process that uses it, or choose other ports: {PROGRAM} up --port-base {other}"
                 ) from error

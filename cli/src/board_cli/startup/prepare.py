@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, Resourc
 
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.processes.child import LOG_TAIL_LINES
 from board_cli.processes.launching import Fork, launch
 from board_cli.services import GROUPS, SERVICES, TOPICS, Service
@@ -21,7 +21,7 @@ from board_cli.services import GROUPS, SERVICES, TOPICS, Service
 PARTITIONS = 3
 REPLICAS = 3
 # Settings of event topics: projections are rebuilt from the whole log, so only a purge may delete events.
-KEPT = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+RETENTION_SETTINGS = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 # Settings of the classic queues for periodic jobs. A job that has waited for more than a day is obsolete.
 JOBS_RETENTION_MS = 24 * 3600 * 1000
 MANAGE_TIMEOUT_SECONDS = 120
@@ -52,7 +52,7 @@ def name_cluster(layout: Layout) -> None:
 def create_topics(
     bootstrap_servers: str, check: Check, warn: Callable[[str], None] = print, classic_queues: Sequence[str] | None = None
 ) -> None:
-    """Create missing topics, and check the others. DemoError when that fails, or when a topic does not fit the board.
+    """Create missing topics, and check the others. Raises CliError if that fails, or if a topic does not fit the board.
 
     Kafka checks the right to create a topic before it looks whether the topic exists, so the topics are described first.
     `classic_queues`: the topics for periodic jobs without share groups, if not all. With them a worker makes its own topics.
@@ -67,11 +67,11 @@ def create_topics(
             if missing := [topic for topic in wanted if topic.topic not in found]:
                 _create(admin, missing, check)
                 found = _describe(admin, [topic.topic for topic in wanted], check)
-            _check_kept(admin, bootstrap_servers, check, warn)
+            _check_retention(admin, bootstrap_servers, check, warn)
         except KafkaException as error:
             if time.monotonic() > deadline:
                 why = error.args[0].str()
-                raise DemoError(f"the topics could not be created on the broker at {bootstrap_servers}: {why}") from error
+                raise CliError(f"the topics could not be created on the broker at {bootstrap_servers}: {why}") from error
             time.sleep(POLL_SECONDS)
         else:
             break
@@ -88,28 +88,31 @@ def create_topics(
 def _wanted_topics(brokers: int, queues: Sequence[str] | None = None) -> list[NewTopic]:
     """Apache Kafka's default is one replica on any cluster. With few brokers the default holds, since more may be starting."""
     replicas = REPLICAS if brokers >= REPLICAS else -1
-    events = [NewTopic(name, PARTITIONS, replicas, config=dict(KEPT)) for name in (*TOPICS, *dead_letter_topics())]
+    events = [NewTopic(name, PARTITIONS, replicas, config=dict(RETENTION_SETTINGS)) for name in (*TOPICS, *dead_letter_topics())]
     if queues is None:
         queues = [service.jobs_topic for service in SERVICES.values() if service.jobs]
     return events + [NewTopic(name, 1, replicas, config={"retention.ms": str(JOBS_RETENTION_MS)}) for name in queues]
 
 
 def _describe(admin: AdminClient, names: list[str], check: Check) -> dict[str, TopicDescription]:
-    """Those that exist. DemoError, KafkaException."""
+    """Describe those of the topics that exist.
+
+    Raises CliError if the board may not use one, and KafkaException for any other error.
+    """
     found = {}
     for name, future in admin.describe_topics(TopicCollection(names), request_timeout=REQUEST_TIMEOUT_SECONDS).items():
         try:
             found[name] = _wait(future, check)
         except KafkaException as error:
             if error.args[0].code() in _FORBIDDEN:
-                raise DemoError(f"the board may not use the topic {name}; grant it DESCRIBE, READ and WRITE") from error
+                raise CliError(f"the board may not use the topic {name}; grant it DESCRIBE, READ and WRITE") from error
             if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
                 raise
     return found
 
 
 def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
-    """DemoError, KafkaException."""
+    """Create the topics. Raises CliError if the board may not, and KafkaException for any other error."""
     futures, forbidden = admin.create_topics(topics, request_timeout=REQUEST_TIMEOUT_SECONDS), []
     for topic in topics:
         try:
@@ -122,24 +125,27 @@ def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
                 raise
     if forbidden:
         remedy = "the board may not create its missing topics; grant it CREATE, or run kafka-topics.sh --create with each of"
-        raise DemoError("\n    ".join([remedy, *forbidden]))
+        raise CliError("\n    ".join([remedy, *forbidden]))
 
 
 def _check_partitions(topic: TopicDescription, bootstrap_servers: str) -> None:
-    """Projections wait for the end of each of the partitions that they know. DemoError."""
+    """Raises CliError if the number of partitions is not PARTITIONS: projections wait for the end of exactly those."""
     count = len(topic.partitions)
     if count != PARTITIONS:
         command = f"kafka-topics.sh --bootstrap-server {bootstrap_servers} --alter --topic {topic.name} --partitions {PARTITIONS}"
         remedy = (
             f"Fix it with\n    {command}" if count < PARTITIONS else "Partitions cannot be removed: use a new topic or cluster"
         )
-        raise DemoError(
+        raise CliError(
             f"{topic.name} on the broker at {bootstrap_servers} needs {PARTITIONS} partitions, and has {count}. {remedy}"
         )
 
 
-def _check_kept(admin: AdminClient, bootstrap_servers: str, check: Check, warn: Callable[[str], None]) -> None:
-    """Check the retention of existing topics, which only their creator may change. DemoError, KafkaException."""
+def _check_retention(admin: AdminClient, bootstrap_servers: str, check: Check, warn: Callable[[str], None]) -> None:
+    """Check the retention of the event topics, which only their creator may change.
+
+    Raises CliError if a topic loses old events, and KafkaException if the request fails.
+    """
     resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in TOPICS]
     for resource, future in admin.describe_configs(resources, request_timeout=REQUEST_TIMEOUT_SECONDS).items():
         try:
@@ -149,9 +155,9 @@ def _check_kept(admin: AdminClient, bootstrap_servers: str, check: Check, warn: 
                 raise
             warn(f"warning: the board may not read the settings of {resource.name}; make sure that it has retention.ms=-1")
             continue
-        for name, value in KEPT.items():
+        for name, value in RETENTION_SETTINGS.items():
             if found[name].value != value:
-                raise DemoError(
+                raise CliError(
                     f"{resource.name} on the broker at {bootstrap_servers} has {name}={found[name].value} and loses old events, "
                     f"but the board's pages are built from all of them. Fix it with\n    kafka-configs.sh --bootstrap-server "
                     f"{bootstrap_servers} --alter --entity-type topics --entity-name {resource.name} --add-config {name}={value}"
@@ -159,22 +165,22 @@ def _check_kept(admin: AdminClient, bootstrap_servers: str, check: Check, warn: 
 
 
 def check_cluster(layout: Layout) -> None:
-    """The data directory belongs to the cluster that it was first used with: it contains offsets and projections.
+    """Check that the brokers are the cluster that the data directory was first used with: its offsets fit no other.
 
-    DemoError names both clusters when another one answers. With a republish pending, any cluster will do.
-    Call this once the broker answers.
+    Call this once the brokers listen. With a republish pending, any cluster is accepted. Raises CliError if another cluster
+    responds, or none.
     """
     admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
     try:
         cluster_id = str(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS).result().cluster_id)
     except KafkaException as error:
-        raise DemoError(f"the broker at {layout.bootstrap_servers} does not answer: {error.args[0].str()}") from error
+        raise CliError(f"the broker at {layout.bootstrap_servers} does not answer: {error.args[0].str()}") from error
     path = layout.data / CLUSTER_FILE
     if not path.exists() or layout.republish_marker.exists():
         path.write_text(cluster_id + "\n")
     known = path.read_text().strip()
     if known != cluster_id:
-        raise DemoError(
+        raise CliError(
             f"the data in {layout.data} belongs to the cluster {known}, the broker at {layout.bootstrap_servers} is of the "
             f"cluster {cluster_id}; use another data directory with --data DIR. If that cluster is lost for good, "
             f"create the empty file {layout.republish_marker}: the next start fills this one from the databases"
@@ -218,7 +224,7 @@ def migrate(layout: Layout, service: Service, check: Check, fork: Fork | None = 
 
 
 def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *arguments: str) -> None:
-    """Run a service's manage.py; DemoError with its message when it fails."""
+    """Run a service's manage.py. Raises CliError if it fails or times out."""
     what = f"manage.py {arguments[0]} of {service.name}"
     with tempfile.TemporaryFile() as output:
         process = launch(layout.manage_process(service, what, *arguments), output, fork)
@@ -227,7 +233,7 @@ def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *
             while process.poll() is None:
                 check()
                 if time.monotonic() > deadline:
-                    raise DemoError(f"{what} took longer than {MANAGE_TIMEOUT_SECONDS} s")
+                    raise CliError(f"{what} took longer than {MANAGE_TIMEOUT_SECONDS} s")
                 time.sleep(POLL_SECONDS)
         finally:
             if process.poll() is None:
@@ -236,4 +242,4 @@ def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *
         if process.returncode != 0:
             output.seek(0)
             words = output.read().decode(errors="replace").strip().splitlines()
-            raise DemoError("\n    ".join([f"{what} failed:", *words[-LOG_TAIL_LINES:]]))
+            raise CliError("\n    ".join([f"{what} failed:", *words[-LOG_TAIL_LINES:]]))

@@ -1,7 +1,7 @@
 """The control port: what the board's pages may ask the supervisor for. Today that is a drill and the report of the latest one.
 
 Only processes that can read the token file are served, and only under a loopback name, since a page of another site can send
-requests to this port (DNS rebinding). A drill is a child of this process, and its lock shows that it runs (`drills.turn`).
+requests to this port (DNS rebinding). A drill is a child of this process, and the drill lock shows that it runs.
 """
 
 import hmac
@@ -19,9 +19,9 @@ from board_lessons.drills import DRILLS
 
 from board_cli.deployment.layout import BROKERS, HOST, Layout
 from board_cli.drills import boards, drill_lock
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.processes.child import Child
-from board_cli.supervisor.http_server import Answer, Request, Server
+from board_cli.supervisor.http_server import Request, Response, Server
 
 LOOPBACK = frozenset({"127.0.0.1", "localhost", "::1"})
 TOKEN_BYTES = 32
@@ -34,15 +34,15 @@ class BadField(Exception):
 
 
 class Control:
-    """Answers on the layout's control port. DemoError when it is taken."""
+    """Serves the layout's control port. The constructor raises CliError if the port is taken."""
 
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
         self._drill: Child | None = None
         try:
-            self._server = Server(HOST, layout.control_port, self.answer)
+            self._server = Server(HOST, layout.control_port, self.respond)
         except OSError as error:
-            raise DemoError(f"the control port {layout.control_port} is not available: {error.strerror}") from error
+            raise CliError(f"the control port {layout.control_port} is not available: {error.strerror}") from error
         self._token = _new_token(layout.control_token_file)
 
     def interrupt_by(self, bell: socket.socket) -> None:
@@ -56,44 +56,47 @@ class Control:
             self._drill = None
 
     def close(self) -> None:
-        """End the drill that runs, wherever it was started, and answer no longer."""
+        """End the drill that runs, wherever it was started, and close the control port."""
         self._server.close()
         drill_lock.end(self._layout)
         if self._drill is not None:
             self._drill.ends_within(drill_lock.END_SECONDS)
         self._layout.control_token_file.unlink(missing_ok=True)
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Response:
         if not _is_loopback(request.headers.get("Host", "")):
-            return Answer(HTTPStatus.FORBIDDEN, {"title": f"Host is not allowed: {', '.join(sorted(LOOPBACK))} are"})
+            return Response(HTTPStatus.FORBIDDEN, {"title": f"Host is not allowed: {', '.join(sorted(LOOPBACK))} are"})
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
         if scheme != "Bearer" or not hmac.compare_digest(token.encode(), self._token.encode()):
-            return Answer(HTTPStatus.UNAUTHORIZED, {"title": "Authorization: the Bearer token of the control port is needed"})
+            return Response(HTTPStatus.UNAUTHORIZED, {"title": "Authorization: the Bearer token of the control port is needed"})
         if request.path != "/run":
-            return Answer(HTTPStatus.NOT_FOUND, {"title": "only /run exists"})
+            return Response(HTTPStatus.NOT_FOUND, {"title": "only /run exists"})
         if request.method == "GET":
-            return Answer(HTTPStatus.OK, {"run": self._latest(), "offered": boards.offered(self._layout)})
+            return Response(HTTPStatus.OK, {"run": self._latest(), "offered": boards.offered(self._layout)})
         if request.method == "POST":
             return self._post(request.body)
-        return Answer(HTTPStatus.METHOD_NOT_ALLOWED, {"title": "/run takes GET and POST"})
+        return Response(HTTPStatus.METHOD_NOT_ALLOWED, {"title": "/run takes GET and POST"})
 
     def _latest(self) -> dict[str, Any] | None:
         run = drill_lock.latest(self._layout)
         return asdict(run) if run is not None else None
 
-    def _post(self, body: bytes) -> Answer:
+    def _post(self, body: bytes) -> Response:
         try:
             self._start(*_read_order(self._layout, body))
         except BadField as error:
-            return Answer(HTTPStatus.BAD_REQUEST, {"title": str(error)})
+            return Response(HTTPStatus.BAD_REQUEST, {"title": str(error)})
         except drill_lock.Busy as busy:
-            return Answer(HTTPStatus.CONFLICT, {"title": str(busy), "run": busy.run and asdict(busy.run)})
-        except DemoError as error:
-            return Answer(HTTPStatus.SERVICE_UNAVAILABLE, {"title": str(error)})
-        return Answer(HTTPStatus.CREATED, self._latest() or {})
+            return Response(HTTPStatus.CONFLICT, {"title": str(busy), "run": busy.run and asdict(busy.run)})
+        except CliError as error:
+            return Response(HTTPStatus.SERVICE_UNAVAILABLE, {"title": str(error)})
+        return Response(HTTPStatus.CREATED, self._latest() or {})
 
     def _start(self, name: str, replicas: int, by: str) -> None:
-        """Start a drill as a child that inherits the lock. Busy, DemoError."""
+        """Start a drill as a child that inherits the drill lock.
+
+        Raises Busy if another drill is running, and CliError if this one cannot start.
+        """
         taken = drill_lock.take(self._layout, name, by=by, replicas=replicas)
         drill = Child(self._layout.drill(name, replicas, taken.lock.descriptor), self._layout.log_directory / "drill.log")
         try:
@@ -101,14 +104,14 @@ class Control:
         except OSError as error:
             taken.report.fail(str(error))
             taken.lock.release()
-            raise DemoError(f"the drill cannot be started: {error}") from error
+            raise CliError(f"the drill cannot be started: {error}") from error
         assert drill.process is not None
         taken.lock.hand_over(drill.process.pid)
         self._drill = drill
 
 
 def _read_order(layout: Layout, body: bytes) -> tuple[str, int, str]:
-    """Name, replicas and account of a POST to /run. BadField."""
+    """Return the name, replicas and account of a POST to /run. Raises BadField if the body is invalid."""
     try:
         order: dict[str, Any] = {"replicas": BROKERS, **json.loads(body)}
     except (ValueError, TypeError):
@@ -124,7 +127,7 @@ def _read_order(layout: Layout, body: bytes) -> tuple[str, int, str]:
         raise BadField(f"{min(unknown)}: there is no such field; there are name, replicas and by")
     try:
         boards.check(layout, name, replicas)
-    except DemoError as error:
+    except CliError as error:
         raise BadField(f"name: {error}") from None
     return name, replicas, by
 

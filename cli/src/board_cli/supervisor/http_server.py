@@ -33,7 +33,7 @@ class Request:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """A status and a JSON body."""
 
     status: HTTPStatus
@@ -48,11 +48,11 @@ class Malformed(Exception):
         self.status = status
 
 
-Handler = Callable[[Request], Answer]
+Handler = Callable[[Request], Response]
 
 
 class Server:
-    """Listens from its construction on. OSError when the port is taken."""
+    """An HTTP server that listens as soon as it is created. The constructor raises OSError if the port is taken."""
 
     def __init__(self, host: str, port: int, handler: Handler) -> None:
         self._handler = handler
@@ -116,9 +116,9 @@ class Server:
             return not connection.unsent
         if not connection.receive():
             return True
-        answer = _answer(connection.received, self._handler)
-        if answer is not None:
-            connection.unsent = _encode(answer)
+        response = _respond(connection.received, self._handler)
+        if response is not None:
+            connection.unsent = _encode(response)
             self._selector.modify(connection.socket, selectors.EVENT_WRITE, connection)
         return False
 
@@ -129,7 +129,7 @@ class Server:
 
 
 class _Connection:
-    """A client, and how far its request and the answer have come."""
+    """A client, and how far its request and the response have come."""
 
     def __init__(self, accepted: socket.socket) -> None:
         self.socket = accepted
@@ -144,19 +144,19 @@ class _Connection:
         return bool(arrived)
 
 
-def _answer(received: bytes, handler: Handler) -> Answer | None:
+def _respond(received: bytes, handler: Handler) -> Response | None:
     """None while the request is not complete."""
     try:
         request = _parse(received)
         return handler(request) if request is not None else None
     except Malformed as error:
-        return Answer(error.status, {"title": str(error)})
+        return Response(error.status, {"title": str(error)})
     except Exception as error:  # noqa: BLE001 - whatever is wrong with one request, the process has more to do
-        return Answer(HTTPStatus.INTERNAL_SERVER_ERROR, {"title": f"{type(error).__name__}: {error}"})
+        return Response(HTTPStatus.INTERNAL_SERVER_ERROR, {"title": f"{type(error).__name__}: {error}"})
 
 
 def _parse(received: bytes) -> Request | None:
-    """None while the request is not complete. Malformed."""
+    """Return the request, or None while it is incomplete. Raises Malformed if it is invalid or too large."""
     head, end, body = received.partition(HEAD_END)
     line, _, rest = head.partition(b"\r\n")
     length = 0
@@ -176,10 +176,10 @@ def _parse(received: bytes) -> Request | None:
     return Request(words[0], words[1], headers, body[:length])
 
 
-def _encode(answer: Answer) -> bytes:
-    body = json.dumps(answer.body).encode()
+def _encode(response: Response) -> bytes:
+    body = json.dumps(response.body).encode()
     head = (
-        f"HTTP/1.1 {answer.status.value} {answer.status.phrase}\r\nContent-Type: application/json\r\n"
+        f"HTTP/1.1 {response.status.value} {response.status.phrase}\r\nContent-Type: application/json\r\n"
         f"Content-Length: {len(body)}\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n"
     )
     return head.encode() + body

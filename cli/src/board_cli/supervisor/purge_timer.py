@@ -11,14 +11,14 @@ from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpe
 from board_cli.deployment.purge_record import RETRY_SECONDS, Record
 from board_cli.processes.child import Child
 
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 
 
 class Timer:
     """Starts the job, and ends it with the board."""
 
     def __init__(self, layout: Layout, seconds: int) -> None:
-        """OSError."""
+        """Store the schedule, with a purge every `seconds`. Raises OSError if it cannot be written."""
         self._layout, self._record = layout, Record(layout.data)
         self._record.note_start(seconds)
         command = (sys.executable, "-P", "-m", "board_cli", "purge", "--job", "--data", str(layout.data))
@@ -27,16 +27,16 @@ class Timer:
         )
         # Also a job that cannot even note its failure is not started again at once.
         self._pause_seconds = min(RETRY_SECONDS, seconds)
-        self._look_at = 0.0
+        self._next_poll_at = 0.0
 
     def tick(self) -> None:
         is_running = self._child.process is not None and self._child.end_of() is None
-        if is_running or time.monotonic() < self._look_at:
+        if is_running or time.monotonic() < self._next_poll_at:
             return
-        self._look_at = time.monotonic() + LOOK_SECONDS
+        self._next_poll_at = time.monotonic() + POLL_SECONDS
         with contextlib.suppress(OSError):  # `status` says that it is overdue
             if self._record.is_due() and lock.holder(self._layout.drill_lock_file) is None:
-                self._look_at = time.monotonic() + self._pause_seconds
+                self._next_poll_at = time.monotonic() + self._pause_seconds
                 self._child.start()
 
     def close(self) -> None:

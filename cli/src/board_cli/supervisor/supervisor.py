@@ -20,7 +20,7 @@ from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout
 from board_cli.deployment.purge_record import interval_seconds
 from board_cli.deployment.state import State
 from board_cli.drills import drill_lock, journal
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
@@ -33,7 +33,7 @@ from board_cli.supervisor.purge_timer import Timer
 from board_cli.upkeep import republishing
 
 POLL_SECONDS = 0.05
-# Between two turns while all children are ready and no drill runs. A signal, such as that of a child's end, begins one at once.
+# The pause of the main loop while all children are ready and no drill runs. A signal, such as SIGCHLD, ends it at once.
 IDLE_SECONDS = 3.0
 READY_TIMEOUT_SECONDS = 120.0
 # A child that dies this many times in a row before it is ready cannot start: `up` gives up with the end of its log;
@@ -52,7 +52,7 @@ class Stopped(Exception):
 
 
 class Supervisor:
-    """The life of one embedded board."""
+    """Runs one embedded board, from the start of its processes to their shutdown."""
 
     def __init__(self, layout: Layout, say: Say) -> None:
         self.layout = layout
@@ -73,7 +73,7 @@ class Supervisor:
         self._state_is_written = True
 
     def run(self, on_ready: Callable[[], None]) -> None:
-        """Start everything, monitor it until SIGTERM or Ctrl-C, stop everything. DemoError when it cannot start."""
+        """Start everything, monitor it until SIGTERM or Ctrl-C, stop everything. Raises CliError if it cannot start."""
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             signal.signal(number, self._request_stop)
         check_data_directory(self.layout)
@@ -89,9 +89,9 @@ class Supervisor:
             with (
                 contextlib.closing(Control(self.layout)) as control,
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
-                _signal_bell() as bell,
+                _signal_wakeup() as wakeup,
             ):
-                control.interrupt_by(bell)
+                control.interrupt_by(wakeup)
                 self.state.phase = "ready"
                 self._save()
                 on_ready()
@@ -103,7 +103,7 @@ class Supervisor:
         except Stopped:
             self.say("stopping")
         except OSError as error:
-            raise DemoError(_explain(error)) from error
+            raise CliError(_explain(error)) from error
         finally:
             self._stop_all()
             for path in (self.layout.state_file, self.layout.state_file.with_suffix(".tmp")):
@@ -119,7 +119,7 @@ class Supervisor:
         self._security.prepare()
         prepare.name_cluster(self.layout)
         first_location.note(self.layout.data, self.layout.port_base)
-        address.remember(self.layout.data, self.layout.port_base, self.layout.public_url)
+        address.store(self.layout.data, self.layout.port_base, self.layout.public_url)
         for spec in self.layout.processes():
             self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks.fork))
         if any(child.spec.forked for child in self.children):
@@ -164,7 +164,7 @@ class Supervisor:
             self.say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")
 
     def _wait_ready(self) -> None:
-        """Wait until all started children are ready; DemoError with the end of a log when one fails."""
+        """Wait until all started children are ready. Raises CliError, with the end of its log, if one fails."""
         deadline = time.monotonic() + READY_TIMEOUT_SECONDS
         while waiting := [child for child in self.children if child.state.status not in ("waiting", "ready")]:
             self.raise_if_stopped()
@@ -172,7 +172,7 @@ class Supervisor:
             self._note_ready()
             if time.monotonic() > deadline:
                 child = waiting[0]
-                raise DemoError(f"{child.spec.name} was not ready within {READY_TIMEOUT_SECONDS:.0f} s; {_tail(child)}")
+                raise CliError(f"{child.spec.name} was not ready within {READY_TIMEOUT_SECONDS:.0f} s; {_tail(child)}")
             time.sleep(POLL_SECONDS)
 
     def _tick(self) -> None:
@@ -237,7 +237,7 @@ class Supervisor:
         if child.state.status != "ready":
             child.failed_starts += 1
         if starting and (child.failed_starts >= FAILED_STARTS_MAX or child.refused):
-            raise DemoError(f"{child.spec.name} does not start ({how}); {_tail(child)}")
+            raise CliError(f"{child.spec.name} does not start ({how}); {_tail(child)}")
         was_healthy = child.backoff_seconds == 0 or now - child.started_at > HEALTHY_SECONDS
         child.backoff_seconds = BACKOFF_FIRST_SECONDS if was_healthy else min(child.backoff_seconds * 2, BACKOFF_MAX_SECONDS)
         child.restart_at = now + child.backoff_seconds
@@ -285,31 +285,31 @@ class Supervisor:
 
 
 @contextlib.contextmanager
-def _signal_bell() -> Iterator[socket.socket]:
+def _signal_wakeup() -> Iterator[socket.socket]:
     """A socket on which a byte arrives for each signal that has a handler, and for the end of each child."""
-    bell, ringing = socket.socketpair()
-    with bell, ringing:
-        ringing.setblocking(False)
+    wakeup, writer = socket.socketpair()
+    with wakeup, writer:
+        writer.setblocking(False)
         signal.signal(signal.SIGCHLD, lambda number, frame: None)
-        signal.set_wakeup_fd(ringing.fileno(), warn_on_full_buffer=False)
+        signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
         try:
-            yield bell
+            yield wakeup
         finally:
             signal.set_wakeup_fd(-1)
 
 
 def take_lock(layout: Layout) -> lock.Lock:
-    """Lock the data directory for this process; DemoError names the holder."""
+    """Lock the data directory for this process. Raises CliError if another board has the lock, or it cannot be written."""
     try:
         return lock.take(layout.lock_file)
     except lock.Held as held:
         raise already_running(layout, held.pid) from None
     except OSError as error:
-        raise DemoError(f"{layout.lock_file} cannot be written: {_explain(error)}") from error
+        raise CliError(f"{layout.lock_file} cannot be written: {_explain(error)}") from error
 
 
-def already_running(layout: Layout, pid: int) -> DemoError:
-    return DemoError(
+def already_running(layout: Layout, pid: int) -> CliError:
+    return CliError(
         f"a board already runs on {layout.data} (process {pid}); end it with {PROGRAM} down, "
         "or use another data directory with --data DIR"
     )

@@ -11,7 +11,7 @@ from typing import Any
 from rich.progress import Progress
 
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.processes.parenthood import die_with_parent
 from board_cli.sample import ledger
@@ -32,7 +32,11 @@ def publishers() -> list[Service]:
 
 
 def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = False, check: Check = lambda: None) -> None:
-    """Republish, and rebuild: a projection may have events that neither the log nor a database has any more. DemoError."""
+    """Republish the databases, and rebuild the projections: they may have events that neither the log nor a database has any
+    more.
+
+    Raises CliError if a service's command fails.
+    """
     for service in publishers():
         say(f"republishing {service.name}")
         done = republish_service(layout, service, *(["--accept-loss"] if accept_loss else []), check=check)
@@ -49,7 +53,10 @@ def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = Fa
 def republish_service(
     layout: Layout, service: Service, *options: str, check: Check = lambda: None, progress: Progress | None = None
 ) -> dict[str, Any]:
-    """The result of `manage.py republish --json`. Without `progress` it has a bar of its own. DemoError."""
+    """Run `manage.py republish --json`, and return its result. Without `progress` it shows a bar of its own.
+
+    Raises CliError if the command fails.
+    """
     return follow(layout, service, ("republish", "--json", *options), check, progress)
 
 
@@ -57,7 +64,7 @@ def fault(layout: Layout, service: Service) -> str | None:
     """Why the service's database and the log do not agree, or could not be compared."""
     try:
         follow(layout, service, ("republish", "--check", "--json"))
-    except DemoError as error:
+    except CliError as error:
         return str(error)
     return None
 
@@ -70,7 +77,10 @@ def with_program(text: str) -> str:
 def follow(
     layout: Layout, service: Service, arguments: tuple[str, ...], check: Check = lambda: None, progress: Progress | None = None
 ) -> dict[str, Any]:
-    """Follow a command that prints its progress and then its result as lines of JSON. It has its own time-outs. DemoError."""
+    """Run a command that prints its progress and then its result as lines of JSON, and return the result.
+
+    The command has its own timeouts. Raises CliError if it fails.
+    """
     if progress is None:
         with Terminal().progress() as own:
             return follow(layout, service, arguments, check, own)
@@ -99,7 +109,7 @@ def follow(
             errors.seek(0)
             lines = errors.read().decode(errors="replace").strip().splitlines() or [f"it ended with {process.returncode}"]
             why = next((line for line in lines if line.startswith("CommandError: ")), lines[-1])
-            raise DemoError(f"{service.name}: {with_program(why.removeprefix('CommandError: '))}")
+            raise CliError(f"{service.name}: {with_program(why.removeprefix('CommandError: '))}")
     return last
 
 

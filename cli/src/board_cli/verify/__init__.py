@@ -1,4 +1,4 @@
-"""The parts of `./board verify`: the state by the log, the state by the origins, and the comparisons between them.
+"""The parts of `./board verify`: the state in the log, the state in the owning services, and the comparisons between them.
 
 They use only the published contracts (REST and events), so that a bug of a projection is not repeated here.
 """
@@ -6,12 +6,12 @@ They use only the published contracts (REST and events), so that a bug of a proj
 from board_cli.verify.compare import Differences, compare_ledger, compare_popular, compare_views
 from board_cli.verify.log_view import LogView, read_log
 from board_cli.verify.search_index import compare_search
-from board_cli.verify.sources import Origins
+from board_cli.verify.sources import SourceData
 
 __all__ = [
     "Differences",
     "LogView",
-    "Origins",
+    "SourceData",
     "compare_ledger",
     "compare_popular",
     "compare_search",

@@ -11,12 +11,12 @@ from board_cli.clients.api import Board, Json
 from board_cli.sample.ledger import Entry
 from board_cli.verify.log_view import ZONE, LogView
 from board_cli.verify.removals import Removals
-from board_cli.verify.sources import Origins
+from board_cli.verify.sources import SourceData
 
 POPULAR_SIZE = 10
 POPULAR_DAYS = 7
-# read-view keeps the whole texts of this many articles, the newest. Asking for an older one would make it keep that too.
-TEXTS_KEPT = 10_000
+# read-view caches the whole texts of this many articles, the newest. Requesting an older one would add it to that cache.
+TEXTS_CACHED = 10_000
 # Of the articles that are in no list, this many are asked for one by one, to say whether the projection has them at all.
 UNLISTED_ASKED_MAX = 100
 IDS_NAMED_MAX = 5
@@ -38,8 +38,13 @@ class Differences:
             self.texts.append(f"{what}: expected {expected!r}, found {actual!r}")
 
 
-def compare_ledger(board: Board, ledger: Iterable[Entry], origins: Origins, differences: Differences, progress: Progress) -> None:
-    """The origins have every acknowledged write that staff have not removed. One without a response may have taken effect."""
+def compare_ledger(
+    board: Board, ledger: Iterable[Entry], origins: SourceData, differences: Differences, progress: Progress
+) -> None:
+    """Check that the owning services have every acknowledged write that staff have not removed.
+
+    A write without a response may or may not have taken effect.
+    """
     last: dict[tuple[str, ...], Entry] = {}
     doubtful: set[tuple[str, ...]] = set()
     for entry in ledger:
@@ -66,35 +71,35 @@ def _subject(entry: Entry) -> tuple[str, ...]:
 
 
 def _check_promise(
-    board: Board, entry: Entry, origins: Origins, differences: Differences, *, doubtful: bool, article_gone: bool
+    board: Board, entry: Entry, sources: SourceData, differences: Differences, *, doubtful: bool, article_gone: bool
 ) -> None:
     article_id, name = entry.article_id, f"article {entry.article_id}"
     if entry.operation == "delete":
-        differences.expect(f"{name} was deleted, origin still has it", False, article_id in origins.articles)
+        differences.expect(f"{name} was deleted, origin still has it", False, article_id in sources.articles)
     elif entry.operation in ("create", "update"):
-        if article_id in origins.hidden or (doubtful and article_id in origins.deleted):
+        if article_id in sources.hidden or (doubtful and article_id in sources.deleted):
             return
-        version = int(origins.articles.get(article_id, {}).get("version", 0))
+        version = int(sources.articles.get(article_id, {}).get("version", 0))
         differences.expect(f"{name} has at least version {entry.version} at its origin", True, version >= entry.version)
     elif entry.operation in ("like", "unlike") and not article_gone:
-        answer = board.find("article", f"articles/{article_id}/likes/me", by=entry.user_id)
-        liked = bool(answer and answer.json()["liked"])
+        response = board.find("article", f"articles/{article_id}/likes/me", by=entry.user_id)
+        liked = bool(response and response.json()["liked"])
         differences.expect(f"{name}, like of user {entry.user_id}", entry.operation == "like", liked)
-    elif entry.operation in ("comment", "uncomment") and article_id not in origins.deleted:
-        answer = board.find("comment", f"comments/{entry.comment_id}")
-        present = bool(answer and not answer.json().get("deleted", False))
+    elif entry.operation in ("comment", "uncomment") and article_id not in sources.deleted:
+        response = board.find("comment", f"comments/{entry.comment_id}")
+        present = bool(response and not response.json().get("deleted", False))
         differences.expect(f"{name}, comment {entry.comment_id}", entry.operation == "comment", present)
 
 
-def compare_views(board: Board, origins: Origins, log: LogView, differences: Differences, progress: Progress) -> None:
-    """read-view's projection and the newest counts of the log equal the origins."""
+def compare_views(board: Board, origins: SourceData, log: LogView, differences: Differences, progress: Progress) -> None:
+    """Check that read-view's projection and the newest counts in the log equal the data of the owning services."""
     task = progress.add_task("comparing the views", total=len(origins.articles))
     # The lists come first: they pass over what the projection lacks, while a request by id would repair it.
     unseen = dict.fromkeys(origins.articles)
     for board_id, article_ids in origins.boards.items():
         shown = []
-        for answer, views in board.responses("read-view", "articles", board_id=board_id, view="short"):
-            differences.expect(f"read-view, list of board {board_id}, X-Source", "projection", answer.headers.get("X-Source"))
+        for response, views in board.responses("read-view", "articles", board_id=board_id, view="short"):
+            differences.expect(f"read-view, list of board {board_id}, X-Source", "projection", response.headers.get("X-Source"))
             for view in views:
                 shown.append(view["id"])
                 if view["id"] in unseen:
@@ -107,7 +112,7 @@ def compare_views(board: Board, origins: Origins, log: LogView, differences: Dif
         found = board.find("read-view", f"articles/{article_id}")
         source = found.headers.get("X-Source") if found is not None else None
         differences.expect(f"read-view, article {article_id}, X-Source", "projection", source)
-    for view in board.by_ids("read-view", "articles", list(origins.articles)[:TEXTS_KEPT]):
+    for view in board.by_ids("read-view", "articles", list(origins.articles)[:TEXTS_CACHED]):
         differences.expect(f"read-view, article {view['id']}, content", origins.articles[view["id"]]["content"], view["content"])
     still_shown = {view["id"]: view for view in board.by_ids("read-view", "articles", sorted(origins.deleted), view="short")}
     for article_id in sorted(origins.deleted):
@@ -115,10 +120,10 @@ def compare_views(board: Board, origins: Origins, log: LogView, differences: Dif
     _compare_log(origins, log, differences)
 
 
-def _compare_view(origins: Origins, view: Json, differences: Differences) -> None:
+def _compare_view(sources: SourceData, view: Json, differences: Differences) -> None:
     """An item of a short list, which has an excerpt in place of the content."""
     article_id = view["id"]
-    expected = {**origins.articles[article_id], "comment_count": origins.comment_counts[article_id]}
+    expected = {**sources.articles[article_id], "comment_count": sources.comment_counts[article_id]}
     # Where an excerpt ends is read-view's choice.
     content = expected.pop("content")
     length = max(len(view["excerpt"]), len(" ".join(content[:EXCERPT_MIN].split())))
@@ -129,10 +134,10 @@ def _compare_view(origins: Origins, view: Json, differences: Differences) -> Non
         differences.expect(f"read-view, article {article_id}, {name}", value, view.get(name))
 
 
-def _compare_other_lists(board: Board, origins: Origins, board_id: str, differences: Differences) -> None:
+def _compare_other_lists(board: Board, sources: SourceData, board_id: str, differences: Differences) -> None:
     """A board has as many articles in every order, and the same pinned ones."""
-    article_ids = origins.boards[board_id]
-    pinned = [one for one in article_ids if origins.articles[one]["pinned"]]
+    article_ids = sources.boards[board_id]
+    pinned = [one for one in article_ids if sources.articles[one]["pinned"]]
     for sort in OTHER_SORTS:
         page = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1").json()
         name = f"read-view, list of board {board_id} by {sort}"
@@ -147,12 +152,12 @@ def _compare_list(what: str, expected: list[str], shown: list[str], differences:
     differences.expect(f"{what}, from place {same + 1} on", expected[named], shown[named])
 
 
-def _compare_log(origins: Origins, log: LogView, differences: Differences) -> None:
-    for article_id, article in origins.articles.items():
+def _compare_log(sources: SourceData, log: LogView, differences: Differences) -> None:
+    for article_id, article in sources.articles.items():
         logged, name = log.articles.get(article_id), f"log, article {article_id}"
         differences.expect(f"{name}, version", article["version"], logged.version if logged else None)
-        differences.expect(f"{name}, like_count", origins.like_counts[article_id], logged.likes.count if logged else 0)
-        differences.expect(f"{name}, comment_count", origins.comment_counts[article_id], logged.comments.count if logged else 0)
+        differences.expect(f"{name}, like_count", sources.like_counts[article_id], logged.likes.count if logged else 0)
+        differences.expect(f"{name}, comment_count", sources.comment_counts[article_id], logged.comments.count if logged else 0)
 
 
 def compare_popular(board: Board, log: LogView, differences: Differences) -> None:

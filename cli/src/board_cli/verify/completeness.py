@@ -21,7 +21,7 @@ class Completeness:
     _complaints: dict[str, dict[str, Any]] = field(default_factory=dict)
 
     def take(self, mark: dict[str, Any]) -> None:
-        """KeyError, TypeError."""
+        """Apply the next mark of the partition. Raises KeyError or TypeError if the mark is malformed."""
         source, time = str(mark["source"]), str(mark["time"])
         if mark["type"] == INCOMPLETE:
             if time > self._whole.get(source, ""):

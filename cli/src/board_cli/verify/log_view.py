@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from board_cli.deployment import kafka_clients
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import TOPICS
 from board_cli.verify.causes import Causes
@@ -149,7 +149,7 @@ def _day(time: str) -> date:
 
 
 def read_log(bootstrap_servers: str) -> LogView:
-    """All topics from their beginning to their present end; DemoError when they cannot be read."""
+    """All topics from their beginning to their present end. Raises CliError if they cannot be read."""
     view = LogView()
     # The last record does not tell the end where markers of transactions follow it.
     consumer = Consumer(
@@ -171,9 +171,9 @@ def read_log(bootstrap_servers: str) -> LogView:
                 _apply(view, message, ends)
                 progress_at = time.monotonic()
             if time.monotonic() - progress_at > TIMEOUT_SECONDS:
-                raise DemoError(f"the log could not be read to its end; still missing: {sorted(ends)}")
+                raise CliError(f"the log could not be read to its end; still missing: {sorted(ends)}")
     except KafkaException as error:
-        raise DemoError(f"the broker at {bootstrap_servers} does not answer: {error.args[0].str()}") from error
+        raise CliError(f"the broker at {bootstrap_servers} does not answer: {error.args[0].str()}") from error
     finally:
         consumer.close()
     return view

@@ -14,7 +14,7 @@ from board_cli.verify.causes import Causes, Key, Text, fold
 from board_cli.verify.compare import Differences
 
 # The service keeps them a day longer.
-KEPT = timedelta(days=89)
+RETENTION = timedelta(days=89)
 MENTIONS_MAX = 10
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
 _PLAIN_MENTION = re.compile(r"(?<!\S)@(\S+)")
@@ -63,7 +63,7 @@ def _writer(causes: Causes, key: Key) -> str | None:
 
 
 def _of_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
-    oldest, by_name = datetime.now(UTC) - KEPT, {name: (one, since) for one, (name, since) in causes.members.items()}
+    oldest, by_name = datetime.now(UTC) - RETENTION, {name: (one, since) for one, (name, since) in causes.members.items()}
     for key, text in causes.texts.items():
         if text.created_at is None or text.created_at < oldest or not _is_shown(causes, text):
             continue
@@ -75,7 +75,7 @@ def _of_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
 
 
 def _of_decisions(causes: Causes) -> Iterator[tuple[str, Cause]]:
-    oldest = datetime.now(UTC) - KEPT
+    oldest = datetime.now(UTC) - RETENTION
     for one in causes.decisions.values():
         is_about_all = one["action"] in ABOUT_ALL_TEXTS
         writer_id = one["subject_id"] if is_about_all else _writer(causes, (one["kind"], one["subject_id"]))

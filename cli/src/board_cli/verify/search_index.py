@@ -1,4 +1,4 @@
-"""The search index against the origins: it has all that a guest can read and nothing else, and words find it."""
+"""The search index against the owning services: it has all that a guest can read and nothing else, and words find it."""
 
 import hashlib
 import re
@@ -11,7 +11,7 @@ from rich.progress import Progress
 
 from board_cli.clients.api import Board, Json, Refused
 from board_cli.verify.compare import Differences
-from board_cli.verify.sources import Origins
+from board_cli.verify.sources import SourceData
 
 # So many texts are searched for, spread over all.
 SEARCHED_MAX = 100
@@ -27,8 +27,11 @@ class Entry(NamedTuple):
     digest: str
 
 
-def compare_search(board: Board, origins: Origins, differences: Differences, progress: Progress) -> None:
-    """Refused, NoAnswer."""
+def compare_search(board: Board, origins: SourceData, differences: Differences, progress: Progress) -> None:
+    """Compare the search index with the articles and comments that a guest can read.
+
+    Raises Refused if a response has an error status, and NoResponse if there is none.
+    """
     expected: dict[str, Entry] = {}
     words: dict[str, str] = {}
     for name, board_id, item in _readable(board, origins, progress):
@@ -49,12 +52,12 @@ def _name(entry: Json) -> str:
     return f"article {entry['article_id']}" + (f", comment {entry['comment_id']}" if entry["comment_id"] else "")
 
 
-def _readable(board: Board, origins: Origins, progress: Progress) -> Iterator[tuple[str, str, Json]]:
+def _readable(board: Board, sources: SourceData, progress: Progress) -> Iterator[tuple[str, str, Json]]:
     """Articles and comments, each with its name and its board."""
-    for article_id, article in progress.track(origins.articles.items(), description="reading the comments"):
+    for article_id, article in progress.track(sources.articles.items(), description="reading the comments"):
         yield _name({"article_id": article_id, "comment_id": None}), article["board_id"], article
         try:
-            thread = list(board.pages("comment", "comments", article_id=article_id)) if origins.comment_counts[article_id] else []
+            thread = list(board.pages("comment", "comments", article_id=article_id)) if sources.comment_counts[article_id] else []
         except Refused as refusal:
             # It was hidden or deleted just now.
             if refusal.status not in (HTTPStatus.FORBIDDEN, HTTPStatus.GONE):

@@ -11,7 +11,7 @@ from board_cli.verify.log_view import LogView
 
 
 @dataclass
-class Origins:
+class SourceData:
     """The state of the article and comment services."""
 
     articles: dict[str, Json] = field(default_factory=dict)
@@ -21,24 +21,24 @@ class Origins:
     deleted: set[str] = field(default_factory=set)
     # Those of them that staff has hidden.
     hidden: set[str] = field(default_factory=set)
-    # Newest first, as the origin lists them.
+    # Newest first, as the article service lists them.
     boards: dict[str, list[str]] = field(default_factory=dict)
 
     @classmethod
-    def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "Origins":
+    def read(cls, board: Board, log: LogView, ledger: Iterable[Entry], progress: Progress) -> "SourceData":
         """Read all articles, and find out what became of the others that the log or the ledger names."""
-        origins = cls()
+        sources = cls()
         named = {article_id for article_id, article in log.articles.items() if article.version > 0}
         named |= {entry.article_id for entry in ledger}
-        origins.boards = {board_id: [] for board_id in board.boards().values()}
-        for article in progress.track(board.pages("article", "articles/states"), len(named), description="reading the origins"):
-            origins.articles[article["id"]] = article
-            origins.like_counts[article["id"]] = int(article["like_count"])
-            origins.boards.setdefault(article["board_id"], []).append(article["id"])
-        for thread in board.by_ids("comment", "comment-counts", list(origins.articles)):
-            origins.comment_counts[thread["article_id"]] = int(thread["comment_count"])
-        origins.deleted = named - origins.articles.keys()
-        origins.hidden = {
-            one["id"] for one in board.by_ids("article", "articles/access", sorted(origins.deleted)) if one["hidden"]
+        sources.boards = {board_id: [] for board_id in board.boards().values()}
+        for article in progress.track(board.pages("article", "articles/states"), len(named), description="reading the articles"):
+            sources.articles[article["id"]] = article
+            sources.like_counts[article["id"]] = int(article["like_count"])
+            sources.boards.setdefault(article["board_id"], []).append(article["id"])
+        for thread in board.by_ids("comment", "comment-counts", list(sources.articles)):
+            sources.comment_counts[thread["article_id"]] = int(thread["comment_count"])
+        sources.deleted = named - sources.articles.keys()
+        sources.hidden = {
+            one["id"] for one in board.by_ids("article", "articles/access", sorted(sources.deleted)) if one["hidden"]
         }
-        return origins
+        return sources

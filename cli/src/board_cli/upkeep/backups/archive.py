@@ -19,7 +19,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import IO, Any, cast
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 
 FORMAT = 1
 MANIFEST = "manifest.json"
@@ -74,7 +74,10 @@ def write(output: Callable[[bytes], object], members: Iterable[tuple[str, Iterab
 
 
 class Archive:
-    """An archive whose manifest and names are sound; `check` reads the rest. DemoError says what is wrong with it."""
+    """An archive with a valid manifest and valid names; `check` reads the rest.
+
+    Opening or reading it raises CliError if it is damaged, or has a newer format.
+    """
 
     def __init__(self, file: IO[bytes], shown_name: str) -> None:
         self._name = shown_name
@@ -82,7 +85,7 @@ class Archive:
         beginning = file.read(2)
         if beginning != b"PK":
             what = "a backup of the board" if beginning else "a backup of the board: it is empty"
-            raise DemoError(f"{shown_name} is not {what}; name a file that the command backup has written")
+            raise CliError(f"{shown_name} is not {what}; name a file that the command backup has written")
         with self._reading("its end is missing or changed"):
             self._zip = zipfile.ZipFile(file)
         manifest = self._manifest()
@@ -100,12 +103,12 @@ class Archive:
             with self._reading(f"{MANIFEST} cannot be read"), self._zip.open(MANIFEST) as member:
                 manifest = json.loads(member.read(min(self._zip.getinfo(MANIFEST).file_size, MANIFEST_BYTES_MAX)))
         if not isinstance(manifest, dict) or type(manifest.get("format")) is not int or manifest["format"] < 1:
-            raise DemoError(
+            raise CliError(
                 f"{self._name} is not a backup of the board, or is damaged: it has no {MANIFEST} with a format; "
                 "name a file that the command backup has written"
             )
         if manifest["format"] > FORMAT:
-            raise DemoError(
+            raise CliError(
                 f"{self._name} has format {manifest['format']}, and this release reads formats up to {FORMAT}; "
                 "install the release that has written it, or a later one"
             )
@@ -131,7 +134,7 @@ class Archive:
         return [name.removeprefix(f"{directory}/") for name in self.sizes if name.startswith(f"{directory}/")]
 
     def chunks(self, name: str) -> Iterator[bytes]:
-        """The content of a member; DemoError at its end when it is not what was written."""
+        """Yield the content of a member. Raises CliError at its end if the checksum differs from that in the manifest."""
         digest = hashlib.sha256()
         with self._reading(f"{name} cannot be read"), self._zip.open(name) as member:
             while chunk := member.read(CHUNK_BYTES):
@@ -153,5 +156,5 @@ class Archive:
         except _DAMAGE as error:
             raise self._damaged(otherwise) from error
 
-    def _damaged(self, why: str) -> DemoError:
-        return DemoError(f"{self._name} is damaged: {why}. Nothing was changed; copy the file again, or use another backup")
+    def _damaged(self, why: str) -> CliError:
+        return CliError(f"{self._name} is damaged: {why}. Nothing was changed; copy the file again, or use another backup")

@@ -13,13 +13,13 @@ from typing import IO
 
 from board_cli.deployment import containers
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.processes.parenthood import die_with_parent
 from board_cli.services import Service
 from board_cli.upkeep.backups.archive import CHUNK_BYTES
 
 SNAPSHOT_TIMEOUT_SECONDS = 120.0
-# Between two attempts, so that the writers who were held get their turn.
+# Between two attempts, so that the writers who were held can go on.
 PAUSE_SECONDS = 1.0
 # What to do about a failure under Docker Compose, by words of its message.
 COMPOSE_REMEDIES = {
@@ -29,7 +29,7 @@ COMPOSE_REMEDIES = {
 
 
 class Database:
-    """One running command. DemoError, with the command's message, when it has failed."""
+    """A running `manage.py dump_rows` or `load_rows`. Its methods raise CliError with the command's message if it has failed."""
 
     def __init__(self, service: Service, process: "subprocess.Popen[bytes]", errors: IO[bytes]) -> None:
         assert process.stdin is not None and process.stdout is not None
@@ -74,13 +74,13 @@ class Database:
         self._process.kill()
         self._process.wait()
 
-    def _failure(self) -> DemoError:
+    def _failure(self) -> CliError:
         status = self._process.wait()
         self._errors.seek(0)
         said = self._errors.read().decode(errors="replace").strip().splitlines()
         why = said[-1].removeprefix("CommandError: ") if said else f"its process ended with status {status}"
         remedies = [remedy for words, remedy in COMPOSE_REMEDIES.items() if words in why and containers.is_inside()]
-        return DemoError("; ".join([f"the database of {self.name}: {why}", *remedies]))
+        return CliError("; ".join([f"the database of {self.name}: {why}", *remedies]))
 
 
 @contextmanager
@@ -107,25 +107,28 @@ def started(layout: Layout, service: Service, *arguments: str) -> Iterator[Datab
 
 
 def take_snapshots(databases: list[Database]) -> list[Database]:
-    """Of one moment in those that it returns: not of consumers that have never started. DemoError when one stays locked."""
-    first = _answers(databases)
+    """Make the databases take snapshots of the same moment, and return those that did.
+
+    The databases of consumers that have never started are left out. Raises CliError if one stays locked until the timeout.
+    """
+    first = _responses(databases)
     databases = [one for one in databases if not (one.is_of_consumer and first[one.name] == b"empty\n")]
     deadline = time.monotonic() + SNAPSHOT_TIMEOUT_SECONDS
     while True:
-        held = _answers(databases, b"hold\n")
-        if set(_answers(databases, b"release\n").values()) == {b"released\n"}:
+        held = _responses(databases, b"hold\n")
+        if set(_responses(databases, b"release\n").values()) == {b"released\n"}:
             return databases
         if time.monotonic() > deadline:
-            busy = ", ".join(name for name, answer in held.items() if answer != b"held\n") or "the services"
-            raise DemoError(
+            busy = ", ".join(name for name, response in held.items() if response != b"held\n") or "the services"
+            raise CliError(
                 f"for {SNAPSHOT_TIMEOUT_SECONDS:.0f} s, long transactions have kept the database of {busy} locked; "
                 "try again when the import, migration or other program has ended"
             )
         time.sleep(PAUSE_SECONDS)
 
 
-def _answers(databases: list[Database], order: bytes = b"") -> dict[str, bytes]:
-    """All get the order before the first answer is read."""
+def _responses(databases: list[Database], order: bytes = b"") -> dict[str, bytes]:
+    """All get the order before the first response is read."""
     for database in databases:
         database.send(order)
     return {database.name: database.line() for database in databases}

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from board_cli.deployment import containers, lock
 from board_cli.deployment.layout import Layout
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.startup.preconditions import DISK_HAS, FREE_BYTES_MIN
@@ -20,9 +20,12 @@ from board_cli.upkeep.backups.places import sync
 
 
 def check(layout: Layout) -> None:
-    """Nobody uses the directory, and it has nothing that could be lost. Changes nothing. DemoError, OSError."""
+    """Check the directory without changing it.
+
+    Raises CliError if it is in use or has data that could be lost, and OSError if it cannot be read.
+    """
     if layout.data.exists() and not layout.data.is_dir():
-        raise DemoError(f"{layout.data} is not a directory; choose a new or an empty one with --data DIR")
+        raise CliError(f"{layout.data} is not a directory; choose a new or an empty one with --data DIR")
     if (pid := lock.holder(layout.lock_file)) is not None:
         raise _in_use(layout, pid)
     _check_empty(layout)
@@ -36,19 +39,22 @@ def _check_empty(layout: Layout) -> None:
     if layout.restore_marker.exists():
         allowed |= {layout.restore_marker, *_restored(layout)}
     if others := set(layout.data.iterdir()) - allowed:
-        raise DemoError(
+        raise CliError(
             f"{layout.data} is not empty: it holds {min(others).name}. Nothing was changed; "
             "move the directory away, or choose a new one with --data DIR"
         )
 
 
 def check_space(layout: Layout, needed: int) -> None:
-    """DemoError, OSError."""
+    """Check that the disk has room for `needed` bytes and a reserve.
+
+    Raises CliError if it does not, and OSError if it cannot be read.
+    """
     free = shutil.disk_usage(next(path for path in (layout.data, *layout.data.parents) if path.exists())).free
     if layout.restore_marker.exists():
         free += sum(file.stat().st_size for path in _restored(layout) for file in path.rglob("*") if file.is_file())
     if free < needed + FREE_BYTES_MIN:
-        raise DemoError(
+        raise CliError(
             f"the disk of {layout.data} has {free // 2**20} MiB free, and {(needed + FREE_BYTES_MIN) // 2**20 + 1} MiB are "
             "needed. Nothing was changed; free some space, or choose another place with --data DIR"
         )
@@ -56,7 +62,10 @@ def check_space(layout: Layout, needed: int) -> None:
 
 @contextmanager
 def filling(layout: Layout) -> Iterator[None]:
-    """The block fills the directory. When it fails, its files are removed. DemoError, OSError."""
+    """Lock the directory while the block fills it, and remove the new files if the block fails.
+
+    Raises CliError if the directory is in use or not empty, and OSError if it cannot be written.
+    """
     is_new = not layout.data.exists()
     layout.data.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
@@ -110,10 +119,10 @@ def _clear(layout: Layout) -> None:
             path.unlink(missing_ok=True)
 
 
-def _in_use(layout: Layout, pid: int) -> DemoError:
+def _in_use(layout: Layout, pid: int) -> CliError:
     if layout.restore_marker.exists():
-        return DemoError(f"another restore into {layout.data} is running (process {pid}); wait for its end")
-    return DemoError(
+        return CliError(f"another restore into {layout.data} is running (process {pid}); wait for its end")
+    return CliError(
         f"a board runs on {layout.data} (process {pid}). Nothing was changed; choose a new directory with --data DIR, "
         f"or end it with {PROGRAM} down and move the directory away"
     )

@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from board_cli.deployment import containers
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.startup.preconditions import FREE_BYTES_MIN
 from board_cli.upkeep.backups.places import sync
@@ -22,10 +22,10 @@ Write = Callable[[bytes], object]
 
 @contextmanager
 def standard_output() -> Iterator[Write]:
-    """DemoError, OSError."""
+    """Yield a function that writes to standard output. Raises CliError if that is a terminal, and OSError if a write fails."""
     if sys.stdout.isatty():
         program = PROGRAM.replace(" --rm ", " --rm -T ")
-        raise DemoError(f"an archive is not written to a terminal; send it to a file: {program} backup - > FILE")
+        raise CliError(f"an archive is not written to a terminal; send it to a file: {program} backup - > FILE")
     with open(sys.stdout.fileno(), "wb", closefd=False) as file:
         if stat.S_ISREG(os.fstat(file.fileno()).st_mode):
             with suppress(OSError):  # it is somebody else's, or its file system has no modes
@@ -35,7 +35,10 @@ def standard_output() -> Iterator[Write]:
 
 @contextmanager
 def new_file(path: Path, data: Path) -> Iterator[Write]:
-    """Only its owner can read it. DemoError, OSError."""
+    """Yield a function that writes a new file, which only its owner can read and which gets its name when it is complete.
+
+    Raises CliError if the path cannot be used or the board's disk is nearly full, and OSError if a write fails.
+    """
     _check(path)
     _remove_dead_drafts(path.parent)
     shares_disk = path.parent.stat().st_dev == data.stat().st_dev
@@ -47,7 +50,7 @@ def new_file(path: Path, data: Path) -> Iterator[Write]:
 
             def write(chunk: bytes) -> None:
                 if shares_disk and shutil.disk_usage(path.parent).free < FREE_BYTES_MIN + len(chunk):
-                    raise DemoError(
+                    raise CliError(
                         f"the disk of {path} is too full: the board needs its last {FREE_BYTES_MIN // 2**20} MiB; "
                         "no backup was made. Free some space, or choose another disk"
                     )
@@ -65,13 +68,13 @@ def new_file(path: Path, data: Path) -> Iterator[Write]:
 
 def _check(path: Path) -> None:
     if path.is_dir():
-        raise DemoError(f"{path} is a directory; name a new file, such as {path / 'board.zip'}")
+        raise CliError(f"{path} is a directory; name a new file, such as {path / 'board.zip'}")
     if os.path.lexists(path):
-        raise DemoError(f"{path} exists already, and a backup replaces nothing; choose another name, or remove it")
+        raise CliError(f"{path} exists already, and a backup replaces nothing; choose another name, or remove it")
     if containers.is_inside() and not any(os.path.ismount(parent) for parent in path.parents[:-1]):
-        raise DemoError(f"{path} would be gone with this container; use: docker compose run --rm -T board backup - > FILE")
+        raise CliError(f"{path} would be gone with this container; use: docker compose run --rm -T board backup - > FILE")
     if not path.parent.is_dir():
-        raise DemoError(f"there is no directory {path.parent}; create it, or choose another place")
+        raise CliError(f"there is no directory {path.parent}; create it, or choose another place")
 
 
 def _remove_dead_drafts(directory: Path) -> None:

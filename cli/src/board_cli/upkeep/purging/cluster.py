@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping
 from tinykraft_cluster.snapshots import NoResponse, take_snapshot
 from tinykraft_cluster.values import Cluster, Partition, TopicPartition
 
-from board_cli.clients.groups import ANSWER_SECONDS, group_positions
+from board_cli.clients.groups import REQUEST_TIMEOUT_SECONDS, group_positions
 from board_cli.deployment import kafka_clients
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import GROUPS
 from board_cli.upkeep.purging.waiting import POLL_SECONDS, Left
@@ -20,11 +20,13 @@ Offsets = Mapping[TopicPartition, int]
 
 
 def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartition, range]:
-    """The offsets in each partition of these topics. DemoError unless all their replicas are in sync."""
+    """Return the offsets in each partition of these topics. Raises CliError if not all their replicas are in sync."""
     deadline, security = time.monotonic() + IN_SYNC_SECONDS, kafka_clients.security(bootstrap_servers)
     while True:
         try:
-            cluster = asyncio.run(take_snapshot(bootstrap_servers, ANSWER_SECONDS, with_seconds=False, security=security))
+            cluster = asyncio.run(
+                take_snapshot(bootstrap_servers, REQUEST_TIMEOUT_SECONDS, with_seconds=False, security=security)
+            )
             partitions = {key: one for key, one in cluster.partitions.items() if one.topic in topics}
             problem = _problem(cluster, partitions.values(), topics)
         except NoResponse as error:
@@ -32,7 +34,7 @@ def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartiti
         if not problem:
             return {key: range(one.log_start or 0, one.log_end or 0) for key, one in partitions.items()}
         if time.monotonic() > deadline:
-            raise DemoError(problem)
+            raise CliError(problem)
         time.sleep(POLL_SECONDS)
 
 
@@ -52,7 +54,10 @@ def _problem(cluster: Cluster, partitions: Collection[Partition], topics: Collec
 
 
 def unread(bootstrap_servers: str, offsets: Offsets) -> Left:
-    """The records before these offsets that the board's groups have not committed. DemoError."""
+    """Count the records before these offsets that the board's groups have not committed.
+
+    Raises CliError if the offsets of the groups cannot be read.
+    """
     positions = [one for one in group_positions(bootstrap_servers) if one.group in GROUPS]
     behind = dict.fromkeys(set(GROUPS) - {one.group for one in positions}, sum(offsets.values()))
     for one in positions:

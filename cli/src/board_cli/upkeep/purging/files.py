@@ -33,7 +33,10 @@ def old_segments(directories: Sequence[Path], ends: Offsets) -> Left:
 
 
 def empty_logs(layout: Layout) -> None:
-    """Ordinary lines have ids only, but an error can quote anything. The processes append, and go on at the new end. OSError."""
+    """Truncate the logs of the services: ordinary lines have only ids, but an error can quote anything.
+
+    The processes append, so they go on at the new end. Raises OSError if a log cannot be truncated.
+    """
     for path in layout.log_directory.glob("*.log"):
         if not path.name.startswith(KEPT_LOGS):
             path.write_bytes(b"")
@@ -42,7 +45,7 @@ def empty_logs(layout: Layout) -> None:
 
 
 def remove_drill_report(layout: Layout) -> None:
-    """It has the name of who started the drill. OSError."""
+    """Remove the report of the last drill, which names who started it. Raises OSError if that fails."""
     run = drill_lock.latest(layout)
     if run is None or run.state != "running":
         layout.drill_report.unlink(missing_ok=True)

@@ -8,7 +8,7 @@ from contextlib import closing
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from board_cli.deployment import kafka_clients
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.upkeep.purging.cluster import Offsets
 
 TIMEOUT_SECONDS = 30.0
@@ -23,7 +23,10 @@ Ranges = Mapping[tuple[str, int], range]
 
 
 def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
-    """DemoError, KafkaException."""
+    """Yield the records in these ranges of offsets.
+
+    Raises CliError if the brokers send nothing for too long, and KafkaException if they report an error.
+    """
     left = {key: offsets for key, offsets in ranges.items() if offsets}
     if not left:
         return
@@ -35,7 +38,7 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
         heard_at = time.monotonic()
         while left:
             if time.monotonic() - heard_at > TIMEOUT_SECONDS:
-                raise DemoError(f"the log could not be read to its end; still missing: {sorted(left)}")
+                raise CliError(f"the log could not be read to its end; still missing: {sorted(left)}")
             if (message := consumer.poll(POLL_SECONDS)) is None:
                 continue
             if (error := message.error()) is not None and error.code() != KafkaError._PARTITION_EOF:
@@ -50,7 +53,10 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
 
 
 def has_deletions(bootstrap_servers: str, ranges: Ranges) -> bool:
-    """Edits and repairs count, republished events do not. DemoError, KafkaException."""
+    """Return whether an event in these ranges deletes or replaces content. Edits and repairs count, republished events do not.
+
+    Raises CliError if the brokers send nothing for too long, and KafkaException if they report an error.
+    """
     return any(map(_replaces, records(bootstrap_servers, ranges)))
 
 

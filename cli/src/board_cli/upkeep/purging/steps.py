@@ -25,7 +25,7 @@ STALL_SECONDS = 60.0
 
 
 class Purge:
-    """One purge. `run` raises DemoError, KafkaException, RedisError and OSError."""
+    """One purge. If a step fails, `run` raises CliError, or the KafkaException, RedisError or OSError of the store concerned."""
 
     def __init__(self, layout: Layout, terminal: Terminal) -> None:
         self._layout, self._terminal = layout, terminal
@@ -110,7 +110,10 @@ class Purge:
 
 
 def is_needed_by_a_service(layout: Layout) -> bool:
-    """Whether a service has something to erase that the log does not show, such as the copy of a reported text. DemoError."""
+    """Return whether a service has something to erase that the log does not show, such as the copy of a reported text.
+
+    Raises CliError if a service's `manage.py purge` fails.
+    """
     return any(follow(layout, service, ("purge", "needed", "--began", _now()))["is_needed"] for service in publishers())
 
 

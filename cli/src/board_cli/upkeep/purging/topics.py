@@ -18,7 +18,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.purge_record import write_json
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.upkeep.purging import cluster
 from board_cli.upkeep.purging.cluster import Offsets
 
@@ -36,7 +36,10 @@ Settings = Mapping[str, Mapping[str, str | None]]
 
 
 class Topics:
-    """All methods raise KafkaException and DemoError. `journal`: the file for settings that have to be restored."""
+    """Rolls and cuts the topics for a purge. `journal` is the file for the settings that have to be restored.
+
+    Its methods raise KafkaException if a request fails, and CliError if the journal is damaged.
+    """
 
     def __init__(self, bootstrap_servers: str, journal: Path) -> None:
         self._bootstrap_servers, self._journal = bootstrap_servers, journal
@@ -114,7 +117,7 @@ class Topics:
                 self._alter(json.loads(self._journal.read_text("utf-8")))
             except ValueError as error:
                 what = "remove it, and check the topics' segment.ms and file.delete.delay.ms"
-                raise DemoError(f"{self._journal} is damaged: {what}") from error
+                raise CliError(f"{self._journal} is damaged: {what}") from error
             self._journal.unlink()
 
     def _describe(self, resources: list[ConfigResource]) -> dict[str, Any]:

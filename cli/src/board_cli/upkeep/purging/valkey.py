@@ -7,7 +7,7 @@ from typing import Any
 
 from redis import Redis, ResponseError
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 from board_cli.upkeep.purging.waiting import wait_for
 
@@ -17,7 +17,11 @@ TITLE = "rewriting Valkey's files"
 
 
 def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = "") -> None:
-    """`directory`: Valkey's, if it is on this machine. DemoError, RedisError, OSError."""
+    """Make Valkey rewrite its append-only files, and remove its old dumps from `directory`, if that is on this machine.
+
+    Raises CliError if the rewrite fails or times out, RedisError if Valkey cannot be reached, and OSError if a file cannot be
+    read or removed.
+    """
     password = Path(password_file).read_text("utf-8-sig").strip() if password_file else ""
     with Redis.from_url(
         url, password=password or None, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS
@@ -27,7 +31,7 @@ def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = 
         began = time.time()
         wait_for(terminal, TITLE, lambda: (_is_rewriting(client), why), REWRITE_SECONDS)
         if _persistence(client)["aof_last_bgrewrite_status"] != "ok":
-            raise DemoError("Valkey has failed to rewrite its files; see its log")
+            raise CliError("Valkey has failed to rewrite its files; see its log")
     # What a killed rewrite has left, and what somebody's SAVE has written; Valkey loads neither.
     for path in [*directory.glob("temp-*"), *directory.glob("*.rdb")]:
         with suppress(FileNotFoundError):

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 
-from board_cli.errors import DemoError
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 
 POLL_SECONDS = 0.25
@@ -12,14 +12,14 @@ Left = tuple[float, str]
 
 
 def wait_for(terminal: Terminal, title: str, left: Callable[[], Left], stall_seconds: float) -> None:
-    """Until nothing is left. DemoError when it has not become less for `stall_seconds`."""
+    """Wait until nothing is left. Raises CliError if what is left has not become less for `stall_seconds`."""
     least, why = left()
     total, moved_at = least, time.monotonic()
     with terminal.progress() as progress:
         bar = progress.add_task(title, total=total)
         while least > 0:
             if time.monotonic() - moved_at > stall_seconds:
-                raise DemoError(why)
+                raise CliError(why)
             time.sleep(POLL_SECONDS)
             now, why = left()
             if now < least:
