@@ -87,7 +87,7 @@ def _attempt(layout: Layout, record: Record, terminal: Terminal, *, is_job: bool
         return
     record.note(replace(history, is_needed=True))
     purge = Purge(layout, terminal)
-    with task.held(layout):
+    with task.completing_waiting_tasks(layout):
         purge.run()
     record.note(History(erased_until=history.tried_at, is_needed=purge.has_left_some))
     terminal.say(f"purged in {time.time() - history.tried_at:.0f} s: what was deleted or edited away before is erased")

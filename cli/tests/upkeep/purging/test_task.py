@@ -1,41 +1,53 @@
-"""The task of a purge waits in its queue until a purge has succeeded."""
+"""A task that an earlier release has left in the queue `purge` waits until a purge has succeeded."""
 
 from contextlib import closing
-from pathlib import Path
 
 import pytest
+import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft://
 from board_cli.clients import queues
 from board_cli.deployment.layout import Layout
 from board_cli.upkeep.purging import task
+from celery import Celery
 from tinykraft.testing import BrokerThread
 from tinykraft_celery.admin import Queue
 from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.errors import Unavailable
 from tinykraft_celery.options import Options
 from waiting import wait_until
 
 
 @pytest.mark.full
-def test_failed_purges_leave_one_task_and_the_next_one_ends_it(tmp_path: Path) -> None:
+def test_a_purge_creates_no_queue_and_completes_the_task_of_an_earlier_release(tmp_path):
     with BrokerThread() as broker:
-        layout = Layout(tmp_path, external_broker=broker.bootstrap_servers)
-        with closing(Cluster(Options.parse(f"tinykraft://{broker.bootstrap_servers}/{queues.NAMESPACE}"))) as cluster:
+        layout, url = Layout(tmp_path, external_broker=broker.bootstrap_servers), queues.url(broker.bootstrap_servers)
+        with closing(Cluster(Options.parse(url))) as cluster:
             queue = Queue(cluster, task.QUEUE)
             assert [topic.name for topic in queue.topics.always] == queues.topics(task.QUEUE)
+            with task.completing_waiting_tasks(layout):
+                pass
+            assert not queue.exists()
 
-            def unfinished() -> int:
-                counts = queue.counts()
-                return counts.waiting + counts.held
+            queue.create()
+            options = {"priorities": False, "bindings": False}
+            app = Celery(broker=url, broker_transport_options=options, task_default_queue="purge", set_as_current=False)
+            with app.connection_for_write() as connection:
+                app.send_task("demo.purge", connection=connection)
+            with pytest.raises(KeyError), task.completing_waiting_tasks(layout):
+                raise KeyError
+            assert queue.counts().waiting == 1
+            with task.completing_waiting_tasks(layout):
+                pass
+            wait_until(lambda: queue.counts().waiting == 0, "the end of the task")
 
-            for _ in range(2):
-                with pytest.raises(KeyError), task.held(layout):
-                    raise KeyError
-                wait_until(lambda: unfinished() == 1, "one task")
-            with task.held(layout):
-                assert unfinished() == 1
-            wait_until(lambda: unfinished() == 0, "the end of the task")
 
+def test_a_purge_succeeds_when_the_queue_cannot_be_used(tmp_path, monkeypatch):
+    steps = []
 
-def test_a_purge_runs_without_a_queue(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(queues, "is_usable", lambda *_: False)
-    with pytest.raises(KeyError), task.held(Layout(tmp_path)):
-        raise KeyError
+    def unavailable(queue):
+        steps.append("queue")
+        raise Unavailable("no broker")
+
+    monkeypatch.setattr(Queue, "exists", unavailable)
+    with task.completing_waiting_tasks(Layout(tmp_path)):
+        steps.append("purge")
+    assert steps == ["purge", "queue"]
