@@ -75,7 +75,9 @@ def positive(text: str) -> float:
 
 
 def build_parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog=PROGRAM, description="The board: a demo of an event-driven system on its own broker.")
+    parser = argparse.ArgumentParser(
+        prog=PROGRAM, description="Runs a message board of Django services on its own Kafka brokers."
+    )
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
     def add(name: str, help_text: str, *, data: bool = True) -> argparse.ArgumentParser:
@@ -101,26 +103,23 @@ def build_parser() -> argparse.ArgumentParser:
         "groups",
         "Show per group, topic and partition: committed offset, log end offset, lag in records and in seconds, member, host.",
     )
-    add("jobs", "Run the periodic jobs now: compare the projections with their origins, and repair what differs.")
-    _add_accounts(add)
-    _add_personal(add)
+    add("jobs", "Run the periodic jobs now: compare the projections with the owning services, and repair what differs.")
+    _add_account_commands(add)
     seed = add("seed", "Add a sample board: 60 people, 400 posts of the last ten days, in Korean and English.")
     seed.add_argument("--small", action="store_true", help="30 posts only")
     load = add("load", "Send mixed reads and writes; print rate, errors and event-to-view delay.")
     load.add_argument("--seconds", type=positive, default=LOAD_SECONDS_DEFAULT, help="how long (default 30)")
     load.add_argument("--rate", type=positive, default=LOAD_RATE_DEFAULT, help="requests per second to aim at (default 50)")
     load.add_argument("--seed", type=int, default=None, help="seed of the random choices")
-    verify = add("verify", "Compare the projections with the origins and the load's ledger; exit status 1 on any difference.")
+    verify = add("verify", "Compare the projections with the owning services and the load's ledger; exit 1 if they differ.")
     verify.add_argument(
         "--timeout",
         type=positive,
         default=VERIFY_TIMEOUT_SECONDS_DEFAULT,
         help="seconds to wait for the groups to reach lag 0 (default 60)",
     )
-    _add_upkeep(add)
-    _complete_drill(
-        add("drill", "Ask the running cluster a question: break it, measure, and restore everything. Without NAME: the list.")
-    )
+    _add_upkeep_commands(add)
+    _add_drill_command(add)
     needs = "" if IN_CHECKOUT else " Needs a checkout."
     add("compose", f"Update the services' part of docker-compose.yml from their pyproject.toml.{needs}", data=False)
     for name, help_text in (
@@ -136,11 +135,7 @@ def build_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _add_accounts(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
-    republish = add("republish", "Repair the log and the projections from the databases, after a store was lost or restored.")
-    republish.add_argument(
-        "--accept-loss", action="store_true", help="go on without a lost database: delete what only the log has"
-    )
+def _add_account_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     token = add("token", "Print a token for the shell; a person without an account gets one without a password.")
     token.add_argument("name", metavar="NAME", help="whose")
     token.add_argument("--staff", action="store_true", help="make them staff, who may delete posts of others")
@@ -160,9 +155,6 @@ def _add_accounts(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     invite.add_argument("--days", type=int, default=7, metavar="N", help="how long it is valid (default 7)")
     invite.add_argument("--note", default="", metavar="TEXT", help="for the list of invitations at /mod/sign-up")
     invite.add_argument("--staff", action="store_true", help="the person becomes staff; works on a closed board too")
-
-
-def _add_personal(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     link = add("reset-link", "Print a link with which somebody chooses a new password; it works once, for 24 hours.")
     link.add_argument("name", metavar="NAME", help="whose")
     delete = add("delete-account", "Delete an account with its posts, comments and likes; this cannot be undone.")
@@ -171,7 +163,11 @@ def _add_personal(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     delete.add_argument("--yes", action="store_true", help="do not ask first in a terminal")
 
 
-def _add_upkeep(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    republish = add("republish", "Repair the log and the projections from the databases, after a store was lost or restored.")
+    republish.add_argument(
+        "--accept-loss", action="store_true", help="go on without a lost database: delete what only the log has"
+    )
     backup = add("backup", "Write the databases, keys and uploads into one ZIP file; people may go on writing.")
     backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
     restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
@@ -181,7 +177,8 @@ def _add_upkeep(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
     purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # the container of that job
 
 
-def _complete_drill(drill: argparse.ArgumentParser) -> None:
+def _add_drill_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    drill = add("drill", "Ask the running cluster a question: break it, measure, and restore everything. Without NAME: the list.")
     drill.add_argument("name", choices=DRILLS, nargs="?", metavar="NAME", help=", ".join(DRILLS))
     drill.add_argument(
         "--replicas", type=int, choices=(1, BROKERS), default=BROKERS, help="of the topic that is used (default 3)"

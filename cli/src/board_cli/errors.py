@@ -2,4 +2,4 @@
 
 
 class CliError(Exception):
-    """A problem that the user can fix; shown as one line, exit status 1."""
+    """A problem that the user can fix. The command prints its message without a traceback, and exits with status 1."""

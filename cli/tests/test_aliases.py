@@ -1,0 +1,32 @@
+"""What earlier releases wrote into systemd units and Compose files still starts the command line under its former name."""
+
+import subprocess
+import sys
+
+import pytest
+from suites import SUITES
+
+pytestmark = pytest.mark.full
+
+
+def run(directory, *arguments, **environment):
+    # `git pull` leaves the former directory behind, with only bytecode in it. It must not hide the package.
+    (directory / "demo/src/demo/__pycache__").mkdir(parents=True, exist_ok=True)
+    command = [sys.executable, "-m", *arguments]
+    done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, timeout=120, check=False)
+    return done.returncode, done.stdout, done.stderr
+
+
+def test_the_former_module_runs_a_command(tmp_path):
+    former, current = (run(tmp_path, name, "groups", "--data", "data") for name in ("demo", "board_cli"))
+    assert former == current
+    assert former[0] == 1 and former[2].startswith("board: no board is running on")
+
+
+def test_the_containers_of_an_older_compose_file_reach_their_program(tmp_path):
+    status, _, errors = run(tmp_path, "demo.securing.containers", "start", BOARD_SECURE="perhaps")
+    assert status == 1 and errors.startswith("board: BOARD_SECURE='perhaps' is not allowed")
+
+
+def test_the_suite_is_chosen_by_its_former_name():
+    assert [suite.path for suite in SUITES if "demo" in suite.words] == ["cli/tests"]
