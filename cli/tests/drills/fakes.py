@@ -1,4 +1,4 @@
-"""A drill that only notes what it is asked to do, and sees looks that are given."""
+"""A drill that only notes what it is asked to do, and sees snapshots that are given."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -17,7 +17,7 @@ from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position
 ALL = (1, 2, 3)
 
 
-def look(
+def snapshot(
     leader: int | None,
     isr: tuple[int, ...] = ALL,
     alive: tuple[int, ...] = ALL,
@@ -41,16 +41,16 @@ def look(
 class FakeView(ClusterView):
     """Looks that are given, one after the other. The last one is what remains, so nobody waits longer for another one."""
 
-    def __init__(self, looks: Sequence[Cluster], tell: Callable[..., None]) -> None:
+    def __init__(self, snapshots: Sequence[Cluster], tell: Callable[..., None]) -> None:
         super().__init__("127.0.0.1:1", tell, TOPIC)
-        self.looks = list(looks)
+        self.snapshots = list(snapshots)
 
     def snapshot(self) -> Cluster:
-        return self.looks.pop(0) if len(self.looks) > 1 else self.looks[0]
+        return self.snapshots.pop(0) if len(self.snapshots) > 1 else self.snapshots[0]
 
     def becomes(self, so: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
         while not so(found := self.tell_changes()):
-            if len(self.looks) == 1 and found is self.looks[0]:
+            if len(self.snapshots) == 1 and found is self.snapshots[0]:
                 return None
         return found
 
@@ -86,14 +86,14 @@ class FakePosting:
 class FakeDrill(Drill):
     """Brokers are never touched; `done` has what would have been done to them."""
 
-    def __init__(self, *looks: Cluster, posting: FakePosting | None = None, data: Path = Path("/data")) -> None:
+    def __init__(self, *snapshots: Cluster, posting: FakePosting | None = None, data: Path = Path("/data")) -> None:
         self.layout = Layout(data)
         self.replicas = 3
         self.told: list[str] = []
         self.done: list[str] = []
         self.pids = {f"broker-{one}": one for one in ALL}
         self.fake_posting = posting or FakePosting()
-        self.view = FakeView(looks, self.tell)
+        self.view = FakeView(snapshots, self.tell)
 
     def tell(self, text: Text, **values: object) -> None:
         self.told.append(text.of("en", **values))

@@ -4,11 +4,11 @@ import pytest
 from board_cli.drills import brokers, playground
 from board_cli.errors import CliError
 
-from .fakes import ALL, FakeDrill, FakePosting, look
+from .fakes import ALL, FakeDrill, FakePosting, snapshot
 
 WITHOUT_1 = (2, 3)
 # Broker 2 leads, its log end is read, and then it has a record more.
-TAKES_OVER = (look(2, WITHOUT_1), look(2, WITHOUT_1), look(2, WITHOUT_1, committed=41))
+TAKES_OVER = (snapshot(2, WITHOUT_1), snapshot(2, WITHOUT_1), snapshot(2, WITHOUT_1, committed=41))
 
 
 @pytest.mark.parametrize(
@@ -20,7 +20,7 @@ TAKES_OVER = (look(2, WITHOUT_1), look(2, WITHOUT_1), look(2, WITHOUT_1, committ
     ],
 )
 def test_leader_dies(posting: FakePosting, answer: int) -> None:
-    drill = FakeDrill(look(1), look(None, WITHOUT_1), *TAKES_OVER, posting=posting)
+    drill = FakeDrill(snapshot(1), snapshot(None, WITHOUT_1), *TAKES_OVER, posting=posting)
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer != brokers.LOSES)
     assert list(outcome.facts.items())[:2] == [("old_leader", 1), ("new_leader", 2)]
@@ -28,7 +28,7 @@ def test_leader_dies(posting: FakePosting, answer: int) -> None:
 
 
 def test_posting_that_hardly_stops_is_not_enough_without_another_leader() -> None:
-    drill = FakeDrill(look(1), look(None, WITHOUT_1))
+    drill = FakeDrill(snapshot(1), snapshot(None, WITHOUT_1))
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (brokers.HARDLY_STOPS, False)
     assert drill.told[-1] == "article-topic-0: no other broker leads it after 15 s"
@@ -37,11 +37,11 @@ def test_posting_that_hardly_stops_is_not_enough_without_another_leader() -> Non
 
 def test_a_new_leader_that_takes_no_record_is_not_enough() -> None:
     for script in (brokers.leader_dies, brokers.busy_and_broken):
-        assert not script(FakeDrill(look(1), look(2, WITHOUT_1))).holds
+        assert not script(FakeDrill(snapshot(1), snapshot(2, WITHOUT_1))).holds
 
 
 def test_no_leader_is_killed_before_there_is_something_to_lose() -> None:
-    drill = FakeDrill(look(1), *TAKES_OVER)
+    drill = FakeDrill(snapshot(1), *TAKES_OVER)
     drill.fake_posting.flows = False
     with pytest.raises(CliError, match="before anything was broken"):
         brokers.leader_dies(drill)
@@ -58,7 +58,7 @@ def test_no_leader_is_killed_before_there_is_something_to_lose() -> None:
     ],
 )
 def test_follower_falls_behind(posting: FakePosting, isr: tuple[int, ...], answer: int | None) -> None:
-    drill = FakeDrill(look(1), look(1, isr), posting=posting)
+    drill = FakeDrill(snapshot(1), snapshot(1, isr), posting=posting)
     outcome = brokers.follower_falls_behind(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.UNTIL_IT_HAS_LEFT)
     assert drill.done == ["suspend 2", "resume"]
@@ -93,30 +93,30 @@ def with_playgrounds(monkeypatch: pytest.MonkeyPatch, posting: FakePosting, taki
     monkeypatch.setattr(playground, "ensure", lambda servers, replicas: "usual")
     monkeypatch.setattr(playground, "ensure_strict", lambda servers: "strict")
     monkeypatch.setattr(brokers, "has_enough_replicas", lambda servers, topic: topic in taking)
-    return FakeDrill(look(1, topics=["strict"]), look(1, (1, 3)), look(1), posting=posting)
+    return FakeDrill(snapshot(1, topics=["strict"]), snapshot(1, (1, 3)), snapshot(1), posting=posting)
 
 
 @pytest.mark.parametrize(
     ("seen", "answer"),
-    [(look(1, controller=None), brokers.CLUSTER_STOPS), (look(1, (1, 2), controller=(2, 8)), brokers.OTHERS_ELECT)],
+    [(snapshot(1, controller=None), brokers.CLUSTER_STOPS), (snapshot(1, (1, 2), controller=(2, 8)), brokers.OTHERS_ELECT)],
 )
 def test_controller_dies(seen: object, answer: int) -> None:
-    drill = FakeDrill(look(1), seen)  # type: ignore[arg-type]
+    drill = FakeDrill(snapshot(1), seen)  # type: ignore[arg-type]
     outcome = brokers.controller_dies(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.OTHERS_ELECT)
     assert drill.done == ["kill 3", "start"]
 
 
 def test_a_new_controller_that_changes_nothing_is_not_enough() -> None:
-    outcome = brokers.controller_dies(FakeDrill(look(1), look(1, controller=(2, 8))))
+    outcome = brokers.controller_dies(FakeDrill(snapshot(1), snapshot(1, controller=(2, 8))))
     assert (outcome.answer, outcome.holds) == (brokers.OTHERS_ELECT, False)
 
 
 def test_the_coordinator_of_a_board_without_posts_dies(monkeypatch: pytest.MonkeyPatch) -> None:
-    drill = FakeDrill(look(1, committed=0))
+    drill = FakeDrill(snapshot(1, committed=0))
 
     def post() -> FakePosting:
-        monkeypatch.setattr(drill.view, "looks", [look(1), look(1, coordinator=3)])
+        monkeypatch.setattr(drill.view, "snapshots", [snapshot(1), snapshot(1, coordinator=3)])
         return drill.fake_posting
 
     monkeypatch.setattr(drill, "posting", post)
@@ -124,7 +124,7 @@ def test_the_coordinator_of_a_board_without_posts_dies(monkeypatch: pytest.Monke
 
 
 def test_controller_dies_and_the_others_restart() -> None:
-    drill = FakeDrill(look(1), look(1, controller=(2, 8)))
+    drill = FakeDrill(snapshot(1), snapshot(1, controller=(2, 8)))
     pids = iter([1, 2, 11, 12])
     drill.pid_of = lambda name: next(pids)  # type: ignore[method-assign]
     outcome = brokers.controller_dies(drill)
@@ -141,7 +141,7 @@ def test_controller_dies_and_the_others_restart() -> None:
     ],
 )
 def test_coordinator_dies(coordinator: int, committed: int, flows: bool, answer: int) -> None:
-    drill = FakeDrill(look(1), look(1, coordinator=coordinator, committed=committed))
+    drill = FakeDrill(snapshot(1), snapshot(1, coordinator=coordinator, committed=committed))
     drill.fake_posting.flows = flows
     outcome = brokers.coordinator_dies(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.TAKEN_OVER)
@@ -157,7 +157,7 @@ def test_coordinator_dies(coordinator: int, committed: int, flows: bool, answer:
     ],
 )
 def test_rolling_restart(posting: FakePosting, answer: int) -> None:
-    drill = FakeDrill(look(1), posting=posting)
+    drill = FakeDrill(snapshot(1), posting=posting)
     outcome = brokers.rolling_restart(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.HARDLY_NOTICED)
     assert drill.done == ["restart 1", "restart 2", "restart 3"]
@@ -170,6 +170,6 @@ def test_the_answer_to_how_many_is_a_number(rate: float, answer: int) -> None:
 
 @pytest.mark.parametrize(("refused", "lost", "holds"), [(0, 0, True), (1, 0, False), (0, 1, False)])
 def test_busy_and_broken_holds_when_nothing_is_refused_or_lost(refused: int, lost: int, holds: bool) -> None:
-    drill = FakeDrill(look(1), *TAKES_OVER, posting=FakePosting(refused=refused, lost=lost))
+    drill = FakeDrill(snapshot(1), *TAKES_OVER, posting=FakePosting(refused=refused, lost=lost))
     assert brokers.busy_and_broken(drill).holds == holds
     assert drill.done == ["kill 1", "start"]

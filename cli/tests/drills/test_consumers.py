@@ -8,7 +8,7 @@ import pytest
 from board_cli.drills import consumers, members
 from board_cli.drills.process_log import ProcessLog
 
-from .fakes import FakeDrill, look, record
+from .fakes import FakeDrill, record, snapshot
 
 FAST = [0.1, 0.2, 0.1, 0.3, 0.1]
 
@@ -38,7 +38,7 @@ def test_where_a_killed_consumer_continues(began: int, answer: int | None) -> No
 @pytest.fixture
 def drill(monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
     """Without people and processes."""
-    drill = FakeDrill(look(1))
+    drill = FakeDrill(snapshot(1))
     for name in ("people", "tail_from", "held", "log_of"):
         monkeypatch.setattr(drill, name, lambda *_: nullcontext())
     return drill

@@ -18,7 +18,7 @@ from board_cli.terminal import Terminal
 from tinykraft_cluster.values import Cluster
 
 from .conftest import Children, became
-from .fakes import FakeView, look
+from .fakes import FakeView, snapshot
 
 
 @pytest.fixture
@@ -100,7 +100,7 @@ def test_a_process_that_does_not_run_is_named(drill: Drill, monkeypatch: pytest.
 
 
 def test_a_partition_without_a_leader_is_named(drill: Drill) -> None:
-    drill.view = FakeView([look(None)], drill.tell)
+    drill.view = FakeView([snapshot(None)], drill.tell)
     with pytest.raises(CliError, match=f"it is not so that {drills.TOPIC}-0 has a leader"):
         drill.leader()
 
@@ -108,8 +108,8 @@ def test_a_partition_without_a_leader_is_named(drill: Drill) -> None:
 @pytest.mark.parametrize(("leader", "controller", "follower"), [(1, 2, 3), (1, 1, 2), (2, 3, 1)])
 def test_a_follower_is_neither_leader_nor_controller(drill: Drill, leader: int, controller: int, follower: int) -> None:
     """Looks that lack one of the two do not count."""
-    unknown = (Cluster(), look(leader, controller=None), look(None, controller=(controller, 1)))
-    drill.view = FakeView([*unknown, look(leader, controller=(controller, 1))], drill.tell)
+    unknown = (Cluster(), snapshot(leader, controller=None), snapshot(None, controller=(controller, 1)))
+    drill.view = FakeView([*unknown, snapshot(leader, controller=(controller, 1))], drill.tell)
     assert drill.follower() == follower
 
 
@@ -122,7 +122,7 @@ def test_a_broker_is_back_when_another_process_is_in_the_isr(drill: Drill, monke
         return ProcessState(name, *(states.pop(0) if len(states) > 1 else states[0]))
 
     monkeypatch.setattr(drill, "process", process)
-    drill.view = FakeView([look(1), look(1), look(1), look(1, (1, 3)), look(2)], drill.tell)
+    drill.view = FakeView([snapshot(1), snapshot(1), snapshot(1), snapshot(1, (1, 3)), snapshot(2)], drill.tell)
     drill.restart(2)
     assert states == [("ready", 2)]
     with pytest.raises(CliError, match="broker-2 has restarted and is in the ISR"):

@@ -10,7 +10,7 @@ from board_cli.drills import migration
 from board_cli.drills.drill import Drill
 from board_cli.errors import CliError
 
-from .fakes import FakeDrill, look
+from .fakes import FakeDrill, snapshot
 
 ORDER = (3, 1, 2)
 
@@ -30,7 +30,7 @@ def drill(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
         (directory / "00.log").write_text("records")
     monkeypatch.setattr(migration, "check", left)
     monkeypatch.setattr(apache_kafka, "installed", lambda: ApacheKafka("java", "/opt/kafka"))
-    return FakeDrill(look(1), data=tmp_path)
+    return FakeDrill(snapshot(1), data=tmp_path)
 
 
 def moved(drill: Drill) -> tuple[int, ...]:
@@ -96,7 +96,7 @@ def test_a_broker_that_does_not_come_back_is_what_it_was(
 
 
 def test_what_stands_in_the_way_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
-    drill = FakeDrill(look(1))
+    drill = FakeDrill(snapshot(1))
     behind = (1, "fix first: node 2 is not running\n")
     answers = iter([behind, (0, "cluster x\norder: 1, 3, 2 (…)\n"), (0, "done: every node is tinykraft\n"), behind])
     monkeypatch.setattr(migration, "CHECK_AGAIN_SECONDS", 0.0)

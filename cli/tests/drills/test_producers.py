@@ -7,7 +7,7 @@ from board_cli.drills import playground, producers
 from board_cli.errors import CliError
 from tinykraft_cluster.snapshots import OFFSETS_TOPIC
 
-from .fakes import FakeDrill, look
+from .fakes import FakeDrill, snapshot
 
 
 @pytest.mark.parametrize(
@@ -45,13 +45,13 @@ def test_what_a_write_waited_for_comes_before_its_answer(seconds: float, answer:
     monkeypatch.setattr(producers, "Writer", Writer)
     monkeypatch.setattr(playground, "ensure", lambda servers, replicas: "playground")
     topics = ("playground", OFFSETS_TOPIC)
-    drill = FakeDrill(look(1, topics=topics), look(1, topics=topics), look(1, (1, 3), topics=topics))
+    drill = FakeDrill(snapshot(1, topics=topics), snapshot(1, topics=topics), snapshot(1, (1, 3), topics=topics))
     assert producers.acks(drill).answer == answer
     assert {"acks=0: does not wait for an answer", "acks=1: answered after 0.000 s"} < set(drill.told)
     told = [one for one in drill.told if "acks=all" in one or "ISR" in one]
     waited = ["broker 2 left the ISR (watched partitions: 2)"] if answer == producers.WITHOUT_FOLLOWERS else []
     assert told == [*waited, f"acks=all: answered after {seconds:.3f} s"]
-    assert not producers.acks(FakeDrill(look(1, topics=topics))).holds, "the follower has never left the ISR"
+    assert not producers.acks(FakeDrill(snapshot(1, topics=topics))).holds, "the follower has never left the ISR"
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ def test_copies_are_looked_for_in_the_files(
     monkeypatch.setattr(producers, "Writer", Writer)
     monkeypatch.setattr(producers, "AT_ONCE_SECONDS", 0.05)
     monkeypatch.setattr(playground, "ensure", lambda servers, replicas: "playground")
-    outcome = producers.three_copies(FakeDrill(look(1), data=tmp_path))
+    outcome = producers.three_copies(FakeDrill(snapshot(1), data=tmp_path))
     assert (outcome.answer, outcome.holds) == (answer, answer == producers.ON_THREE)
     assert outcome.facts == {"copies": len(having), "brokers": ", ".join(map(str, having))}
 

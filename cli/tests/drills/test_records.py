@@ -10,7 +10,7 @@ import pytest
 from board_cli.drills import records
 from board_cli.errors import CliError
 
-from .fakes import FakeDrill, look, record
+from .fakes import FakeDrill, record, snapshot
 
 
 @pytest.mark.parametrize(
@@ -90,7 +90,7 @@ def test_the_order_in_which_likes_were_read_is_a_fact(monkeypatch: pytest.Monkey
     """The people like in turn; the log has the partition of the second post first."""
     people = SimpleNamespace(ids="12345", post=None, board=SimpleNamespace(like=lambda *_, liked: None))
     found = [record(key, value=json.dumps({"data": {"like_count": one}}).encode()) for key in "yx" for one in range(1, 6)]
-    drill = FakeDrill(look(1))
+    drill = FakeDrill(snapshot(1))
     tail = nullcontext(SimpleNamespace(of=lambda keys, count: found))
     for name, value in {"people": people, "tail": tail, "tail_from": tail}.items():
         monkeypatch.setattr(drill, name, lambda *_, value=value: value)

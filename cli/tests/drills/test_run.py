@@ -7,9 +7,9 @@ from board_cli.drills.drill import Drill, Outcome
 from board_cli.errors import CliError
 from confluent_kafka import KafkaError, KafkaException
 
-from .fakes import FakeDrill, look
+from .fakes import FakeDrill, snapshot
 
-BROKEN = look(1, (1, 2))
+BROKEN = snapshot(1, (1, 2))
 
 
 @pytest.fixture(autouse=True)
@@ -17,7 +17,7 @@ def script(monkeypatch: pytest.MonkeyPatch) -> None:
     """It breaks something."""
 
     def break_it(drill: Drill) -> Outcome:
-        assert drill.view.snapshot() == look(1)
+        assert drill.view.snapshot() == snapshot(1)
         drill.tell(run.texts.RATE, rate=1.0)
         return Outcome(1, True)
 
@@ -26,7 +26,7 @@ def script(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_everything_is_waited_for_before_and_after() -> None:
-    drill = FakeDrill(BROKEN, look(1), look(1), BROKEN, look(1))
+    drill = FakeDrill(BROKEN, snapshot(1), snapshot(1), BROKEN, snapshot(1))
     assert run.measure("acks", drill) == Outcome(1, True)
     assert drill.done == ["delete the posts"]
     assert drill.told == [
@@ -40,7 +40,7 @@ def test_everything_is_waited_for_before_and_after() -> None:
 
 def test_what_does_not_come_back_is_an_error() -> None:
     with pytest.raises(CliError, match="it is not so that every replica is in the ISR"):
-        run.measure("acks", FakeDrill(look(1), look(1), BROKEN))
+        run.measure("acks", FakeDrill(snapshot(1), snapshot(1), BROKEN))
 
 
 @pytest.mark.parametrize(
@@ -57,4 +57,4 @@ def test_what_cannot_be_measured_is_an_error(error: Exception, message: str, mon
 
     monkeypatch.setitem(run.SCRIPTS, "acks", fail)
     with pytest.raises(CliError, match=message):
-        run.measure("acks", FakeDrill(look(1)))
+        run.measure("acks", FakeDrill(snapshot(1)))

@@ -40,14 +40,14 @@ def cluster(monkeypatch: pytest.MonkeyPatch, said: list[str]) -> ClusterView:
     def tell(text: Text, **values: object) -> None:
         said.append(text.of("en", **values))
 
-    # Never connected: the looks are given.
+    # Never connected: the snapshots are given.
     return ClusterView("127.0.0.1:1", tell, "article-topic")
 
 
-def show(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, *looks: Cluster) -> None:
-    """These looks, one after the other, and then the last one again and again."""
-    left: Iterator[Cluster] = iter(looks)
-    monkeypatch.setattr(cluster, "snapshot", lambda: next(left, looks[-1]))
+def show(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, *snapshots: Cluster) -> None:
+    """These snapshots, one after the other, and then the last one again and again."""
+    left: Iterator[Cluster] = iter(snapshots)
+    monkeypatch.setattr(cluster, "snapshot", lambda: next(left, snapshots[-1]))
 
 
 def test_differences_alone_are_said(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, said: list[str]) -> None:
@@ -91,8 +91,8 @@ def test_silence_is_said_once_and_then_what_is_different(
 def test_a_new_controller_is_said_after_a_time_without_one(
     cluster: ClusterView, monkeypatch: pytest.MonkeyPatch, said: list[str]
 ) -> None:
-    looks = [replace(seen(ALL, {PARTITION: WHOLE}), quorum=one) for one in (Quorum(1, 4, ()), None, Quorum(3, 5, ()))]
-    show(cluster, monkeypatch, *looks)
+    snapshots = [replace(seen(ALL, {PARTITION: WHOLE}), quorum=one) for one in (Quorum(1, 4, ()), None, Quorum(3, 5, ()))]
+    show(cluster, monkeypatch, *snapshots)
     cluster.tell_changes()
     assert cluster.tell_changes().quorum is None
     cluster.tell_changes()
@@ -100,7 +100,7 @@ def test_a_new_controller_is_said_after_a_time_without_one(
 
 
 @pytest.mark.parametrize(
-    ("look", "in_sync"),
+    ("snapshot", "in_sync"),
     [
         (seen((1, 2, 3), {PARTITION: WHOLE}), True),
         (seen((1, 2, 3), {PARTITION: WHOLE, ("comment-topic", 0): MOVED}), False),
@@ -109,32 +109,32 @@ def test_a_new_controller_is_said_after_a_time_without_one(
         (SILENT, False),
     ],
 )
-def test_in_sync_is_a_leader_and_a_whole_isr_everywhere(look: Cluster, in_sync: bool) -> None:
-    assert look.in_sync is in_sync
+def test_in_sync_is_a_leader_and_a_whole_isr_everywhere(snapshot: Cluster, in_sync: bool) -> None:
+    assert snapshot.in_sync is in_sync
 
 
 def test_watching_ends_when_it_is_so(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
     show(cluster, monkeypatch, SILENT, seen((1,), {PARTITION: MOVED}), seen((1,), {PARTITION: WHOLE}))
-    cluster.watch(lambda look: look.in_sync, 30, "every replica is in the ISR")
+    cluster.watch(lambda snapshot: snapshot.in_sync, 30, "every replica is in the ISR")
 
 
 def test_watching_has_a_bound(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
     show(cluster, monkeypatch, seen((1,), {PARTITION: MOVED}))
     with pytest.raises(CliError, match=r"after 0 s it is not so that every replica is in the ISR; see ./board status"):
-        cluster.watch(lambda look: look.in_sync, 0, "every replica is in the ISR")
+        cluster.watch(lambda snapshot: snapshot.in_sync, 0, "every replica is in the ISR")
 
 
 def looks_at(monkeypatch: pytest.MonkeyPatch, *found: Cluster | None) -> None:
     """What the library sees, the last one again and again; None: no broker answers."""
     left = iter(found)
 
-    async def look(bootstrap_servers: str, *, with_seconds: bool, security: object) -> Cluster:
+    async def snapshot(bootstrap_servers: str, *, with_seconds: bool, security: object) -> Cluster:
         now = next(left, found[-1])
         if now is None:
             raise NoResponse("nobody")
         return now
 
-    monkeypatch.setattr(view, "take_snapshot", look)
+    monkeypatch.setattr(view, "take_snapshot", snapshot)
 
 
 def test_a_look_takes_the_boards_topics_and_the_offsets(cluster: ClusterView, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -189,12 +189,12 @@ def test_what_is_asked_for_is_waited_for(cluster: ClusterView, monkeypatch: pyte
 def test_one_broker_with_old_metadata_does_not_speak_for_all(monkeypatch: pytest.MonkeyPatch) -> None:
     views = {"a:1": seen(ALL, {PARTITION: WHOLE}), "b:1": seen(ALL, {PARTITION: MOVED}), "c:1": None}
 
-    async def look(servers: str, **options: object) -> Cluster:
+    async def snapshot(servers: str, **options: object) -> Cluster:
         if views[servers] is None:
             raise NoResponse("down")
         return views[servers]
 
-    monkeypatch.setattr(view, "take_snapshot", look)
+    monkeypatch.setattr(view, "take_snapshot", snapshot)
     cluster = ClusterView(",".join(views), print, "article-topic")
     assert not cluster.all_say(lambda one: one.in_sync)
     views["b:1"] = views["a:1"]
