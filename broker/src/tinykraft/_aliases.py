@@ -138,7 +138,7 @@ ALIASES = {
     "tinykraft.raft.asking:Questions": "tinykraft.raft.request_manager:RequestManager",
     "tinykraft.raft.asking:needs_persistence": "tinykraft.raft.core:RaftCore._needs_persistence",
     "tinykraft.raft.asking:request": "tinykraft.raft.core:RaftCore._request",
-    "tinykraft.raft.asking:wishes": "tinykraft.raft.core:RaftCore._wishes",
+    "tinykraft.raft.asking:wishes": "tinykraft.raft.core:RaftCore._needed_requests",
     "tinykraft.raft.replica": "tinykraft.raft.core",
     "tinykraft.raft.replica:Replica": "tinykraft.raft.core:RaftCore",
     "tinykraft.server.authorized_operations:AclOperation": "tinykraft_wire.protocol.acls:AclOperation",

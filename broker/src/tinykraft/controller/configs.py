@@ -197,6 +197,7 @@ def _check_names(items: Sequence[AlterableConfig]) -> None:
 
 
 def _check_resource(kind: int, name: str, context: DecisionContext) -> None:
+    """Raise KafkaError unless the resource is an existing topic, a group, a registered broker, or all brokers (no name)."""
     if kind == TOPIC_RESOURCE:
         if not name:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "Default topic resources are not allowed.")
@@ -217,6 +218,7 @@ def _check_resource(kind: int, name: str, context: DecisionContext) -> None:
 
 
 def _setting(kind: int, name: str) -> Setting:
+    """Return a setting's definition. Raises KafkaError if it is unknown, or cannot be changed at run time."""
     try:
         if kind == TOPIC_RESOURCE:
             return find_topic(name)

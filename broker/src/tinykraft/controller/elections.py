@@ -122,6 +122,7 @@ class PartitionChange:
         return NO_LEADER
 
     def _is_valid(self, replica: int) -> bool:
+        """Return whether a replica can be elected cleanly: it is alive, and in the ISR or, if that is empty, in the ELR."""
         eligible = replica in self._isr or (not self._isr and replica in self._elr)
         return eligible and self._acceptable(replica)
 
@@ -131,6 +132,7 @@ class PartitionChange:
         return self._with_elr and not self._elr and not self._isr and len(known) == 1 and self._acceptable(known[0])
 
     def _install(self, made: PartitionChangeRecord, leader: int, *, unclean: bool) -> None:
+        """Put the new leader into the record. One from the ELR, or from an unclean election, becomes the only ISR member."""
         if leader in self._elr:
             self._isr = (leader,)
             self._elr = tuple(replica for replica in self._elr if replica != leader)

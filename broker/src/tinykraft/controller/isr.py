@@ -83,6 +83,7 @@ def _after(image: MetadataImage, topic: TopicImage, index: int, record: Record) 
 
 
 def _refusal(leader_id: int, partition: PartitionImage | None, data: PartitionData, context: DecisionContext) -> ErrorCode:
+    """Return why an ISR change is refused, or NONE. Only the current leader, with current epochs, may make one."""
     if partition is None:
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     if data.leader_epoch > partition.leader_epoch or data.partition_epoch > partition.partition_epoch:
@@ -98,6 +99,7 @@ def _refusal(leader_id: int, partition: PartitionImage | None, data: PartitionDa
 
 
 def _refusal_of_members(partition: PartitionImage, data: PartitionData, context: DecisionContext) -> ErrorCode:
+    """Return why the proposed members are refused, or NONE. A leader that is still recovering must be the only member."""
     members = _members(data)
     ids = [member.broker_id for member in members]
     valid = bool(ids) and len(set(ids)) == len(ids) and all(one in partition.replicas for one in ids)

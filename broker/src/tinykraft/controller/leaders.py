@@ -70,6 +70,7 @@ def refuse_elections(request: ElectLeadersRequest, error: KafkaError) -> ElectLe
 
 
 def _elect(name: str, index: int, election_type: int, context: DecisionContext) -> Record:
+    """Return the record of one requested election. Raises KafkaError if it is not needed or no replica can be elected."""
     topic = context.image.topics.get(name)
     partition = topic.partitions.get(index) if topic is not None else None
     if topic is None or partition is None:

@@ -35,12 +35,12 @@ def place(context: DecisionContext, partitions: int, replication_factor: int) ->
         if number and number % len(unfenced) == 0 and len(unfenced) > 1:
             _shuffle(unfenced, random)
             _shuffle(fenced, random)
-        stripe = _turned(unfenced, start + number) + _turned(fenced, fenced_start + number)
+        stripe = _rotated(unfenced, start + number) + _rotated(fenced, fenced_start + number)
         placed.append(stripe[:replication_factor])
     return placed
 
 
-def _turned(brokers: list[int], by: int) -> list[int]:
+def _rotated(brokers: list[int], by: int) -> list[int]:
     cut = by % len(brokers) if brokers else 0
     return brokers[cut:] + brokers[:cut]
 

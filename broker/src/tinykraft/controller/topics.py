@@ -140,6 +140,7 @@ def _check_name(name: str, context: DecisionContext, flat: Mapping[str, str]) ->
 
 
 def _check_configs(topic: CreatableTopic, context: DecisionContext) -> dict[str, str]:
+    """Return a new topic's settings in their canonical form. Raises KafkaError if they are invalid."""
     overrides: dict[str, str] = {}
     for item in topic.configs:
         if item.value is None:
@@ -169,6 +170,7 @@ def _assignments(topic: CreatableTopic, context: DecisionContext) -> list[list[i
 
 
 def _manual_assignments(topic: CreatableTopic, context: DecisionContext) -> list[list[int]]:
+    """Validate a manual assignment, and return the replicas of each partition in the order of their indexes."""
     if topic.replication_factor != -1:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, "A manual partition assignment was specified, but replication factor was not set to -1."
@@ -241,6 +243,7 @@ def _may_see(name: str, context: DecisionContext, *, quiet: bool = False) -> boo
 
 
 def _find(state: _Wanted, context: DecisionContext) -> TopicImage:
+    """Return the topic to delete. Raises KafkaError if deletion is disabled, or the topic is misnamed, hidden or unknown."""
     if not context.config.value("delete.topic.enable"):
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED, "Topic deletion is disabled.")
     if state.name is not None and state.topic_id != ZERO_UUID:
@@ -289,6 +292,7 @@ def refuse_partitions(request: CreatePartitionsRequest, error: KafkaError) -> Cr
 
 
 def _add_partitions(topic: CreatePartitionsTopic, context: DecisionContext) -> list[Record]:
+    """Return the records that grow a topic to the requested count, with its replication factor, or raise KafkaError."""
     if not context.allows(ALTER_TOPIC, topic.name):
         raise ALTER_TOPIC.denial()
     known = context.image.topics.get(topic.name)

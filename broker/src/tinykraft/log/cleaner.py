@@ -45,7 +45,7 @@ class LogCleaner:
         self._marker_retention_ms = marker_retention_ms
         self._is_under_replicated = is_under_replicated
         self._is_cleaning = False
-        self._rests_until_ms: WeakKeyDictionary[PartitionLog, int] = WeakKeyDictionary()
+        self._retry_at_ms: WeakKeyDictionary[PartitionLog, int] = WeakKeyDictionary()
         # The wall time at which each log's markers expire. A log without an entry has had no round yet, and is due at once.
         self._markers_due_ms: WeakKeyDictionary[PartitionLog, int | None] = WeakKeyDictionary()
 
@@ -81,7 +81,7 @@ class LogCleaner:
         for key, one in self._logs.logs.items():
             if key[0] in self._left_out or (self._only is not None and key[0] not in self._only) or not compacts(one.config):
                 continue
-            if self._rests_until_ms.get(one, 0) > clock.monotonic_ms() or one.is_rebuilding_producers:
+            if self._retry_at_ms.get(one, 0) > clock.monotonic_ms() or one.is_rebuilding_producers:
                 continue
             hastens = self._marker_retention_ms is not None and not self._is_under_replicated(key)
             due_ms = self._markers_due_ms.get(one, 0) if hastens else None
@@ -120,7 +120,7 @@ class LogCleaner:
             self._markers_due_ms[cleaning.log] = self._slices.clock.wall_ms() + self._marker_retention_ms if are_most else None
 
     def _failed(self, one: PartitionLog, error: OSError | KafkaError) -> None:
-        self._rests_until_ms[one] = self._slices.clock.monotonic_ms() + RETRY_MS
+        self._retry_at_ms[one] = self._slices.clock.monotonic_ms() + RETRY_MS
         if isinstance(error, OSError):
             one.fail(error)
         else:

@@ -128,6 +128,7 @@ class Cleaning:
         self._cleaned = None
 
     def _clean(self) -> DiskSteps:
+        """Yield the steps of the round. It begins by noting each producer's last batch, which must stay in the log."""
         log, config = self.log, self.log.config
         newest = NewestOffsets(self._part.start_offset)
         last_offsets: dict[int, int] = {}

@@ -139,7 +139,7 @@ class Durability:
     def flush_soon(self, done: OnDurable, *, urgent: bool = False) -> None:
         """Fsync everything appended so far on the worker thread, then call `done` with None or the error.
 
-        An `urgent` flush gets priority over other logs, and skips the directory's fsync if none of the log's files was renamed.
+        An `urgent` flush gets priority over other logs, and skips the directory's fsync if the log's file names are unchanged.
         """
         self._waiting.append(done)
         if urgent:

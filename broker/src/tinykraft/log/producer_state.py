@@ -252,6 +252,7 @@ class ProducerState:
 
     @staticmethod
     def _check_sequence(header: BatchHeader, entry: ProducerEntry) -> None:
+        """Raise KafkaError unless the batch continues the producer's sequence, or starts a new epoch at 0."""
         sequence = header.base_sequence
         if header.producer_epoch != entry.epoch:
             if sequence == 0 or entry.epoch == NO_PRODUCER_EPOCH:

@@ -82,7 +82,7 @@ class LogReader:
                 end, next_offset = position + header.size, header.next_offset
         if end == position:
             return None
-        self._remember_end(next_offset, segment, end)
+        self._cache_end(next_offset, segment, end)
         self.sliced = range(offset, next_offset)
         if segment.is_suspect(position, end):
             return segment.read_suspect(position, end)
@@ -102,7 +102,7 @@ class LogReader:
                 break
         if not headers:
             raise CorruptBatch(f"{segment.log.path} has no batch at {begin}")
-        self._remember_end(headers[-1].next_offset, segment, begin + size)
+        self._cache_end(headers[-1].next_offset, segment, begin + size)
         return headers
 
     def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
@@ -164,7 +164,7 @@ class LogReader:
         found = segment.position_of(upper_offset)
         return (found[0] if found is not None else segment.size), upper_offset
 
-    def _remember_end(self, offset: int, segment: Segment, position: int) -> None:
+    def _cache_end(self, offset: int, segment: Segment, position: int) -> None:
         self._ends[offset] = segment, position
         if len(self._ends) > ENDS_MAX:
             del self._ends[next(iter(self._ends))]
@@ -195,6 +195,7 @@ def search(segments: Iterable[Segment], timestamp: int, offsets: range) -> Searc
 
 
 def _first_record(batches: list[tuple[BatchHeader, bytes]], timestamp: int, offsets: range) -> Search:
+    """Decode the batches in steps, and return the first record in `offsets` at or after `timestamp`, or None."""
     for header, batch in batches:
         for record, ends_step in (yield from decoded(batch, header)):
             if record.offset >= offsets.stop:

@@ -241,6 +241,7 @@ def _repaired(batch: Buffer, header: BatchHeader, max_timestamp: int) -> tuple[B
 
 
 def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
+    """Return whether validation must decode the records, because the header alone is not enough."""
     if rules.keys_required:
         return True
     if rules.timestamp_type is TimestampType.LOG_APPEND_TIME:

@@ -106,7 +106,7 @@ class RaftCore:
         # For a follower: whether a fetch from the leader has succeeded, whether the leader is known to be gone, the leader's high
         # watermark, and whether the driver is still applying the last response to the log.
         self._fetched = False
-        self._gone = False
+        self._leader_is_gone = False
         self._leader_committed = 0
         self.busy = False
         self.successors: tuple[int, ...] = ()
@@ -114,7 +114,7 @@ class RaftCore:
         # When the current role's timeout (election or fetch) expires.
         self._deadline: int | None = None
         # Peers that the failure detector reported dead. Any message from a peer removes it.
-        self._shut: dict[int, None] = {}
+        self._dead_peers: dict[int, None] = {}
         self._at_once: list[Effect] = []
         self._after_persist: list[Effect] = []
         self._dirty = False
@@ -149,7 +149,7 @@ class RaftCore:
 
     def next_deadline(self) -> int | None:
         """Return the time at which `on_deadline` must next be called, or None if nothing is scheduled."""
-        times = [not_before for peer, kind, not_before in self._wishes() if not self.requests.is_open(peer, kind)]
+        times = [not_before for peer, kind, not_before in self._needed_requests() if not self.requests.is_open(peer, kind)]
         if self._deadline is not None:
             times.append(self._deadline)
         if self.leader is not None:
@@ -174,18 +174,18 @@ class RaftCore:
     def _time_out(self, now: int) -> None:
         """Handle the expiry of the election timeout or the fetch timeout."""
         if self.role is Role.RESIGNED:
-            self._detach(self.epoch + 1, now)
+            self._become_unattached(self.epoch + 1, now)
         elif not self.is_voter:
             # An observer cannot run for election. It forgets the leader and looks for one among the voters.
             self._set_election(ElectionState(self.epoch))
-            self._detach(self.epoch, now)
+            self._become_unattached(self.epoch, now)
         elif self.role is Role.PROSPECTIVE:
             self._lose(now)
         elif self.role is Role.CANDIDATE and not self.tally.granted_by(self.node_id):
             # Its own vote is not durable yet, so no request has gone out. A new epoch would only add another slow write.
             self._deadline = now + self._election_timeout()
         else:
-            self._stand(now)
+            self._become_prospective(now)
 
     def persisted(self, epoch: int, end_offset: int, now: int) -> None:
         """Note that the election state of `epoch` and the log up to `end_offset` are durable."""
@@ -201,9 +201,9 @@ class RaftCore:
     def node_down(self, node_id: int, now: int) -> None:
         """Handle the failure detector's report that a node is dead: stop waiting for it as a leader, or for its vote."""
         if node_id in self.peers:
-            self._shut[node_id] = None
+            self._dead_peers[node_id] = None
             self._leader_gone(node_id, now + self._randomness.randint(0, JITTER_MS))
-            if self.role is Role.CANDIDATE and self.tally.lost(self._shut):
+            if self.role is Role.CANDIDATE and self.tally.lost(self._dead_peers):
                 self._lose(now)
         self._poll(now)
 
@@ -223,9 +223,9 @@ class RaftCore:
         check(self.role, role, voter=self.is_voter)
         self.role = role
         if self.leader is not None:
-            self._dismiss()
+            self._drop_leader_state()
         self._deadline = deadline if self.is_voter or role is Role.FOLLOWER else None
-        self._gone = self._fetched = self.busy = False
+        self._leader_is_gone = self._fetched = self.busy = False
         self.requests.clear()
 
     def _set_election(self, election: ElectionState) -> None:
@@ -258,31 +258,31 @@ class RaftCore:
         if epoch < self.epoch or (epoch == self.epoch and (known == NOBODY or self.leader_id != NOBODY)):
             return
         if known == NOBODY:
-            self._detach(epoch, now)
+            self._become_unattached(epoch, now)
         else:
-            self._follow(known, epoch, now)
+            self._become_follower(known, epoch, now)
 
-    def _detach(self, epoch: int, now: int) -> None:
+    def _become_unattached(self, epoch: int, now: int) -> None:
         """Become unattached in `epoch`, whose leader is not known."""
         if epoch > self.epoch:
             self._set_election(ElectionState(epoch))
         self._become(Role.UNATTACHED, now + self._election_timeout())
 
-    def _follow(self, leader_id: int, epoch: int, now: int) -> None:
+    def _become_follower(self, leader_id: int, epoch: int, now: int) -> None:
         voted_id = self.election.voted_id if epoch == self.epoch else NOBODY
         self._set_election(ElectionState(epoch, voted_id, leader_id))
         self._elections_lost = 0
         self._become(Role.FOLLOWER, now + self.timing.fetch_timeout_ms)
         self._leader_committed = 0
 
-    def _stand(self, now: int, jitter_ms: int = 0) -> None:
+    def _become_prospective(self, now: int, jitter_ms: int = 0) -> None:
         """Become prospective: ask whether a majority would vote for this replica, without raising the epoch (KIP-996)."""
-        gone = self._gone
+        gone = self._leader_is_gone
         self._become(Role.PROSPECTIVE, None)
-        self._gone = gone
-        self._ask_anew(now, jitter_ms)
+        self._leader_is_gone = gone
+        self._restart_pre_vote(now, jitter_ms)
 
-    def _run(self, now: int) -> None:
+    def _become_candidate(self, now: int) -> None:
         """Become a candidate in the next epoch. Its vote for itself counts only once it is durable (`persisted`)."""
         self._set_election(ElectionState(self.epoch + 1, self.node_id))
         if self._log_end == EMPTY_LOG:
@@ -290,7 +290,8 @@ class RaftCore:
         self._become(Role.CANDIDATE, now + self._election_timeout())
         self.tally = Tally(self.voters)
 
-    def _lead(self, now: int) -> None:
+    def _become_leader(self, now: int) -> None:
+        """Become the leader after winning the election, and ask the driver to append the record that opens the epoch."""
         granting = self.tally.granting
         self._set_election(replace(self.election, leader_id=self.node_id))
         self._end_catching_up()
@@ -315,7 +316,7 @@ class RaftCore:
         if error is not ErrorCode.NONE:
             self._reply(token, VoteResponse(error, self.epoch, self.leader_id, False))
             return
-        self._shut.pop(vote.candidate_id, None)
+        self._dead_peers.pop(vote.candidate_id, None)
         candidate = EpochEnd(vote.last_epoch, vote.last_offset)
         self.other_logs.observe(vote.candidate_id, candidate)
         self._observe_leader(vote.epoch, NOBODY, now)
@@ -331,10 +332,11 @@ class RaftCore:
         else:
             self._at_once.append(effect)
             if granted:
-                self._stand_aside(now)
+                self._defer_election(now)
         self._poll(now)
 
     def _vote_error(self, vote: Vote) -> ErrorCode:
+        """Validate a Vote request. NONE does not mean that the vote is granted; `may_grant` decides that."""
         if vote.candidate_id not in self.peers or not self.is_voter:
             return ErrorCode.INCONSISTENT_VOTER_SET
         if vote.epoch < self.epoch:
@@ -382,12 +384,12 @@ class RaftCore:
     @property
     def would_change_leader(self) -> bool:
         """Whether a follower doubts its leader: the leader is known to be gone, or no fetch from it has succeeded yet."""
-        return self._gone or not self._fetched
+        return self._leader_is_gone or not self._fetched
 
-    def _stand_aside(self, now: int) -> None:
+    def _defer_election(self, now: int) -> None:
         """Delay this replica's own election after granting a pre-vote, so that the other replica has time to win."""
         if self.role is Role.PROSPECTIVE:
-            self._ask_anew(now, 0)
+            self._restart_pre_vote(now, 0)
             self.vote_at = now + RANK_MS
         elif self._deadline is not None and self.role is not Role.CANDIDATE:
             self._deadline = max(self._deadline, now + RANK_MS)
@@ -396,9 +398,9 @@ class RaftCore:
         """Handle BeginQuorumEpoch, by which a leader announces itself: follow it."""
         error = self._begin_error(begin)
         if error is ErrorCode.NONE:
-            self._shut.pop(begin.leader_id, None)
+            self._dead_peers.pop(begin.leader_id, None)
             if self.role is Role.PROSPECTIVE and (begin.leader_id, begin.epoch) == (self.leader_id, self.epoch):
-                self._follow(begin.leader_id, begin.epoch, now)
+                self._become_follower(begin.leader_id, begin.epoch, now)
             self._observe_leader(begin.epoch, begin.leader_id, now)
         self._reply(token, self._epoch_response(error))
         self._poll(now)
@@ -426,7 +428,7 @@ class RaftCore:
 
     # A prospective replica or a candidate: collecting votes.
 
-    def _ask_anew(self, now: int, jitter_ms: int) -> None:
+    def _restart_pre_vote(self, now: int, jitter_ms: int) -> None:
         """Begin a new round of pre-votes after a random delay of up to `jitter_ms`. A sole voter wins it at once."""
         self._deadline = now + self._election_timeout()
         self.vote_at = now + (self._randomness.randint(0, jitter_ms) if jitter_ms else 0)
@@ -436,24 +438,25 @@ class RaftCore:
         is_unsure = self.election.catching_up and self.epoch > 0 and bool(self.other_logs.unknown)
         self.tally.record(self.node_id, granted=not is_unsure and self._is_up_to_date(self._log_end))
         if self.tally.won:
-            self._run(now)
+            self._become_candidate(now)
 
     def _on_vote_response(self, peer: int, response: VoteResponse, now: int) -> None:
         if self.role is Role.PROSPECTIVE and (response.leader_id, response.epoch) == (peer, self.epoch):
             # The peer itself says that it still leads, so it is alive. Count that as a fetch, since a real one may be parked.
-            self._follow(peer, self.epoch, now)
+            self._become_follower(peer, self.epoch, now)
             self._fetched = True
             return
         self._record_vote(peer, granted=response.granted and response.error is ErrorCode.NONE, now=now)
 
     def _record_vote(self, voter: int, *, granted: bool, now: int) -> None:
+        """Count a response. A majority makes a prospective replica a candidate, and a candidate the leader."""
         self.tally.record(voter, granted=granted)
         if self.tally.won:
             if self.role is Role.PROSPECTIVE:
-                self._run(now)
+                self._become_candidate(now)
             else:
-                self._lead(now)
-        elif self.tally.lost(self._shut if self.role is Role.CANDIDATE else ()):
+                self._become_leader(now)
+        elif self.tally.lost(self._dead_peers if self.role is Role.CANDIDATE else ()):
             self._lose(now)
 
     def _lose(self, now: int) -> None:
@@ -462,13 +465,13 @@ class RaftCore:
             # Randomised exponential backoff separates candidates that keep splitting the vote.
             self._elections_lost += 1
             longest_ms = JITTER_MS << min(self._elections_lost - 1, DOUBLINGS_MAX)
-            self._stand(now, min(longest_ms, self.timing.election_backoff_max_ms))
-        elif self._gone:
-            self._ask_anew(now, JITTER_MS)
+            self._become_prospective(now, min(longest_ms, self.timing.election_backoff_max_ms))
+        elif self._leader_is_gone:
+            self._restart_pre_vote(now, JITTER_MS)
         elif self.leader_id == NOBODY:
             self._become(Role.UNATTACHED, now + self._election_timeout())
         else:
-            self._follow(self.leader_id, self.epoch, now)
+            self._become_follower(self.leader_id, self.epoch, now)
 
     # The leader: serving fetches, and committing.
 
@@ -485,7 +488,7 @@ class RaftCore:
             error = error if error is not ErrorCode.NONE else ErrorCode.NOT_LEADER_OR_FOLLOWER
             self._reply(token, FetchResponse(error, self.epoch, self.leader_id))
             return
-        self._shut.pop(fetch.replica_id, None)
+        self._dead_peers.pop(fetch.replica_id, None)
         leader.heard_of(fetch.replica_id, now)
         if fetch.offset == 0:
             leader.forget_log_of(fetch.replica_id)
@@ -528,6 +531,7 @@ class RaftCore:
         self._respond_to_parked(now)
 
     def _respond_to_parked(self, now: int) -> None:
+        """Complete the parked fetches that have new records or a higher high watermark to get, or whose wait has expired."""
         leader = self.leader
         if leader is None:
             return
@@ -557,7 +561,7 @@ class RaftCore:
         fetched_ms = self.leader.majority_fetched_ms() if self.leader is not None else None
         return None if fetched_ms is None else fetched_ms + self.timing.check_quorum_ms
 
-    def _dismiss(self) -> None:
+    def _drop_leader_state(self) -> None:
         """Drop the leader's state, and fail the parked fetches with NOT_LEADER_OR_FOLLOWER."""
         assert self.leader is not None
         tokens, self.leader = list(self.leader.parked), None
@@ -579,7 +583,7 @@ class RaftCore:
                 # The leader denies leading its own epoch, so it has resigned or restarted.
                 self._leader_gone(peer, now + self._randomness.randint(0, JITTER_MS))
             return None
-        self._fetched, self._gone = True, False
+        self._fetched, self._leader_is_gone = True, False
         if self._deadline is not None:
             self._deadline = now + self.timing.fetch_timeout_ms
         self.busy = True
@@ -619,7 +623,7 @@ class RaftCore:
     def _leader_gone(self, node_id: int, stand_at: int) -> None:
         """If `node_id` is our leader, note that it resigned, restarted or died, and shorten the fetch timeout to `stand_at`."""
         if node_id == self.leader_id and self.role in (Role.FOLLOWER, Role.PROSPECTIVE):
-            self._gone = True
+            self._leader_is_gone = True
             if self.role is Role.FOLLOWER and self._deadline is not None:
                 self._deadline = min(self._deadline, stand_at)
 
@@ -627,14 +631,14 @@ class RaftCore:
 
     def _poll(self, now: int) -> None:
         """Send each request that the role needs, unless it is already in flight or its backoff has not passed."""
-        for peer, kind, not_before in self._wishes():
+        for peer, kind, not_before in self._needed_requests():
             if not_before <= now and not self.requests.is_open(peer, kind):
                 request = self._request(kind)
                 self.requests.put(peer, request)
                 effects = self._after_persist if self._needs_persistence(kind) else self._at_once
                 effects.append(Send(peer, request))
 
-    def _wishes(self) -> list[tuple[int, Kind, int]]:
+    def _needed_requests(self) -> list[tuple[int, Kind, int]]:
         """Return the requests that the current role needs, as (peer, request type, earliest time to send)."""
         pause = self.requests.not_before
         if self.role is Role.PROSPECTIVE:
@@ -690,7 +694,7 @@ class RaftCore:
                     f"node {peer} names node {answer.leader_id} as the leader of quorum epoch {answer.epoch}, "
                     f"which node {self._known_leader[1]} has led"
                 )
-            self._shut.pop(peer, None)
+            self._dead_peers.pop(peer, None)
             self._observe_leader(answer.epoch, answer.leader_id, now)
         # If the request was sent in an earlier role or epoch, only the epoch and leader of its response count.
         if self.requests.close(peer, request, answered=answer is not None):
@@ -702,6 +706,7 @@ class RaftCore:
         return change
 
     def _on_no_response(self, peer: int, request: Request, now: int) -> None:
+        """Back off after a failed request. A replica that is looking for the leader moves on to the next voter."""
         first_ms = self.timing.retry_backoff_ms
         if isinstance(request, Fetch):
             self.requests.pause(peer, now + first_ms)
@@ -711,6 +716,7 @@ class RaftCore:
             self.requests.back_off(peer, now, first_ms, longest_ms)
 
     def _on_response(self, peer: int, request: Request, response: AnyResponse, now: int) -> LogChange | None:
+        """Handle the response to a request of the current role. After BeginEpoch or EndEpoch, wait before repeating it."""
         if isinstance(response, FetchResponse):
             return self._on_fetch_response(peer, response, now)
         if isinstance(response, VoteResponse):

@@ -307,6 +307,7 @@ class RaftDriver(Requests):
                 self._misfits.withholds_vote(self.core.other_logs.unknown, self.now)
 
     def _drain(self) -> None:
+        """Perform the core's immediate effects, and hold those that must wait for the next write to disk."""
         while not (ready := self.core.take_ready()).empty:
             if ready.election is not None:
                 self._unsaved = ready.election
@@ -367,6 +368,7 @@ class RaftDriver(Requests):
         self._on_fatal(reason)
 
     def _set_timer(self) -> None:
+        """Keep one timer at the earliest deadline of the core and of snapshotting."""
         deadlines = [at for at in (self.core.next_deadline(), self._snapshotting.next_deadline()) if at is not None]
         due = min(deadlines, default=None)
         if self._timer is not None:
@@ -492,11 +494,13 @@ class RaftDriver(Requests):
             self._ask(peer, request, lambda response: self._on_response(peer, request, response, sent_ms))
 
     def _ask(self, peer: int, request: Request, then: Callable[[AnyResponse | None], None]) -> None:
+        """Send a request and pass its response, or None, to `then`. A response that contradicts our history stops the node."""
+
         def done(outcome: Outcome) -> None:
             if self._stopped:
                 return
             try:
-                then(self._respond_in(peer, outcome))
+                then(self._parse_response(peer, outcome))
             except RaftError as error:
                 self._leave_quorum(f"{error}. {ADVICE}")
             except UnsupportedQuorum as error:
@@ -504,7 +508,8 @@ class RaftDriver(Requests):
 
         self.peers.ask(peer, self.wire.request(peer, request), self.settings.request_timeout_ms, done)
 
-    def _respond_in(self, peer: int, outcome: Outcome) -> AnyResponse | None:
+    def _parse_response(self, peer: int, outcome: Outcome) -> AnyResponse | None:
+        """Convert a peer's response for the core. Return None if the request failed or the peer is misconfigured."""
         if isinstance(outcome, RequestFailed):
             return None
         try:

@@ -30,6 +30,7 @@ class Progress:
         return self.last_fetch_ms != UNKNOWN
 
     def observe(self, offset: int, leader_end_offset: int, now: int) -> None:
+        """Record a fetch from `offset`, at a time when the leader's log ended at `leader_end_offset`."""
         if offset >= leader_end_offset:
             self.last_caught_up_ms = now
         elif self.leader_end_offset != UNKNOWN and offset >= self.leader_end_offset:

@@ -31,7 +31,7 @@ class Misfits:
         self._refusals: dict[int, ErrorCode] = {}
         # Since when a peer wrongly names this node as the leader, and whether that was logged.
         self._taken_since_ms: int | None = None
-        self._said = False
+        self._duplicate_logged = False
         # Since when this node has withheld its vote, and the voters that the last warning named.
         self._withheld_since_ms: int | None = None
         self._awaited: Sequence[int] = ()
@@ -61,12 +61,12 @@ class Misfits:
     def told_of_leader(self, peer: int, leader_id: int, *, leads: bool, now_ms: int) -> None:
         """Detect a duplicate `node.id`: peers keep naming this node as the leader though it neither `leads` nor just resigned."""
         if leads or leader_id != self._node_id:
-            self._taken_since_ms, self._said = None, False
+            self._taken_since_ms, self._duplicate_logged = None, False
             return
         if self._taken_since_ms is None:
             self._taken_since_ms = now_ms
-        elif not self._said and now_ms - self._taken_since_ms >= TAKEN_FOR_LEADER_MS:
-            self._said = True
+        elif not self._duplicate_logged and now_ms - self._taken_since_ms >= TAKEN_FOR_LEADER_MS:
+            self._duplicate_logged = True
             log.error(
                 "node %d at %s:%d follows another node with node.id=%d, which is also the id of this node; give this one an id "
                 "of its own",

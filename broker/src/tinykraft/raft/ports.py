@@ -42,8 +42,10 @@ class Timing:
 
     @property
     def check_quorum_ms(self) -> int:
+        """How long a leader may go without fetches from a majority before it resigns."""
         return self.fetch_timeout_ms * 3 // 2
 
     @property
     def begin_epoch_ms(self) -> int:
+        """How long a voter may go without fetching before the leader sends it BeginEpoch again."""
         return self.fetch_timeout_ms // 2

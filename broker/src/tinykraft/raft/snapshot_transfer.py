@@ -119,6 +119,7 @@ class Download:
         self._peers.ask(self._load.leader_id, request, self._timeout_ms, lambda outcome: self._on_response(file, outcome))
 
     def _on_response(self, file: File, outcome: Outcome) -> None:
+        """Append a chunk to the file, then request the next one or finish. A download that is no longer wanted is dropped."""
         if not self._is_wanted():
             self._log.snapshots.abandon(self._load.snapshot, file)
             return

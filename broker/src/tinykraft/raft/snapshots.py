@@ -126,6 +126,7 @@ def read_batches(storage: Storage, path: str) -> Iterator[memoryview]:
 
 
 def _batches(file: File) -> Iterator[memoryview]:
+    """Yield the file's batches through a read window, which is refilled whenever the next batch does not fit into it."""
     position, window = 0, memoryview(b"")
     while position + len(window) < file.size or window:
         size = peek_size(window)

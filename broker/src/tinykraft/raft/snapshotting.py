@@ -87,6 +87,7 @@ class Snapshotting:
     def _write(
         self, snapshot: EpochEnd, file: File, writer: SnapshotWriter, batches: Iterator[Sequence[bytes]]
     ) -> Iterator[None]:
+        """Write one batch in each step, then the footer, and have the file made durable."""
         try:
             for values in batches:
                 if self._stopped:

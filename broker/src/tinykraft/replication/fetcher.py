@@ -87,7 +87,7 @@ class ReplicaFetcher:
         self._own_epoch = own_epoch
         self._partitions: dict[Key, Partition] = {}
         # The partitions that are backing off after an error, and until when.
-        self._resting: dict[Key, int] = {}
+        self._paused_until: dict[Key, int] = {}
         # The next backoff of each partition whose backoff is exponential.
         self._skew_ms: dict[Key, int] = {}
         # The partitions that wait for an fsync, and the timer that limits how long the next fetch waits for them.
@@ -101,8 +101,8 @@ class ReplicaFetcher:
         self._changed: dict[Key, None] = {}
         self._dropped: dict[Key, None] = {}
         self._session_id, self._session_epoch = NO_SESSION, INITIAL_EPOCH
-        self._told: dict[Key, FetchPosition] = {}
-        self._under_way = False
+        self._sent_positions: dict[Key, FetchPosition] = {}
+        self._in_flight = False
         self._timer: Timer | None = None
         self._closed = False
 
@@ -124,7 +124,7 @@ class ReplicaFetcher:
         key = (partition.topic_id, partition.index)
         if self._partitions.get(key) is partition:
             del self._partitions[key]
-            self._resting.pop(key, None)
+            self._paused_until.pop(key, None)
             self._skew_ms.pop(key, None)
             self._flushing.discard(key)
             self._drop(key)
@@ -141,21 +141,21 @@ class ReplicaFetcher:
                 self._send()
 
     def _leave_out_unflushed(self, keys: Iterable[Key]) -> None:
-        for key in [key for key in keys if key not in self._resting and self._partitions[key].is_flush_due]:
+        for key in [key for key in keys if key not in self._paused_until and self._partitions[key].is_flush_due]:
             self._flushing.add(key)
             self._drop(key)
 
-    def _rest_while_rebuilding(self, keys: Iterable[Key]) -> None:
+    def _pause_while_rebuilding(self, keys: Iterable[Key]) -> None:
         """Back off partitions that are rebuilding their producer state: they cannot append, and must not join the ISR."""
         for key in list(keys):
             partition = self._partitions[key]
-            if partition.log.is_rebuilding_producers and key not in self._resting and key not in self._flushing:
-                self._rest(key, partition, "its producer state is being rebuilt", self._doubled_backoff_ms(key))
+            if partition.log.is_rebuilding_producers and key not in self._paused_until and key not in self._flushing:
+                self._pause(key, partition, "its producer state is being rebuilt", self._doubled_backoff_ms(key))
 
     def _drop(self, key: Key) -> None:
         """Leave a partition out of the requests for now, and have the leader's session forget it."""
         self._changed.pop(key, None)
-        if key in self._told:
+        if key in self._sent_positions:
             self._dropped[key] = None
 
     def close(self) -> None:
@@ -168,7 +168,7 @@ class ReplicaFetcher:
     # Requests.
 
     def _schedule(self, delay_ms: int = 0) -> None:
-        if self._timer is None and not self._under_way and not self._closed:
+        if self._timer is None and not self._in_flight and not self._closed:
             self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._send)
 
     def _send(self) -> None:
@@ -177,33 +177,33 @@ class ReplicaFetcher:
             if timer is not None:
                 timer.cancel()
         self._timer = self._hold = None
-        if self._closed or self._under_way:
+        if self._closed or self._in_flight:
             return
-        if self._resting:
-            self._wake_rested()
+        if self._paused_until:
+            self._resume_paused()
         due = self._partitions if self._session_id == NO_SESSION else self._changed
-        self._rest_while_rebuilding(due)
+        self._pause_while_rebuilding(due)
         self._leave_out_unflushed(due)
-        if len(self._resting) + len(self._flushing) == len(self._partitions):
-            if self._resting:
-                rest_ms = max(1, min(self._resting.values()) - self._clock.monotonic_ms())
+        if len(self._paused_until) + len(self._flushing) == len(self._partitions):
+            if self._paused_until:
+                rest_ms = max(1, min(self._paused_until.values()) - self._clock.monotonic_ms())
                 self._schedule(min(rest_ms, FLUSH_WAIT_MS) if self._flushing else rest_ms)
             return
-        self._under_way = True
+        self._in_flight = True
         timeout_ms = self._limits.max_wait_ms + REQUEST_SLACK_MS
         self._connection.submit(self._request(), timeout_ms, self._on_response, version_max=VERSION)
 
-    def _wake_rested(self) -> None:
+    def _resume_paused(self) -> None:
         now = self._clock.monotonic_ms()
-        for key in [key for key, until in self._resting.items() if until <= now]:
-            del self._resting[key]
+        for key in [key for key, until in self._paused_until.items() if until <= now]:
+            del self._paused_until[key]
             self._changed[key] = None
 
     def _request(self) -> FetchRequest:
         """Build the next Fetch. Without a session it lists all partitions; in a session, only the changed and forgotten ones."""
         if self._session_id == NO_SESSION:
-            self._told, self._dropped = {}, {}
-            self._changed = {key: None for key in self._partitions if key not in self._resting and key not in self._flushing}
+            self._sent_positions, self._dropped = {}, {}
+            self._changed = {key: None for key in self._partitions if key not in self._paused_until and key not in self._flushing}
         changed, self._changed = self._changed, {}
         dropped, self._dropped = self._dropped, {}
         topics: dict[UUID, FetchTopic] = {}
@@ -211,8 +211,8 @@ class ReplicaFetcher:
             dropped.pop(key, None)
             one = self._partitions[key]
             asked = (one.log.log_end_offset, one.log.epochs.latest, one.log.log_start_offset, one.leader_epoch)
-            if self._told.get(key) != asked:
-                self._told[key] = asked
+            if self._sent_positions.get(key) != asked:
+                self._sent_positions[key] = asked
                 offset, last_epoch, start, leader_epoch = asked
                 data = FetchPartition(
                     partition=key[1],
@@ -225,7 +225,7 @@ class ReplicaFetcher:
                 topics.setdefault(key[0], FetchTopic(topic_id=key[0])).partitions.append(data)
         forgotten: dict[UUID, ForgottenTopic] = {}
         for key in dropped:
-            del self._told[key]
+            del self._sent_positions[key]
             forgotten.setdefault(key[0], ForgottenTopic(topic_id=key[0])).partitions.append(key[1])
         wait_ms = self.wait_ms(self._limits.max_wait_ms)
         return FetchRequest(
@@ -243,7 +243,7 @@ class ReplicaFetcher:
 
     def _on_response(self, outcome: Outcome) -> None:
         """Apply a Fetch response and send the next request. A failure ends the session, so the next one is a full fetch."""
-        self._under_way = False
+        self._in_flight = False
         if self._closed:
             return
         if isinstance(outcome, RequestFailed):
@@ -256,7 +256,7 @@ class ReplicaFetcher:
             lost_track = outcome.error_code in (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.INVALID_FETCH_SESSION_EPOCH)
             self._schedule(0 if lost_track else self._limits.backoff_ms)
             return
-        self._go_on_in(outcome.session_id)
+        self._advance_session(outcome.session_id)
         to_flush = busy = False
         for topic in outcome.responses:
             for data in topic.partitions:
@@ -274,7 +274,7 @@ class ReplicaFetcher:
     def _lose_session(self) -> None:
         self._session_id, self._session_epoch = NO_SESSION, INITIAL_EPOCH
 
-    def _go_on_in(self, session_id: int) -> None:
+    def _advance_session(self, session_id: int) -> None:
         """Adopt the session that the leader's response names, and advance its epoch."""
         if session_id == NO_SESSION:
             self._lose_session()
@@ -286,8 +286,8 @@ class ReplicaFetcher:
     def _take(self, topic_id: UUID, data: PartitionData) -> None:
         """Apply one partition's part of a response: back off after an error, truncate if the log diverged, or else append."""
         key = (topic_id, data.partition_index)
-        partition, request = self._partitions.get(key), self._told.get(key)
-        if partition is None or request is None or key in self._resting or key in self._flushing:
+        partition, request = self._partitions.get(key), self._sent_positions.get(key)
+        if partition is None or request is None or key in self._paused_until or key in self._flushing:
             return
         self._changed[key] = None
         offset, _, _, epoch = request
@@ -299,7 +299,7 @@ class ReplicaFetcher:
             if code is ErrorCode.OFFSET_OUT_OF_RANGE:
                 self._out_of_range(partition, data)
             elif code is not ErrorCode.NONE:
-                self._rest(key, partition, code.name, self._backoff_ms(key, code))
+                self._pause(key, partition, code.name, self._backoff_ms(key, code))
             elif data.diverging_epoch.epoch >= 0:
                 end = DivergingEpoch(data.diverging_epoch.epoch, data.diverging_epoch.end_offset)
                 partition.truncate(end)
@@ -317,7 +317,7 @@ class ReplicaFetcher:
                 self._skew_ms.pop(key, None)
                 partition.take_from_leader(data.records or b"", data.high_watermark, data.log_start_offset)  # type: ignore[arg-type]
         except KafkaError as error:
-            self._rest(key, partition, f"{error.code.name}: {error.message}")
+            self._pause(key, partition, f"{error.code.name}: {error.message}")
         self.on_fetched(partition)
 
     def _backoff_ms(self, key: Key, code: ErrorCode) -> int:
@@ -330,12 +330,12 @@ class ReplicaFetcher:
         self._skew_ms[key] = rest_ms * 2
         return rest_ms
 
-    def _rest(self, key: Key, partition: Partition, why: str, rest_ms: int | None = None) -> None:
+    def _pause(self, key: Key, partition: Partition, why: str, rest_ms: int | None = None) -> None:
         """Leave a partition out of the requests for `rest_ms`, by default the configured backoff."""
         if key not in self._partitions:
             return  # It was taken offline.
         log.debug("%s pauses fetching from its leader %d: %s", partition, self.leader_id, why)
-        self._resting[key] = self._clock.monotonic_ms() + (self._limits.backoff_ms if rest_ms is None else rest_ms)
+        self._paused_until[key] = self._clock.monotonic_ms() + (self._limits.backoff_ms if rest_ms is None else rest_ms)
         self._drop(key)
 
     def _out_of_range(self, partition: Partition, data: PartitionData) -> None:
@@ -352,4 +352,4 @@ class ReplicaFetcher:
                 self.leader_id,
             )
         else:
-            self._rest((partition.topic_id, partition.index), partition, "OFFSET_OUT_OF_RANGE")
+            self._pause((partition.topic_id, partition.index), partition, "OFFSET_OUT_OF_RANGE")

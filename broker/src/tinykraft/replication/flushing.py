@@ -25,7 +25,7 @@ class Flusher:
     def __init__(self, clock: Clock, on_flushed: Callable[[Partition], None]) -> None:
         self._clock = clock
         self._on_flushed = on_flushed
-        self._under_way: set[Partition] = set()
+        self._in_flight: set[Partition] = set()
         # The monotonic time at which flush.ms expires for each partition's oldest record that is not fsynced.
         self._due_ms: dict[Partition, int] = {}
 
@@ -48,9 +48,9 @@ class Flusher:
                 self._flush(partition, lambda: None)
 
     def _flush_soon(self, partition: Partition) -> None:
-        if partition not in self._under_way:
-            self._under_way.add(partition)
-            self._clock.call_soon(lambda: self._flush(partition, lambda: self._under_way.discard(partition)))
+        if partition not in self._in_flight:
+            self._in_flight.add(partition)
+            self._clock.call_soon(lambda: self._flush(partition, lambda: self._in_flight.discard(partition)))
 
     def _flush(self, partition: Partition, ended: Callable[[], None]) -> None:
         """Fsync the partition, retrying after errors. `ended` is called when it has succeeded or the log is closed."""

@@ -89,6 +89,7 @@ class IsrUpdates:
             self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._send)
 
     def _send(self) -> None:
+        """Send one AlterPartition request with all queued proposals that are still pending."""
         self._scheduled = False
         wanted, self._wanted = self._wanted, {}
         topics: dict[UUID, TopicData] = {}
@@ -119,6 +120,7 @@ class IsrUpdates:
         return BrokerState(broker_id=replica, broker_epoch=follower.broker_epoch if follower is not None else NO_BROKER_EPOCH)
 
     def _on_response(self, response: AlterPartitionResponse) -> None:
+        """Apply the controller's decisions, and queue undecided proposals again. Those of an earlier leader epoch are ignored."""
         sent, self._sent = self._sent, {}
         responses = {(topic.topic_id, one.partition_index): one for topic in response.topics for one in topic.partitions}
         failed = response.error_code != ErrorCode.NONE

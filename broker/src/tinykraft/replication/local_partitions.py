@@ -85,6 +85,7 @@ class LocalPartitions:
         self._logs.set_strays_aside(assigned)
 
     def _follow(self, before: MetadataImage, after: MetadataImage) -> None:
+        """Delete the partitions of removed topics, update those of changed topics, and reassign the fetchers."""
         self.image = after
         dynamic = dynamic_broker_settings(after, self._config.node_id)
         for name, topic in before.topics.items():
@@ -111,6 +112,7 @@ class LocalPartitions:
                 self._update_partition(topic, index, config)
 
     def _update_partition(self, topic: TopicImage, index: int, config: TopicConfig) -> None:
+        """Open a partition if necessary, then apply its settings and its role."""
         state = topic.partitions[index]
         partition = self.partitions.get((topic.name, index))
         if partition is None:

@@ -77,6 +77,7 @@ class Purgatory:
         woken[partition] = None
 
     def _wake_all(self) -> None:
+        """Wake each follower session and each consumer fetch once, even if several of its partitions have changed."""
         consumers, self._woken_consumers = self._woken_consumers, {}
         followers, self._woken_followers = self._woken_followers, {}
         for session in {session: None for partition in followers for session in partition.sessions.values()}:

@@ -215,7 +215,7 @@ class SharePartition:
     def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], now_ms: int) -> bool:
         """Apply a member's acknowledgements. Return True if the response must wait until the write `next_write` is stored.
 
-        It returns False if there are only renewals, which are not stored, or only finished offsets. The batches must be in order,
+        It returns False if there are only renewals (not stored) or offsets before the window. The batches must be in order,
         each with one type or one per offset. Raises KafkaError, with nothing changed, if any part is refused.
         """
         ranges = [one for batch in batches for one in self._ranges(batch)]
