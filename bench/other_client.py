@@ -16,7 +16,7 @@ Address = tuple[str, int]
 
 
 class OtherClient:
-    """See the module. `figures` gets a row for each `beside` block."""
+    """A client process that measures how long a broker keeps it waiting. `figures` gets a row for each `beside` block."""
 
     def __init__(self) -> None:
         self.figures: Figures = {}

@@ -61,7 +61,10 @@ class _Asked(NamedTuple):
 
 
 class Peers:
-    """See the module. `run_locally(request, on_done)` hands a request to this node's handler."""
+    """Sends requests to other brokers, addressed by node id.
+
+    `run_locally(request, on_done)` hands a request to this node's handler.
+    """
 
     def __init__(
         self,

@@ -63,7 +63,7 @@ def names(text: str) -> list[str]:
 
 
 class GroupStage:
-    """See the module."""
+    """Runs the commands of group scenarios against one coordinator on a virtual clock."""
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()

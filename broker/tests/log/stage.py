@@ -25,7 +25,7 @@ def short(name: str) -> str:
 
 
 class LogStage:
-    """See the module."""
+    """Runs the commands of log scenarios against one partition on a simulated disk."""
 
     def __init__(self) -> None:
         self.disk = Disk()

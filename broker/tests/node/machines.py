@@ -81,7 +81,10 @@ class Machine:
 
 
 class Machines:
-    """See the module. Settings are those of all brokers; dots in their names are written as underscores."""
+    """Three simulated brokers that a test can kill and start again.
+
+    Settings are those of all brokers; dots in their names are written as underscores.
+    """
 
     def __init__(self, seed: int = 1, **settings: str) -> None:
         self.time = SimulatedClock()

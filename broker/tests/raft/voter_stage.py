@@ -9,7 +9,7 @@ from .quorum import Voter
 
 
 class VoterStage:
-    """See the module."""
+    """Runs the commands of scenarios against a quorum of one voter and its disk."""
 
     def __init__(self) -> None:
         self.voter = Voter()

@@ -174,7 +174,10 @@ class Replica:
 
 
 class Cluster:
-    """See the module. `max_wait_ms`: how long leaders hold a follower's fetch."""
+    """Brokers with real logs and handlers, whose fetches and ISR changes the test delivers.
+
+    `max_wait_ms`: how long leaders hold a follower's fetch.
+    """
 
     def __init__(self, node_ids: Iterable[int] = (1, 2, 3), *, max_wait_ms: int = 0, **settings: str) -> None:
         self.clock = SimulatedClock()

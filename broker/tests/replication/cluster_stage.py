@@ -29,7 +29,7 @@ def listed(values: object) -> str:
 
 
 class ClusterStage:
-    """See the module."""
+    """Runs the commands of replication scenarios against three brokers."""
 
     def __init__(self) -> None:
         self.cluster = Cluster(min_insync_replicas="2", replica_lag_time_max_ms="10000", replica_fetch_backoff_ms="1000")

@@ -21,7 +21,7 @@ def numbers(text: str) -> list[int]:
 
 
 class ReplicationStage:
-    """See the module."""
+    """Runs the commands of replication scenarios against the partitions of one node."""
 
     def __init__(self) -> None:
         self.node = Node()

@@ -4,7 +4,7 @@ import asyncio
 
 
 class End(asyncio.BufferedProtocol):
-    """See the module."""
+    """One end of a simulated connection, which records what arrives."""
 
     def __init__(self) -> None:
         self.received = bytearray()

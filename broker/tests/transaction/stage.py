@@ -56,7 +56,7 @@ class Sent(NamedTuple):
 
 
 class Stage:
-    """See the module. Requests return the list that gets their answer."""
+    """One transaction coordinator on a virtual clock, with its log in memory. Requests return the list that gets their answer."""
 
     def __init__(self, level: int = 2, **settings: str) -> None:
         self.clock = SimulatedClock()

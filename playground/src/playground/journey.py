@@ -32,7 +32,10 @@ class Topic(NamedTuple):
 
 
 class Journey(CheckedClient):
-    """See the module. `number`: of the record; `record`: key and value."""
+    """Follows one record from its producer through the replicas to every consumer group.
+
+    `number`: of the record; `record`: key and value.
+    """
 
     def __init__(self, house: ClusterUnderTest, cluster: Cluster, topic: Topic, number: int, record: tuple[str, str]) -> None:
         simulation = house.simulation

@@ -64,7 +64,7 @@ class Lines(logging.Handler):
 
 
 class Live:
-    """See the module."""
+    """The simulated cluster that runs while the page is open, with a producer and two consumer groups."""
 
     def __init__(self, seed: str = SEED) -> None:
         self.simulation = Simulation(seed)

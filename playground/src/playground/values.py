@@ -137,7 +137,7 @@ class Cluster:
 
 
 class Watch:
-    """See the module."""
+    """Takes snapshots of the simulated cluster when it changes, and at a minimum rate."""
 
     def __init__(
         self, simulation: Simulation, cluster: Cluster, *, changes_max: int | None = CHANGES_MAX, at_least_every_ms: float = inf

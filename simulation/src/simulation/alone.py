@@ -39,7 +39,7 @@ KINDS = {
 
 
 class Alone:
-    """See the module."""
+    """A single broker as the cluster under test."""
 
     kinds: Mapping[str, tuple[str, ...]] = KINDS
     faults_until_ms = FAULTS_UNTIL_MS

@@ -52,7 +52,7 @@ def _comparable(image: MetadataImage) -> MetadataImage:
 
 
 class Audit:
-    """See the module. `hosts` by node id."""
+    """Checks the disks and the committed metadata of a cluster from outside. `hosts` by node id."""
 
     def __init__(self, simulation: Simulation, hosts: Mapping[int, Host]) -> None:
         self.simulation = simulation

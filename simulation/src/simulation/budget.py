@@ -18,7 +18,7 @@ from simulation.world import Host
 
 
 class Budget:
-    """See the module. `hosts` by node id."""
+    """Decides how much data a cluster may lose and still be held to its guarantees. `hosts` by node id."""
 
     def __init__(self, view: MetadataView, hosts: Mapping[int, Host]) -> None:
         self._view = view

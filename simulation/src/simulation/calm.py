@@ -17,7 +17,7 @@ FORGOTTEN_MS = 5000
 
 
 class Calm:
-    """See the module."""
+    """Checks that no broker is fenced while it is alive and reachable."""
 
     def __init__(self, simulation: Simulation, hosts: Sequence[Host], view: MetadataView) -> None:
         self._simulation = simulation

@@ -97,7 +97,7 @@ BEYOND_BUDGET = frozenset({"cluster-beyond"})
 
 
 class Cluster:
-    """See the module."""
+    """Three or five brokers as the cluster under test."""
 
     kinds: Mapping[str, tuple[str, ...]] = KINDS
     faults_until_ms = FAULTS_UNTIL_MS

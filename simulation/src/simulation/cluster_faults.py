@@ -50,7 +50,7 @@ CUT_OFF_MS = 16_000
 
 
 class ClusterFaultPlan(FaultPlan):
-    """See the module."""
+    """Injects the faults of a cluster: of one broker, of several at once, and in dangerous orders."""
 
     def __init__(
         self, simulation: Simulation, audit: Audit, faults: Sequence[str], until_ms: int, *, beyond_budget: bool = False

@@ -29,7 +29,7 @@ VALUE_HEAD = 64
 
 
 class ClusterOracle(Oracle):
-    """See the module."""
+    """Compares what the clients of a cluster were promised with the cluster's disks."""
 
     def __init__(self, note: Callable[[str, str], None], audit: Audit, offsets_partitions: int) -> None:
         super().__init__(note)

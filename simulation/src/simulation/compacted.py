@@ -39,7 +39,10 @@ Found = dict[bytes | None, Record]
 
 
 class CompactedTopic(CheckedClient):
-    """See the module. The topic has one partition. `deletes`: whether the writer draws tombstones as well."""
+    """A client that writes to a compacted topic, and repeatedly reads it from the start.
+
+    The topic has one partition. `deletes`: whether the writer draws tombstones as well.
+    """
 
     def __init__(
         self, simulation: Simulation, ledger: Oracle, brokers: str | Sequence[str], topic_id: UUID, *, deletes: bool = True

@@ -72,7 +72,10 @@ class Rejoin(Exception):
 
 
 class Consumer(CheckedClient):
-    """See the module. `topics`: id and partition count by name."""
+    """A member of a classic consumer group, which joins, reads and commits its offsets.
+
+    `topics`: id and partition count by name.
+    """
 
     def __init__(
         self,

@@ -23,7 +23,7 @@ AIM_MS, AIM_DELAYS, AIM_DELAY_MS_MAX = 700, 8, 200
 
 
 class FaultPlan:
-    """See the module."""
+    """Draws the faults of a simulation and their times from one source of randomness."""
 
     def __init__(self, simulation: Simulation, hosts: Sequence[Host], faults: Sequence[str], until_ms: int) -> None:
         self._simulation = simulation

@@ -66,7 +66,7 @@ class _Repeater(asyncio.BufferedProtocol):
 
 
 class Impostors:
-    """See the module."""
+    """Injects replayed requests and second processes that speak in a broker's name."""
 
     def __init__(self, simulation: Simulation, audit: Audit, rng: random.Random) -> None:
         self._simulation = simulation

@@ -56,7 +56,7 @@ class BrokerView:
 
 @dataclass
 class MetadataView:
-    """See the module. `offset`: after the last record."""
+    """The committed metadata, replayed from its records without the broker's code. `offset`: after the last record."""
 
     topics: dict[UUID, str] = field(default_factory=dict)
     partitions: dict[Key, PartitionView] = field(default_factory=dict)

@@ -34,7 +34,7 @@ class Forgotten(asyncio.BufferedProtocol):
 
 
 class NetworkFaults:
-    """See the module."""
+    """Injects crowded ports and slow or failing name lookups between healthy nodes."""
 
     def __init__(self, simulation: Simulation, rng: random.Random) -> None:
         self._simulation = simulation

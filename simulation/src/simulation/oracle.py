@@ -95,7 +95,7 @@ class Topic:
 
 @dataclass
 class Oracle:
-    """See the module. `note` writes into the trace."""
+    """Records what clients were promised and what they read, and checks that the two agree. `note` writes into the trace."""
 
     note: Callable[[str, str], None]
     partitions: dict[Key, Partition] = field(default_factory=dict)

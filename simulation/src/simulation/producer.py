@@ -193,7 +193,7 @@ class Lane:
 
 
 class Producer(CheckedClient):
-    """See the module."""
+    """A producer that retries its batches until they are acknowledged."""
 
     def __init__(
         self,

@@ -24,7 +24,10 @@ class Leader(NamedTuple):
 
 
 class Routes:
-    """See the module. `told_leader` is called for every leader that a broker names, with partition, leader and epoch."""
+    """One client's metadata: the brokers' hosts, and the leader and epoch of each partition.
+
+    `told_leader` is called for every leader that a broker names, with partition, leader and epoch.
+    """
 
     def __init__(self, told_leader: Callable[[UUID, int, int, int], None] = lambda *told: None) -> None:
         self._told_leader = told_leader

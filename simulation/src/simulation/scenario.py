@@ -72,7 +72,7 @@ def _cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
 
 
 class Scenario:
-    """See the module."""
+    """One simulation run: clients under faults from a seed, then a time without faults, then the final checks."""
 
     random_faults = True
     # What the seed chooses from; without a pace, each producer draws its own.

@@ -33,7 +33,10 @@ class Written(NamedTuple):
 
 
 class SimpleClient(Client):
-    """See the module. It knows the topics that it has created, by name."""
+    """A client for short examples, which creates topics, writes and reads, and checks nothing.
+
+    It knows the topics that it has created, by name.
+    """
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)

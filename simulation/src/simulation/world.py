@@ -38,7 +38,7 @@ class Watcher(Protocol):
 
 
 class Simulation:
-    """See the module."""
+    """A simulated world with one virtual clock, a network, and hosts that run brokers."""
 
     def __init__(self, seed: int | str) -> None:
         self.seed = seed

@@ -26,7 +26,7 @@ Pattern = tuple[int, int, str]
 
 
 class Rules:
-    """See the module."""
+    """An index of the cluster's ACLs, for lookups whose cost does not grow with their number."""
 
     def __init__(self) -> None:
         # By principal, then by pattern.

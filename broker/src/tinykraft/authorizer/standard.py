@@ -26,7 +26,7 @@ NOT_LOADED = "; until this node has loaded the metadata it serves only super.use
 
 
 class StandardAuthorizer(Authorizer):
-    """See the module. `follow` subscribes to the metadata."""
+    """Authorizes requests by the super users and the ACLs in the metadata. `follow` subscribes to the metadata."""
 
     def __init__(self, config: BrokerConfig, clock: Clock) -> None:
         super().__init__()

@@ -28,7 +28,10 @@ Partitions = frozenset[tuple[UUID, int]]
 
 
 class ConsumerMember(Member):
-    """See the module. Its generation is its member epoch."""
+    """A member of a consumer group of KIP-848, which joins and gets assignments through heartbeats.
+
+    Its generation is its member epoch.
+    """
 
     def __init__(self, cluster: Cluster, group: str, settings: MemberSettings) -> None:
         super().__init__(cluster, group, settings, lambda topics: {})

@@ -43,7 +43,7 @@ class FetcherSettings(NamedTuple):
 
 
 class Fetcher:
-    """See the module."""
+    """Fetches records from the leaders of partitions, in offset order for each partition."""
 
     def __init__(self, cluster: Cluster, settings: FetcherSettings) -> None:
         self._cluster, self._settings = cluster, settings

@@ -50,7 +50,7 @@ READERS: dict[str, Callable[[bytes], bytes]] = {
 
 
 class Formatter:
-    """See the module. UsageError for properties that are not supported."""
+    """Formats records as lines of text. Raises UsageError if a property is not supported."""
 
     def __init__(self, properties: Mapping[str, str]) -> None:
         known = {*(f"print.{column}" for column in COLUMNS), *SEPARATORS, *DESERIALIZERS}

@@ -37,7 +37,7 @@ class ParsedLine(NamedTuple):
 
 
 class LineReader:
-    """See the module. UsageError when the properties are not known or contradict each other."""
+    """Parses lines of input into records. Raises UsageError if the properties are unknown or contradict each other."""
 
     def __init__(self, properties: Mapping[str, str]) -> None:
         unknown = sorted(set(properties) - {*SEPARATORS, *FLAGS, NULL_MARKER})

@@ -62,7 +62,10 @@ class Rejoin(Exception):
 
 
 class Member:
-    """See the module. `partition_counts` gives the partitions of topics, for the assignment when this member leads."""
+    """A member of a classic consumer group, which joins, sends heartbeats, commits and leaves.
+
+    `partition_counts` gives the partitions of topics, for the assignment when this member leads.
+    """
 
     def __init__(
         self,

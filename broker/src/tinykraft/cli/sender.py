@@ -61,7 +61,10 @@ class _Batch(NamedTuple):
 
 
 class Sender:
-    """See the module. KafkaError when the topic is not there and is not created."""
+    """Sends batches of one topic to its leaders, with retries.
+
+    Raises KafkaError if the topic does not exist and is not created.
+    """
 
     def __init__(self, cluster: Cluster, topic: str, settings: SenderSettings, tell: Callable[[str], None]) -> None:
         self._cluster, self._topic, self._settings, self._tell = cluster, topic, settings, tell

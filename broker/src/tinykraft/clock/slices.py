@@ -41,7 +41,7 @@ def clear_in_steps(*mappings: dict[Any, Any]) -> Iterator[None]:
 
 
 class Slices:
-    """See the module. One for each node."""
+    """Runs a node's background work in time slices, so that it takes a bounded part of each turn of the loop."""
 
     def __init__(self, clock: Clock) -> None:
         self.clock = clock

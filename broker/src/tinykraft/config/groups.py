@@ -75,7 +75,10 @@ def check_group(broker: BrokerConfig, own: Mapping[str, str]) -> None:
 
 
 class GroupConfig:
-    """See the module. Another controller may have allowed more than this broker does: such values move to the nearest bound."""
+    """The settings of one group, with the broker's as defaults.
+
+    Another controller may have allowed more than this broker does: such values move to the nearest bound.
+    """
 
     def __init__(self, broker: BrokerConfig, own: Mapping[str, str]) -> None:
         self.values = {

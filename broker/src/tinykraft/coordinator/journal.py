@@ -46,7 +46,10 @@ NO_PRODUCER = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
 
 
 class Journal:
-    """See the module. `epoch` is the leader epoch of the partition, and so the coordinator epoch of transaction markers."""
+    """Appends the records of one coordinator partition, replays them, and holds responses until they are committed.
+
+    `epoch` is the leader epoch of the partition, and so the coordinator epoch of transaction markers.
+    """
 
     # Set by whoever makes the machine, which needs its journal first.
     machine: StateMachine

@@ -43,7 +43,10 @@ def partition_of(key: str, count: int) -> int:
 
 
 class CoordinatorRuntime(Generic[M]):
-    """See the module. `make_machine(journal)` makes an empty machine."""
+    """Runs a state machine for each partition of an internal topic that this node leads.
+
+    `make_machine(journal)` makes an empty machine.
+    """
 
     def __init__(self, topic: CoordinatorLog, slices: Slices, make_machine: Callable[[Journal], M]) -> None:
         self.topic = topic

@@ -75,7 +75,7 @@ class Member:
 
 @dataclass(slots=True, eq=False)
 class ClassicGroup:
-    """See the module. `state_since_ms` is wall time."""
+    """The members and generation of a group with the classic rebalance protocol. `state_since_ms` is wall time."""
 
     group_id: str
     state: GroupState = GroupState.EMPTY

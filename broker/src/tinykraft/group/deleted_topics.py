@@ -25,7 +25,7 @@ class Deletion:
 
 
 class DeletedTopics:
-    """See the module."""
+    """Tracks the committed offsets of deleted topics until their tombstones are written."""
 
     def __init__(self) -> None:
         # By topic name, until all its stale offsets have tombstones.

@@ -41,7 +41,7 @@ class Surroundings(NamedTuple):
 
 
 class Group(Protocol):
-    """See the module. Each `check_` raises the KafkaError of the response."""
+    """The interface that groups of every type offer to their shard. Each `check_` raises the KafkaError of the response."""
 
     @property
     def group_id(self) -> str: ...

@@ -163,7 +163,7 @@ class Coordinator:
 
 
 class GroupManager:
-    """See the module."""
+    """A node's group coordinator, which routes each request to the shard that has its group."""
 
     def __init__(
         self,

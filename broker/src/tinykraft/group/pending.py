@@ -12,7 +12,7 @@ TopicPartition = tuple[str, int]
 
 
 class PendingOffsets:
-    """See the module."""
+    """Holds the offsets that were committed in transactions which have not ended yet."""
 
     def __init__(self) -> None:
         # By group, partition and producer id, the last in log order. None: a later commit has taken effect already.

@@ -50,7 +50,7 @@ GROUP_CLASSES = {
 
 
 class Shard:
-    """See the module."""
+    """The state machine for the groups and offsets in one partition of `__consumer_offsets`."""
 
     def __init__(self, journal: Journal) -> None:
         self.journal = journal

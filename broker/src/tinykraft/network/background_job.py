@@ -11,7 +11,10 @@ log = logging.getLogger("tinykraft.network")
 
 
 class BackgroundJob:
-    """See the module. A failure of the job is logged, once until it changes; its text must hold no secret."""
+    """Runs a blocking job in a thread, one run at a time.
+
+    A failure of the job is logged, once until it changes; its text must hold no secret.
+    """
 
     def __init__(self, name: str, job: Callable[[], None]) -> None:
         self._name = name

@@ -33,7 +33,7 @@ def is_address(host: str) -> bool:
 
 
 class Names:
-    """See the module. `call_later(callback, delay_ms)`."""
+    """Resolves host names, with a cache as the fallback. `call_later(callback, delay_ms)` schedules a callback."""
 
     def __init__(self, lookup: Lookup, call_later: CallLater) -> None:
         self._lookup = lookup

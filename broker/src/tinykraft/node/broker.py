@@ -89,7 +89,7 @@ class World:
 
 @dataclass
 class Broker:
-    """See the module."""
+    """One node: it creates and connects its parts, and starts and stops them in order."""
 
     config: BrokerConfig
     world: World

@@ -57,7 +57,10 @@ class Line(Enum):
 
 
 class ControllerChannel:
-    """See the module. `addresses`: the controller listeners of the voters. `on_lost(node id)`: a connection has ended."""
+    """Sends requests to the active controller, be it on this node or on another.
+
+    `addresses`: the controller listeners of the voters. `on_lost(node id)`: a connection has ended.
+    """
 
     def __init__(
         self,

@@ -17,7 +17,7 @@ CHECK_MS = 10_000
 
 
 class DiskWatch:
-    """See the module."""
+    """Detects a hanging disk: fsyncs are in flight, and none has completed for a long time."""
 
     def __init__(self, storage: Storage, clock: Clock, directory: str, on_failure: Callable[[LogDirFailure], None]) -> None:
         self._storage = storage

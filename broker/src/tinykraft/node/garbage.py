@@ -31,7 +31,7 @@ def stored_blocks(services: BrokerServices) -> int:
 
 
 class Freezer:
-    """See the module. An entry for `gc.callbacks`."""
+    """A callback for `gc.callbacks` that keeps the pauses of the garbage collector short."""
 
     def __init__(self) -> None:
         # Set when the broker serves.

@@ -22,7 +22,9 @@ MARKER_FLUSH_MS = 3_000
 
 
 class InternalLogs:
-    """See the module. `is_loading(key)`: a coordinator reads this partition, and must find the markers of what it has read.
+    """Keeps the logs of the coordinators short on every replica.
+
+    `is_loading(key)`: a coordinator reads this partition, and must find the markers of what it has read.
 
     `is_up_to_date(for_ms)`: this node has had the quorum's latest metadata for that long, so it knows the real ISRs.
     """

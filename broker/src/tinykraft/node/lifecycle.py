@@ -53,7 +53,10 @@ class Controller(Protocol):
 
 
 class Lifecycle:
-    """See the module. `metadata_offset()`: up to where this broker has replayed the metadata."""
+    """Registers this broker with the controller, sends its heartbeats, and requests its controlled shutdown.
+
+    `metadata_offset()`: up to where this broker has replayed the metadata.
+    """
 
     def __init__(
         self,

@@ -18,7 +18,10 @@ PERIOD_MS = 60_000
 
 
 class Monitor:
-    """See the module. `address`: host and port, bound at once (OSError) and served from `start` on."""
+    """Serves a node's metrics over HTTP from `start` on, and measures the delay of its event loop.
+
+    It binds `address` at once, and raises OSError if that fails.
+    """
 
     def __init__(self, broker: Broker, address: tuple[str, int]) -> None:
         self._broker = broker

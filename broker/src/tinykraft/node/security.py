@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 
 class NodeSecurity:
-    """See the module. `tls` and `sasl` are by the name of the listener. ConfigError when stores or users cannot be used."""
+    """A node's TLS, SASL and authorizer.
+
+    `tls` and `sasl` are keyed by listener name. Raises ConfigError if the stores or users cannot be used.
+    """
 
     def __init__(
         self, config: BrokerConfig, slices: Slices, storage: Storage, randomness: Randomness, metadata: MetadataPublisher

@@ -33,7 +33,10 @@ CLOSING_LINES_PER_SWEEP = 10
 
 
 class Acceptor:
-    """See the module. `tls`, `sasl`: by name, for each listener whose security protocol has it."""
+    """Owns all connections of a node, and closes those that are idle or stalled.
+
+    `tls`, `sasl`: by name, for each listener whose security protocol has it.
+    """
 
     def __init__(
         self,

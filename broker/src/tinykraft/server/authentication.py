@@ -87,7 +87,7 @@ class _Failure(Exception):
 
 
 class Session:
-    """See the module. One for each connection."""
+    """The state of the SASL login of one connection."""
 
     def __init__(self, listener: SaslListener, client: Client, broker: BrokerServices) -> None:
         self._listener = listener

@@ -82,7 +82,10 @@ def _handshake_problem(client: ssl.SSLContext, server: ssl.SSLContext) -> str | 
 
 
 class ListenerCertificates:
-    """See the module. ConfigError when the listener cannot start with its settings."""
+    """Loads and renews the key store and trust store of one listener.
+
+    Raises ConfigError if the listener cannot start with its settings.
+    """
 
     def __init__(self, listener: str, config: BrokerConfig, clock: Clock, storage: Storage) -> None:
         self._listener = listener

@@ -68,7 +68,7 @@ class Server(Protocol):
 
 
 class Connection(asyncio.BufferedProtocol):
-    """See the module."""
+    """One client connection: it decides when requests run, when responses are sent, and when reading pauses."""
 
     def __init__(self, acceptor: Server, listener_name: str, listener_kind: str, sasl: "SaslListener | None" = None) -> None:
         self._acceptor = acceptor

@@ -47,7 +47,10 @@ class Client(Protocol):
 
 
 class ConnectionQuotas:
-    """See the module. `open_max`: how many connections the process can have open."""
+    """Limits the number of clients, and chooses which connections to close when there are too many.
+
+    `open_max`: how many connections the process can have open.
+    """
 
     def __init__(self, config: BrokerConfig, open_max: int) -> None:
         self._max: int = config.max_connections

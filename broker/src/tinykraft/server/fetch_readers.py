@@ -71,7 +71,7 @@ def _nothing() -> None:
 
 
 class ConsumerReader:
-    """See the module."""
+    """Reads for a consumer's fetch, which sees only committed records."""
 
     is_follower = False
 
@@ -138,7 +138,7 @@ def _known_size(partition: Partition) -> int:
 
 
 class FollowerReader:
-    """See the module."""
+    """Reads for a follower's fetch, which sees the whole log and checks only the partitions that have changed."""
 
     is_follower = True
     read_committed = False

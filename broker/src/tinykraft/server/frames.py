@@ -52,7 +52,10 @@ def before_login(bytes_max: int, budget: Budget) -> Limits:
 
 
 class FrameReader:
-    """See the module. `on_wait` is called when a frame begins to wait for room in the budget, and when it has got it."""
+    """Splits the bytes of one connection into length-prefixed frames.
+
+    `on_wait` is called when a frame begins to wait for room in the budget, and when it has got it.
+    """
 
     def __init__(self, scratch: memoryview, budget: Budget, clock: Clock, bytes_max: int, on_wait: Callable[[], None]) -> None:
         self._scratch = scratch

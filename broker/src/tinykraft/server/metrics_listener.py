@@ -24,7 +24,10 @@ END = b"\r\n\r\n"
 
 
 class MetricsListener:
-    """See the module. It is bound when it is made (OSError), and serves from `accept` on."""
+    """An HTTP listener for `GET /metrics` that serves from `accept` on.
+
+    It binds its port at once, and raises OSError if that fails.
+    """
 
     def __init__(self, network: Network, clock: Clock, host: str, port: int, make_text: Callable[[], str]) -> None:
         self.clock = clock

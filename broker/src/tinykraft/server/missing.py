@@ -34,7 +34,7 @@ class Asker(Protocol):
 
 
 class MissingFeatures:
-    """See the module."""
+    """Logs a warning, once for each client, when it requests a feature that this broker lacks."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

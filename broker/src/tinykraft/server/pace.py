@@ -12,7 +12,10 @@ REQUESTS_PER_TURN, BUSY_MS_PER_TURN = 250, 20
 
 
 class Pace:
-    """See the module. `go_on` is called at the end of each pause."""
+    """Pauses a connection so that others can run, or while its client is throttled.
+
+    `go_on` is called at the end of each pause.
+    """
 
     def __init__(self, clock: Clock, go_on: Callable[[], None]) -> None:
         self._clock = clock

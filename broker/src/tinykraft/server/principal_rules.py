@@ -49,7 +49,7 @@ def _meaning(part: re.Match[str], match: re.Match[str]) -> str:
 
 
 class PrincipalRules:
-    """See the module. ConfigError names the rule that cannot be read."""
+    """Maps the subject of a certificate to a user name. Raises ConfigError, naming the rule, if one cannot be parsed."""
 
     def __init__(self, text: str) -> None:
         self._rules: list[_Rule] = []

@@ -22,7 +22,7 @@ ENTRIES_MAX = 10_000
 
 
 class Refusals:
-    """See the module."""
+    """Records the last batch that a partition refused to each idempotent producer with a transient error."""
 
     def __init__(self) -> None:
         # (topic, partition, producer id, producer epoch) -> the sequence number that follows the refused batch, and the error.

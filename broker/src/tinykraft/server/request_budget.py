@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 
 class Budget:
-    """See the module."""
+    """Limits the memory that large requests take, over all connections."""
 
     def __init__(self, limit_bytes: int) -> None:
         self.limit_bytes = limit_bytes

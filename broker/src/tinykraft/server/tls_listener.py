@@ -31,7 +31,7 @@ SAID_MS = 60_000
 
 
 class TlsListener:
-    """See the module. ConfigError when its settings or stores cannot be used."""
+    """Applies the TLS settings of one listener. Raises ConfigError if its settings or stores cannot be used."""
 
     def __init__(self, name: str, config: BrokerConfig, slices: Slices, storage: Storage) -> None:
         self._name = name

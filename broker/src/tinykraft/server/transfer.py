@@ -25,7 +25,10 @@ COPIED_BYTES_MAX = 32 * 1024
 
 
 class Transfer:
-    """See the module. Calls `ended(None)` when everything is handed to the transport, `ended(reason)` when sending failed."""
+    """Sends one response that contains parts of files, as fast as the client reads it.
+
+    Calls `ended(None)` when everything is handed to the transport, `ended(reason)` when sending failed.
+    """
 
     def __init__(
         self,

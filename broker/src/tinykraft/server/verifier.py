@@ -55,7 +55,7 @@ class _Write:
 
 
 class Verifier:
-    """See the module."""
+    """Checks with the coordinator that a partition belongs to a transaction before its first write (KIP-890)."""
 
     def __init__(
         self, config: BrokerConfig, clock: Clock, metadata: MetadataPublisher, replicas: ReplicaManager, peers: Peers

@@ -29,7 +29,7 @@ OPERATIONS: dict[int, Callable[[ShareStateShard, SharePartitionKey, ShareState, 
 
 
 class ShareCoordinator:
-    """See the module."""
+    """A node's share coordinator, which routes each share partition to its shard."""
 
     def __init__(self, config: BrokerConfig, topic: ShareStateLog, slices: Slices, image: Callable[[], MetadataImage]) -> None:
         self.node = Node(topic, slices, image, config.value("share.coordinator.snapshot.update.records.per.snapshot"))

@@ -53,7 +53,7 @@ class Node:
 
 
 class ShareLeader:
-    """See the module."""
+    """Runs one share partition at its leader: it loads and stores the state, expires locks, and wakes fetches."""
 
     def __init__(self, key: SharePartitionKey, partition: Partition, config: GroupConfig, node: Node) -> None:
         self.key, self.partition, self._node = key, partition, node

@@ -25,7 +25,7 @@ from tinykraft.share.sessions import ShareSession, ShareSessions
 
 
 class SharePartitionManager:
-    """See the module."""
+    """Owns this broker's share sessions and the share partitions that it leads."""
 
     def __init__(
         self,

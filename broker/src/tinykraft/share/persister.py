@@ -77,7 +77,7 @@ class _Route(NamedTuple):
 
 
 class StatePersister:
-    """See the module, and the port `Persister`. `send` is that of `Peers`."""
+    """The client of the share coordinators, which implements `Persister`. `send` is that of `Peers`."""
 
     def __init__(
         self, node_id: int, clock: Clock, coordinator: ShareCoordinator, send: Callable[[int, Request, OnDone], None]

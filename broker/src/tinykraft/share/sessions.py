@@ -28,7 +28,7 @@ class SessionPartition:
 
 @dataclass(eq=False)
 class ShareSession:
-    """See the module."""
+    """The partitions that one member fetches from this broker, and the epoch of its next request."""
 
     group_id: str
     member_id: str

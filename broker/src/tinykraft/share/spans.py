@@ -49,7 +49,7 @@ class Span:
 
 
 class Spans:
-    """See the module."""
+    """The in-flight offsets of a share partition, as ranges of records with the same state."""
 
     def __init__(self, start: int) -> None:
         # The first offset that is not finished, and the first that has never been in flight.

@@ -82,7 +82,10 @@ class _Stored:
 
 
 class ShareStateShard:
-    """See the module. An operation raises KafkaError, or calls `done` once when its outcome is committed."""
+    """The state machine for the share partitions in one partition of `__share_group_state`.
+
+    An operation raises KafkaError, or calls `done` once when its outcome is committed.
+    """
 
     def __init__(self, node: Node, journal: Journal) -> None:
         self.states: dict[SharePartitionKey, _Stored] = {}

@@ -19,7 +19,10 @@ log = logging.getLogger("tinykraft.share")
 
 
 class FirstRead:
-    """See the module. `done` is called as by `Persister.read`, or never once `is_wanted` says no."""
+    """Reads a share partition's stored state for a new leader, without the offsets that the log has lost.
+
+    `done` is called as by `Persister.read`, or never once `is_wanted` says no.
+    """
 
     def __init__(
         self, key: SharePartitionKey, partition: Partition, persister: Persister, is_wanted: Callable[[], bool], done: OnState

@@ -25,7 +25,7 @@ Work = Callable[["TransactionShard"], Iterator[None]]
 
 
 class TransactionCoordinator:
-    """See the module."""
+    """A node's transaction coordinator, which routes each transactional id to its shard."""
 
     def __init__(self, config: BrokerConfig, topic: CoordinatorLog, slices: Slices, node: Node) -> None:
         self.runtime = CoordinatorRuntime(topic, slices, self._make_shard)

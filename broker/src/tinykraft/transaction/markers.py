@@ -30,7 +30,10 @@ NEEDS_NO_MARKER = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.UNSUPPORTED_FOR_M
 
 
 class MarkerDelivery:
-    """See the module. It starts when all that the journal has is committed, and calls `on_written` at the end."""
+    """Sends the markers of one transaction to the leaders of its partitions, until each is committed.
+
+    It starts when all that the journal has is committed, and calls `on_written` at the end.
+    """
 
     def __init__(self, node: Node, journal: Journal, prepared: TransactionMetadata, on_written: Callable[[], None]) -> None:
         self._node = node

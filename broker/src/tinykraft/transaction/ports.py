@@ -27,7 +27,7 @@ class TransactionMetrics:
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """See the module."""
+    """The services and metrics that the shards of a node's transaction coordinator share."""
 
     clock: Clock
     image: Callable[[], MetadataImage]

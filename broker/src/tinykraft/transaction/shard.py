@@ -59,7 +59,10 @@ class Ending:
 
 
 class TransactionShard:
-    """See the module. Others only read `transactions`, `ongoing` and `endings`."""
+    """The state machine for the transactional ids in one partition of `__transaction_state`.
+
+    Others only read `transactions`, `ongoing` and `endings`.
+    """
 
     def __init__(self, node: Node, journal: Journal) -> None:
         self.journal = journal

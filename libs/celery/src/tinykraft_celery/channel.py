@@ -61,7 +61,7 @@ class Received(virtual.Message):  # type: ignore[misc]
 
 
 class Channel(virtual.Channel):  # type: ignore[misc]
-    """See the module."""
+    """A kombu channel, which maps AMQP's operations to Kafka's topics and share groups."""
 
     Message = Received
     do_restore = False

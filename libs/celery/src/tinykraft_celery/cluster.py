@@ -53,7 +53,7 @@ class Placement(NamedTuple):
 
 
 class Cluster:
-    """See the module. Methods make one attempt; `persist` repeats them."""
+    """The metadata and connection pool that all threads of a process share. Methods make one attempt; `persist` repeats them."""
 
     def __init__(self, options: Options) -> None:
         self.options = options

@@ -37,7 +37,10 @@ class Ack:
 
 
 class Locks:
-    """See the module. Times are those of one monotonic clock, in seconds."""
+    """Tracks the records that a share group member has acquired, and the acknowledgements that it still has to send.
+
+    Times are those of one monotonic clock, in seconds.
+    """
 
     def __init__(self) -> None:
         self.lock_s = 30.0

@@ -116,7 +116,10 @@ class _Entries(Table[Entry]):
 
 
 class Scheduler:
-    """See the module. `on_level` is called, in its thread, with each level of priority that is in use."""
+    """Sends the tasks in a queue's delayed topic when they are due.
+
+    `on_level` is called, in its thread, with each level of priority that is in use.
+    """
 
     def __init__(
         self,

@@ -84,7 +84,10 @@ class Membership:
 
 
 class Session:
-    """See the module. `on_failure` is called when the broker may not be the right one any more."""
+    """Fetches and acknowledges records for one member at one broker, with its own thread and connection.
+
+    `on_failure` is called when the broker may not be the right one any more.
+    """
 
     def __init__(
         self, membership: Membership, on_failure: Callable[[], None], broker: Address, topic_id: UUID, partitions: tuple[int, ...]

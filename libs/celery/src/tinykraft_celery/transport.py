@@ -45,7 +45,7 @@ def _unmask(value: Any) -> Any:
 
 
 class Transport(virtual.Transport):  # type: ignore[misc]
-    """See the module."""
+    """The kombu transport for `tinykraft://` URLs."""
 
     Channel = WorkerChannel
     driver_type = driver_name = "tinykraft"

@@ -27,7 +27,10 @@ RECORDS_MIN = 30
 
 
 class ConsumerTeam(Team[Member]):
-    """See the module. `classic`: the chance that the next member speaks the classic protocol."""
+    """The workload of a consumer group whose members and topics come and go.
+
+    `classic`: the chance that the next member speaks the classic protocol.
+    """
 
     group, topic, partitions, partitions_max = GROUP, EVENTS, 3, 4
     pace = Pace(records_max=4, pause_ms_max=2000, long_every=10**9, filler_max=0)

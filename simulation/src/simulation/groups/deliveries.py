@@ -76,7 +76,10 @@ class Fetch:
 
 
 class Deliveries:
-    """See the module. `deleted_below(index)`: the offset below which an administrator may have deleted records."""
+    """Records and checks every delivery of a share group's records, and its acknowledgement.
+
+    `deleted_below(index)`: the offset below which an administrator may have deleted records.
+    """
 
     def __init__(self, topic: str, occurred: Counter[str], deleted_below: Callable[[int], int]) -> None:
         self._topic = topic

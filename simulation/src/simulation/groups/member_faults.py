@@ -19,7 +19,7 @@ LOSES, AIMED = 0.3, 1 / 2
 
 
 class MemberFaults:
-    """See the module. They end with those of `plan`, and are counted there."""
+    """Injects faults into the members of a group. They end with those of `plan`, and are counted there."""
 
     def __init__(self, team: Team[Any], plan: FaultPlan, of_brokers: Sequence[str]) -> None:
         self._team = team

@@ -93,7 +93,10 @@ class Member(Process, Consumer):
 
 
 class ClassicMember(Member):
-    """See the module. It subscribes to all topics that are read, and joins again when they change."""
+    """A group member that uses the classic rebalance protocol.
+
+    It subscribes to all topics that are read, and joins again when they change.
+    """
 
     def _join(self) -> Script:
         self.belief.let_go()
@@ -136,7 +139,10 @@ class ClassicMember(Member):
 
 
 class ConsumerMember(Member):
-    """See the module. `generation` is its member epoch. In version 0 the coordinator chooses its id."""
+    """A group member that uses the consumer protocol of KIP-848.
+
+    `generation` is its member epoch. In version 0 the coordinator chooses its id.
+    """
 
     def __init__(self, circle: Circle, name: str, instance_id: str | None, subscription: Subscription) -> None:
         super().__init__(circle, name, instance_id)

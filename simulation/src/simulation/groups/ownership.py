@@ -30,7 +30,7 @@ class Belief:
 
 
 class Ownership:
-    """See the module."""
+    """Checks that no partition of a consumer group has two owners."""
 
     def __init__(self, ledger: Oracle) -> None:
         self._oracle = ledger

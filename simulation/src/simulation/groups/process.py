@@ -25,7 +25,10 @@ REMOVED = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND, 
 
 
 class Process(CheckedClient):
-    """See the module. A subclass sets `group` and `occurred`, which counts events."""
+    """A group member as a process that can die, pause and lose responses.
+
+    A subclass sets `group` and `occurred`, which counts events.
+    """
 
     group: str
     occurred: Counter[str]

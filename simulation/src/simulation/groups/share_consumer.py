@@ -27,7 +27,10 @@ POISON_EVERY = 13
 
 
 class ShareConsumer(Process):
-    """See the module. `assigned`: indexes of the topic's partitions."""
+    """A member of a share group, with a share session at each leader of its partitions.
+
+    `assigned`: indexes of the topic's partitions.
+    """
 
     def __init__(self, office: Office, name: str, version: int) -> None:
         super().__init__(office.team.simulation, office.team.oracle, name, office.team.brokers)

@@ -68,7 +68,10 @@ class Office:
 
 
 class ShareSession:
-    """See the module. `held`: by partition and offset; `verdicts`: those that the next request carries."""
+    """The share session of one member at one broker, with one request at a time.
+
+    `held`: by partition and offset; `verdicts`: those that the next request carries.
+    """
 
     def __init__(
         self, member: Process, office: Office, host: str, *, member_id: str, version: int, mode: ShareAcquireMode

@@ -45,7 +45,10 @@ CONFIRMED_MIN = 15
 
 
 class ShareTeam(Team[ShareConsumer]):
-    """See the module. Transactions are written where the group is `read_committed`, and in some other runs."""
+    """The workload of a share group: members, writers, and an administrator who deletes records.
+
+    Transactions are written where the group is `read_committed`, and in some other runs.
+    """
 
     # Fewer partitions than members, so that some are shared.
     group, topic, partitions, partitions_max = GROUP, JOBS, 1, 2

@@ -22,7 +22,10 @@ M = TypeVar("M", bound=Process)
 
 
 class Team(CheckedClient, ABC, Generic[M]):
-    """See the module. `members` has the newest member of each place, `everybody` all that there ever were."""
+    """The base of the group workloads: a topic that is written to, and three members with their successors.
+
+    `members` has the newest member of each place, `everybody` all that there ever were.
+    """
 
     group: str
     topic: str

@@ -19,7 +19,7 @@ from simulation.world import PORT, Host
 
 
 class ScriptedCluster(ScriptedScenario):
-    """See the module."""
+    """A scripted run on a cluster, with steps for leaders, the ISR, and faults between brokers."""
 
     under_test: Cluster
     plan: ClusterFaultPlan

@@ -53,7 +53,10 @@ class ScriptedTeam(ScriptedCluster):
 
 
 class ScriptedConsumerGroup(ScriptedTeam):
-    """See the module. Its members begin with the consumer protocol and the same topics; the first one is static."""
+    """A scripted run with a consumer group.
+
+    Its members begin with the consumer protocol and the same topics; the first one is static.
+    """
 
     team: ConsumerTeam
 
@@ -96,7 +99,7 @@ class ScriptedConsumerGroup(ScriptedTeam):
 
 
 class ScriptedShareGroup(ScriptedTeam):
-    """See the module. The group reads only what is committed."""
+    """A scripted run with a share group. The group reads only what is committed."""
 
     team: ShareTeam
 

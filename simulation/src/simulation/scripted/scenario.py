@@ -43,7 +43,7 @@ def name_of(script: Callable[..., None]) -> str:
 
 
 class ScriptedScenario(Scenario):
-    """See the module. `kind` gives the brokers and clients."""
+    """A run that follows a script instead of random faults. `kind` gives the brokers and clients."""
 
     random_faults = False
     # A fast network and steady producers: every partition gets records well within any time-out of the brokers.

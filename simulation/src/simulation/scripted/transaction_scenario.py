@@ -24,7 +24,7 @@ from simulation.transactions.worker import Moment, Worker
 
 
 class ScriptedTransactions(ScriptedCluster):
-    """See the module. Its application's first worker speaks the older protocol, the second version 2."""
+    """A scripted run with transactions. Its application's first worker speaks the older protocol, the second version 2."""
 
     application: Application
 

@@ -42,7 +42,10 @@ OPEN_STATES = ("Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence")
 
 
 class Application(CheckedClient):
-    """See the module. The first worker speaks the older protocol, the second version 2."""
+    """The transactional workload: its topics, two workers and their readers.
+
+    The first worker speaks the older protocol, the second version 2.
+    """
 
     def __init__(self, admin: Admin, hosts: Sequence[Host]) -> None:
         super().__init__(admin.simulation, admin.oracle, "application", admin.brokers)

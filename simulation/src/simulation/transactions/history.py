@@ -56,7 +56,7 @@ class Transaction:
 
 
 class History:
-    """See the module. `occurred` counts events."""
+    """Records and checks every transaction that a worker has begun, and how it ended. `occurred` counts events."""
 
     def __init__(self) -> None:
         self.transactions: list[Transaction] = []

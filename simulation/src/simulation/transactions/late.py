@@ -37,7 +37,7 @@ class Sent(NamedTuple):
 
 
 class LateRequests(Client):
-    """See the module."""
+    """Delivers requests of producers late, on connections that they have given up."""
 
     def __init__(self, simulation: Simulation, history: History, brokers: str | Sequence[str]) -> None:
         super().__init__(simulation, "late", brokers)

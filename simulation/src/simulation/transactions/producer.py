@@ -70,7 +70,10 @@ class Refused(Exception):
 
 
 class TransactionalProducer:
-    """See the module. It uses the connections of `client`. Its scripts raise Refused."""
+    """A transactional producer, for either version of the protocol.
+
+    It uses the connections of `client`. Its scripts raise Refused.
+    """
 
     def __init__(
         self,

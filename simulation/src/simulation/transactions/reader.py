@@ -46,7 +46,7 @@ class Reading:
 
 
 class Reader(CheckedClient):
-    """See the module."""
+    """A `read_committed` consumer of one partition, which reports to the history what it kept and dropped."""
 
     def __init__(self, shop: Shop, place: Place) -> None:
         super().__init__(shop.simulation, shop.ledger, f"reader-{place[0]}-{place[1]}", shop.brokers)

@@ -88,7 +88,10 @@ def stable_offsets(client: CheckedClient, history: History, indexes: Sequence[in
 
 
 class Worker(Consumer):
-    """See the module. `index`: its partition, None for a member of the group."""
+    """Reads inputs, and writes their outputs and its offsets in one transaction.
+
+    `index`: its partition, None for a member of the group.
+    """
 
     def __init__(self, shop: Shop, name: str, transactional_id: str, protocol: Protocol, index: int | None) -> None:
         topics = {INPUTS: (shop.topic_ids[INPUTS], PARTITIONS)}

@@ -22,7 +22,7 @@ AIMED, AS_GROUP = 1 / 2, 1 / 3
 
 
 class WorkerFaults:
-    """See the module. They end with those of `plan`, and are counted there."""
+    """Injects faults into the workers of the application. They end with those of `plan`, and are counted there."""
 
     def __init__(self, application: Application, plan: FaultPlan) -> None:
         self._application = application

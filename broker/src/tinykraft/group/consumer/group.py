@@ -46,7 +46,7 @@ class ResolvedRegex(NamedTuple):
 
 
 class ConsumerGroup(ModernGroup[ConsumerMember]):
-    """See the module."""
+    """The state of a consumer group of KIP-848: which member owns which partition, and who may commit."""
 
     type = GroupType.CONSUMER
     SCHEMAS = Schemas(

@@ -100,7 +100,10 @@ M = TypeVar("M", bound=ModernMember)
 
 
 class ModernGroup(ABC, Generic[M]):
-    """See the module. A subclass adds the rest of `Group`."""
+    """The base of consumer groups and share groups: members, epochs and the target assignment.
+
+    A subclass adds the rest of `Group`.
+    """
 
     type: ClassVar[GroupType]
     SCHEMAS: ClassVar[Schemas]

@@ -49,7 +49,7 @@ class StatePartitions(NamedTuple):
 
 
 class ShareGroup(ModernGroup[ShareMember]):
-    """See the module."""
+    """The members of a share group, and the partitions for which it has a state."""
 
     type = GroupType.SHARE
     SCHEMAS = Schemas(

@@ -28,7 +28,7 @@ PASSING = (ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.UNKNOW
 
 
 class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
-    """See the module."""
+    """Manages the members and partition states of the share groups in one shard."""
 
     def __init__(self, shard: Shard, node: Surroundings, persister: Callable[[], SharePersister]) -> None:
         super().__init__(shard, node, ShareGroup)

@@ -44,7 +44,7 @@ class SharePersister(Protocol):
 
 
 class States:
-    """See the module. One for each shard."""
+    """Has the share coordinator create and delete the states of partitions, for the share groups of one shard."""
 
     def __init__(self, journal: Journal, image: Callable[[], MetadataImage], persister: Callable[[], SharePersister]) -> None:
         self._journal = journal

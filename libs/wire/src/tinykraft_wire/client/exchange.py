@@ -87,12 +87,14 @@ def response_class(request: type[Request]) -> type[Response]:
 
 
 class Exchange:
-    """See the module. The owner writes the bytes of `take_output`. It passes the bytes that it reads to `receive`, or reads them
-    into `room` and calls `filled`.
+    """The protocol state of one connection to a broker, without any I/O.
 
-    `encode` and `decode` are those of the codec; a client that repeats its requests may remember what they returned.
-    With `reuse_buffer` the records in a response are valid only until its callback returns.
-    `now_ms` is the clock of the deadlines; only a `login` needs it.
+    The owner writes the bytes of `take_output`. It passes the bytes that it reads to `receive`, or reads them into `room` and
+    calls `filled`.
+
+    `encode` and `decode` are those of the codec; a client that repeats its requests may remember what they returned. With
+    `reuse_buffer` the records in a response are valid only until its callback returns. `now_ms` is the clock of the deadlines;
+    only a `login` needs it.
     """
 
     def __init__(
