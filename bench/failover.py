@@ -135,7 +135,7 @@ class Stream:
 
 
 def count_again(broker: Broker, topic: str, expected: dict[bytes, float]) -> None:
-    """Read all acknowledged records. RuntimeError when one is missing."""
+    """Read all acknowledged records. Raises RuntimeError if one is missing."""
     consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "again", "enable.auto.commit": False})
     try:
         consumer.assign([TopicPartition(topic, 0, 0)])

@@ -40,7 +40,7 @@ def _produce(bootstrap_servers: str, topic: str, seconds: float) -> list[float]:
 
 
 def _one_by_one(producer: Producer, topic: str, seconds: float) -> list[float]:
-    """Send one record, and more until the time is over. RuntimeError when one fails."""
+    """Send one record, and more until the time is over. Raises RuntimeError if one fails."""
     value = os.urandom(SINGLE_BYTES)
     outcomes: list[KafkaError | None] = []
     waits: list[float] = []

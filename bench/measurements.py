@@ -125,7 +125,7 @@ def consume(broker: Broker, topic: str, expected: int, record_bytes: int) -> Fig
 
 
 def read_all(consumer: Consumer, topic: str, expected: int) -> None:
-    """Read all partitions from offset 0. RuntimeError when records are missing."""
+    """Read all partitions from offset 0. Raises RuntimeError if records are missing."""
     consumer.assign([TopicPartition(topic, partition, 0) for partition in range(PARTITIONS)])
     seen = 0
     while seen < expected:

@@ -56,7 +56,7 @@ def inside(namespace: int, action: Callable[[], T]) -> T:
 
 
 def new_network() -> int:
-    """A descriptor of a new network with only a loopback interface. NoNetworks when the system refuses."""
+    """A descriptor of a new network with only a loopback interface. Raises NoNetworks if the system refuses."""
     made: list[int] = []
     refused: list[OSError] = []
 
@@ -90,7 +90,7 @@ def _ip(*arguments: str) -> None:
 
 
 def _run(*command: str) -> None:
-    """Run a command. NoNetworks when the tool is not installed or fails."""
+    """Run a command. Raises NoNetworks if the tool is not installed or fails."""
     if shutil.which(command[0]) is None:
         raise NoNetworks(f"{command[0]} (iproute2) is not installed")
     done = subprocess.run(command, capture_output=True, text=True, check=False)

@@ -1,7 +1,7 @@
 """Rows of `./board bench pages`: what a post with 100 comments costs all processes of the board together.
 
-One request after the other is a crowd, for which web shares the services' answers; a lone reader leaves pauses. The bounds are a
-third of the cost at commit 7c3e7dc.
+One request after the other is a crowd, for which web shares the services' responses; a lone reader leaves pauses. The bounds are
+a third of the cost at commit 7c3e7dc.
 """
 
 import re

@@ -61,7 +61,7 @@ BOUNDS = {**{GROWTH.format(name): 3 for name in QUERIES}, OF_RARE: 10, LATENCY.f
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
-    """From just before the request that writes to the answer that has the post."""
+    """From just before the request that writes to the response that has the post."""
     word, took, reader = f"w{secrets.token_hex(8)}", list[float](), Board(board.urls)
     # Id -> when it was created, and when its request began.
     unseen: dict[str, tuple[str, float]] = {}

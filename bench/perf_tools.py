@@ -35,7 +35,7 @@ def perf_tools(broker: Broker, topic: str, total_bytes: int) -> Figures:
 
 
 def _run(tool: str, *arguments: str) -> str:
-    """Run a tool; returns its output. RuntimeError with the end of the output when it fails."""
+    """Run a tool; returns its output. Raises RuntimeError with the end of the output when it fails."""
     command = java([HEAP, LANGUAGE, *SHIPPED_FLAGS, f"org.apache.kafka.tools.{tool}", *arguments])
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
     if done.returncode:
@@ -44,7 +44,7 @@ def _run(tool: str, *arguments: str) -> str:
 
 
 def parse_produced(output: str, expected: int) -> Figures:
-    """Figures from the summary line of the producer's tool. RuntimeError when it is missing or has too few records."""
+    """Figures from the summary line of the producer's tool. Raises RuntimeError if it is missing or has too few records."""
     lines = list(PRODUCED.finditer(output))
     if not lines or int(lines[-1]["records"]) != expected:
         raise RuntimeError(f"kafka-producer-perf-test did not report {expected} records: {output.strip()[-200:]}")

@@ -57,7 +57,7 @@ class SteadyWriter:
 
 
 def _acknowledged_ms(producer: Producer, topic: str, number: int) -> float:
-    """Write one record; the time until it is acknowledged. RuntimeError when it fails."""
+    """Write one record; the time until it is acknowledged. Raises RuntimeError if it fails."""
     outcome: list[KafkaError | None] = []
     began = time.monotonic()
     producer.produce(topic, os.urandom(SINGLE_BYTES), partition=number % PARTITIONS, on_delivery=lambda e, _: outcome.append(e))
@@ -108,7 +108,7 @@ def _request(topic: str) -> bytes:
 
 
 def _read_response(client: socket.socket) -> None:
-    """Read one response. RuntimeError when it is incomplete."""
+    """Read one response. Raises RuntimeError if it is incomplete."""
     left = int.from_bytes(client.recv(4, socket.MSG_WAITALL), "big")
     if left < ASKED_BYTES // 2:
         raise RuntimeError(f"{left} bytes were answered, {ASKED_BYTES} were asked for")

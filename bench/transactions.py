@@ -156,7 +156,7 @@ def read_committed(broker: Broker, topic: str, total_bytes: int) -> Figures:
 
 
 def _read_committed(broker: Broker, topic: str, expected: int) -> float:
-    """Seconds to read so many records. RuntimeError when there are fewer or more."""
+    """Seconds to read so many records. Raises RuntimeError if there are fewer or more."""
     settings = {"bootstrap.servers": broker.bootstrap_servers, "isolation.level": "read_committed"}
     consumer = Consumer({**settings, **CONSUMER, **LARGE_FETCHES})
     try:

@@ -43,7 +43,7 @@ MOMENT = (2020, 1, 1, 0, 0, 0)
 
 
 def parts() -> dict[str, bytes]:
-    """Everything that the page's worker loads, by name. CliError."""
+    """Everything that the page's worker loads, by name. Raises CliError if a part cannot be downloaded or built."""
     interpreter = _pyodide()
     archives = _archives(interpreter)
     info = json.loads((interpreter / "pyodide-lock.json").read_text("utf-8"))["info"]
@@ -104,7 +104,7 @@ def _sources() -> Iterator[tuple[str, bytes]]:
 
 
 def _run(command: list[str], directory: Path, timeout_seconds: float) -> str:
-    """What it prints. CliError when it is not there, or fails."""
+    """What it prints. Raises CliError if it is not there, or fails."""
     try:
         done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=timeout_seconds, check=False)
     except FileNotFoundError as error:

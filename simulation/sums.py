@@ -90,7 +90,7 @@ class Seeds:
 
     next: int = 0
     begun: list[int] = field(default_factory=list)
-    # Of an earlier life, to be begun again.
+    # Of an earlier incarnation, to be begun again.
     again: list[int] = field(default_factory=list)
 
     def begin(self) -> int:
@@ -116,7 +116,7 @@ class Sums:
 
     @classmethod
     def load(cls, path: Path, version: Version) -> "Sums":
-        """CliError when the file cannot be read, or is none that this version wrote."""
+        """Raises CliError if the file cannot be read, or is none that this version wrote."""
         try:
             raw = json.loads(path.read_text())
             versions = [_version(one) for one in raw["versions"]]

@@ -71,7 +71,7 @@ class Block:
 
 
 def milliseconds(text: str) -> int:
-    """ValueError when the text is no duration."""
+    """Raises ValueError if the text is no duration."""
     parts = _DURATION.findall(text)
     if not parts or "".join(number + unit for number, unit in parts) != text:
         raise ValueError(f"{text!r} is no duration such as 10s, 5ms or 2h30m")

@@ -203,7 +203,7 @@ def test_a_lost_connection_fails_what_is_open_and_opens_again(world: World, erro
     assert len(world.lost) == 1
 
 
-def test_an_answer_that_does_not_come_ends_the_connection(world: World) -> None:
+def test_a_response_that_does_not_come_ends_the_connection(world: World) -> None:
     world.ask("a", 500)
     transport = world.open()
     world.run_for(499)
@@ -233,7 +233,7 @@ def test_deadlines_move_with_the_requests(world: World) -> None:
 
 
 @pytest.mark.parametrize("timeout_ms", [100, 5000])
-def test_the_timer_of_an_answered_request_does_not_change_the_next_deadline(world: World, timeout_ms: int) -> None:
+def test_the_timer_of_a_responseed_request_does_not_change_the_next_deadline(world: World, timeout_ms: int) -> None:
     world.ask("a", 500)
     transport = world.open()
     (first,) = transport.take()

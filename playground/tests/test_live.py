@@ -46,12 +46,12 @@ def test_a_killed_leader_is_replaced_and_the_page_hears_when(live: Live) -> None
     before, taken = live.cluster.leader(TOPIC, 0), now(live)["acknowledged"]
     live.do("kill", before)
     live.advance(3000, NO_BUDGET)
-    news = live.update()
-    assert news["now"]["partitions"][0]["leader"] not in (None, before)
-    assert (news["now"]["acknowledged"] > taken, news["now"]["lost"], news["broken"]) == (True, 0, None)
-    times = [change["at_ms"] for change in news["changes"]]
+    update = live.update()
+    assert update["now"]["partitions"][0]["leader"] not in (None, before)
+    assert (update["now"]["acknowledged"] > taken, update["now"]["lost"], update["broken"]) == (True, 0, None)
+    times = [change["at_ms"] for change in update["changes"]]
     assert times == sorted(times)
-    assert any("considered dead" in text for _, text in news["log"])
+    assert any("considered dead" in text for _, text in update["log"])
     until_whole(live)
 
 

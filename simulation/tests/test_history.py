@@ -40,7 +40,7 @@ def test_an_output_has_one_offset() -> None:
         history.stored(value, 6)
 
 
-def test_a_fenced_producer_stores_nothing_even_if_its_answer_comes_last() -> None:
+def test_a_fenced_producer_stores_nothing_even_if_its_response_comes_last() -> None:
     history = History()
     history.identified(Identity(7, 3))
     history.identified(Identity(7, 1))

@@ -3,10 +3,11 @@
 Two are planted deeper than where one would look first, because the broker has a second line of defence there:
 
 - A leader, or a controller, that takes requests of any leader epoch does no harm: a follower's last epoch is compared with the
-  leader's log, an answer counts only in the epoch it was asked in, and the controller looks at broker epochs and members as
+  leader's log, a response counts only in the epoch it was asked in, and the controller looks at broker epochs and members as
   well. Planted is a leader that goes on writing in the epoch before.
-- Fetches of an earlier life that count as those of the new one (KIP-903) do no harm alone: such a replica has left the ISR by
-  its registration, and its first own fetch says what it has. Planted is a controller that takes a new life for the old one.
+- Fetches of an earlier incarnation that count as those of the new one (KIP-903) do no harm alone: such a replica has left the ISR
+  by its registration, and its first own fetch says what it has. Planted is a controller that takes a new incarnation for the old
+  one.
 """
 
 import socket
@@ -27,7 +28,7 @@ from tinykraft.log.compaction import Compaction, NewestOffsets
 from tinykraft.log.partition_log import PartitionLog
 from tinykraft.log.producer_state import ProducerState
 from tinykraft.network import names
-from tinykraft.node import doors
+from tinykraft.node import failure_detector
 from tinykraft.node.coordinator_log import NodeCoordinatorLog
 from tinykraft.raft.election_store import ElectionState, ElectionStore
 from tinykraft.raft.empty_voter import OtherLogs
@@ -139,7 +140,7 @@ def a_leader_goes_on_in_the_epoch_before(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(PartitionLog, "append_as_leader", stale)
 
 
-def a_new_life_keeps_the_epoch_of_the_old_one(patch: pytest.MonkeyPatch) -> None:
+def a_new_incarnation_keeps_the_epoch_of_the_old_one(patch: pytest.MonkeyPatch) -> None:
     register = brokers.register
 
     def blind(request: Any, context: Any) -> Any:
@@ -153,9 +154,9 @@ def a_new_life_keeps_the_epoch_of_the_old_one(patch: pytest.MonkeyPatch) -> None
 
 
 def what_cannot_be_looked_up_is_dead(patch: pytest.MonkeyPatch) -> None:
-    """Any error of a knock counts as a refusal, and addresses are not remembered."""
+    """Any error of a probe counts as a refusal, and addresses are not remembered."""
     patch.setattr(names, "REMEMBERED_MAX", 0)
-    patch.setattr(doors, "REFUSALS", frozenset({*doors.REFUSALS, socket.EAI_AGAIN, socket.EAI_NONAME}))
+    patch.setattr(failure_detector, "REFUSALS", frozenset({*failure_detector.REFUSALS, socket.EAI_AGAIN, socket.EAI_NONAME}))
 
 
 def newcomers_are_refused_when_clients_are_too_many(patch: pytest.MonkeyPatch) -> None:
@@ -180,8 +181,8 @@ def a_copy_trusts_the_addresses_in_its_metadata(patch: pytest.MonkeyPatch) -> No
 
 
 def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
-    """While brokers may lag behind, that cannot be told from a late answer."""
-    result = metadata._answer
+    """While brokers may lag behind, that cannot be told from a late response."""
+    result = metadata._respond
 
     def short(request: Any, context: Any, broker: Any) -> Any:
         def respond(response: Any) -> None:
@@ -191,12 +192,12 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
 
         return result(request, replace(context, respond=respond), broker)
 
-    patch.setattr(metadata, "_answer", short)
+    patch.setattr(metadata, "_respond", short)
 
 
 def old_findings_fence(patch: pytest.MonkeyPatch) -> None:
     """A new controller fences those that its node could not reach before, without another look."""
-    patch.setattr(doors.FailureDetector, "confirm", doors.FailureDetector._closed)
+    patch.setattr(failure_detector.FailureDetector, "confirm", failure_detector.FailureDetector._closed)
 
 
 def the_last_known_leader_is_elected(patch: pytest.MonkeyPatch) -> None:
@@ -305,7 +306,7 @@ BUGS = [
         "compacted: .* was acknowledged at|nobody has read all of",
     ),
     (
-        a_new_life_keeps_the_epoch_of_the_old_one,
+        a_new_incarnation_keeps_the_epoch_of_the_old_one,
         "leader-loses-power-and-is-back-at-once",
         f"{LOST}|after the last fault, .* and ISR|two replicas have different batches at .* in epoch",
     ),

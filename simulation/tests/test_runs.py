@@ -1,4 +1,4 @@
-"""A whole broker with clients under faults, seed by seed: everything that was promised holds (`ledger`)."""
+"""A whole broker with clients under faults, seed by seed: everything that was promised holds (`oracle`)."""
 
 import pytest
 from simulation.faults import MACHINE_DEATHS

@@ -1,4 +1,4 @@
-"""A few lines against three brokers, without a ledger."""
+"""A few lines against three brokers, without an oracle."""
 
 from simulation.cluster import Cluster
 from simulation.script import Script

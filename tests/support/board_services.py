@@ -40,7 +40,7 @@ PINNED_MAX = 5
 
 
 class Refusal(Exception):
-    """An answer that is a problem."""
+    """A response that is a problem."""
 
     def __init__(self, status: int, code: str, **members: Any) -> None:
         super().__init__(code)
@@ -99,7 +99,7 @@ class BoardServices:
         self.unsent = 0
         # What the outbox still has of the events of a key.
         self.events: list[Json] = []
-        # The records that a group was to handle again, and the status of its answer.
+        # The records that a group was to handle again, and the status of its response.
         self.replayed: list[tuple[str, Json]] = []
         self.replay_status = 200
         # Service -> the decisions of staff, the newest last.
@@ -192,7 +192,7 @@ class BoardServices:
         return comment
 
     def answer(self, asked: Question) -> Any:
-        """The body of a good answer. Refusal."""
+        """The body of a good response. Raises Refusal if the service refuses."""
         if asked.path == "/v1/replays":
             return self._replay(asked)
         if asked.path == "/v1/outbox":

@@ -56,7 +56,7 @@ def frame(body: bytes) -> bytes:
 
 
 def answer(received: Received, response: Response) -> bytes:
-    """The frame of an answer to a request, in its version."""
+    """The frame of a response to a request, in its version."""
     version = received.header.api_version
     header = encode_response_header(
         received.header.correlation_id, received.header.api_key, flexible=type(response).is_flexible(version)

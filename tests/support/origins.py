@@ -31,7 +31,7 @@ class Origins:
         # (article id, token) of those who like an article.
         self.likes: set[tuple[str, str]] = set()
         self.requests: list[Asked] = []
-        # Called before each answer, with its path, and after what is answered was read.
+        # Called before each response, with its path, and after what is answered was read.
         self.before: Callable[[str], object] = lambda path: None
         self.after: Callable[[str], object] = lambda path: None
         # How their databases stand to the log.

@@ -11,7 +11,7 @@ PASSWORD = "outbox before broker"
 
 
 class Page:
-    """An answer, as a person sees it."""
+    """A response, as a person sees it."""
 
     def __init__(self, response: Any) -> None:
         self.response = response

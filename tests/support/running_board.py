@@ -57,7 +57,7 @@ class RunningBoard:
         headers: dict[str, str] | None = None,
         **query: Any,
     ) -> requests.Response:
-        """Whatever the answer is. Everything but reading is done by somebody, by AUTHOR when nobody else is named."""
+        """Whatever the response is. Everything but reading is done by somebody, by AUTHOR when nobody else is named."""
         by = AUTHOR if by is None and method != "GET" else by
         token = {"Authorization": f"Bearer {self.person(by)[1]}"} if by is not None else {}
         return self.ask(service, method, path, body, headers={**token, **(headers or {})}, **query)
@@ -76,7 +76,7 @@ class RunningBoard:
         return answer.text
 
     def made(self, service: str, method: str, path: str, body: Any = None, **more: Any) -> dict[str, Any]:
-        """The body of an answer that has to be a good one."""
+        """The body of a response that has to be a good one."""
         answer = self.call(service, method, path, body, **more)
         assert answer.ok, f"{method} {path}: {answer.status_code} {answer.text}"
         return dict(answer.json()) if answer.content else {}
@@ -117,7 +117,7 @@ class RunningBoard:
         """The web processes of article and comment do not answer meanwhile."""
         commands = [os.environ.get(f"BOARD_E2E_{what}_ORIGINS") for what in ("STOP", "START")]
         if not all(commands):
-            # Nothing to stop them by: X-Source alone says where an answer comes from.
+            # Nothing to stop them by: X-Source alone says where a response comes from.
             yield
             return
         subprocess.run(str(commands[0]), shell=True, check=True, timeout=COMMAND_TIMEOUT_SECONDS)

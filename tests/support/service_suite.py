@@ -85,7 +85,7 @@ def bearer(user_id: int, *, staff: bool = False) -> dict[str, str]:
 
 
 def client_of(user_id: int, *, staff: bool = False) -> "Client":
-    """Django's test client, with every request by this user; a 500 is an answer."""
+    """Django's test client, with every request by this user; a 500 is a response."""
     from django.test import Client
 
     return Client(raise_request_exception=False, headers=bearer(user_id, staff=staff))

@@ -38,7 +38,7 @@ UNSECURED = LinkSecurity()
 
 
 class _Link(asyncio.BufferedProtocol):
-    """One life of the connection; a later one is another object, so nothing late can reach it."""
+    """One incarnation of the connection; a later one is another object, so nothing late can reach it."""
 
     def __init__(self, owner: "ClientConnection", exchange: Exchange, connect_by_ms: int) -> None:
         self.exchange = exchange

@@ -7,7 +7,7 @@ The core is a plain class without clock, disk, network or randomness of its own:
 - soft state (heartbeats, deadlines, followers' offsets) moves in ``observe_*`` methods and is never written;
 - ``next_deadline()`` and ``on_deadline(now)`` are the only notion of a timer.
 
-The active core replays its records when they are appended; the answer waits until they are committed.
+The active core replays its records when they are appended; the response waits until they are committed.
 The idea is Kafka's ``ControllerResult`` / ``CoordinatorResult``.
 """
 

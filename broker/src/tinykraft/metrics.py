@@ -1,7 +1,7 @@
-"""Figures of a node: how often something happened, how long it took, and the text in which Prometheus reads that.
+"""Metrics of a node: how often something happened, how long it took, and the text in which Prometheus reads that.
 
-A figure belongs to the object that it describes, and is read there when somebody asks; nothing is pushed anywhere. Counters are
-plain integers. Leaves out: which figures there are, and their names (`node.metrics_page`).
+A metric belongs to the object that it describes, and is read there when somebody asks; nothing is pushed anywhere. Counters are
+plain integers. Leaves out: which metrics there are, and their names (`node.metrics_page`).
 """
 
 import math

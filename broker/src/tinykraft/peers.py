@@ -1,7 +1,7 @@
-"""Requests to other brokers, addressed by node id: transaction markers, questions to coordinators, and the state of share groups.
+"""Requests to other brokers, addressed by node id: transaction markers, requests to coordinators, and the state of share groups.
 
 A broker runs the requests of a connection one after another, so each kind of request has its own connection, with one request
-in flight. Those that gather meanwhile leave as one, and each sender gets its own part of the response. A request to this node
+in flight. Those that queue up meanwhile leave as one, and each sender gets its own part of the response. A request to this node
 goes straight to its handler. After a failure the sender tries again, because only it can tell who leads by then.
 Bounds: `WAITING_MAX`, `MERGED_MAX`, and a time-out for each kind. Source: ``InterBrokerSendThread``.
 """

@@ -137,7 +137,7 @@ def test_whether_any_topic_may_be_written(allowed: tuple[str, int], denied: tupl
     assert not authorizer.allows_some(Who(Principal("bob")), WRITE_TOPIC)
 
 
-def test_an_answer_is_found_once_and_not_all_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_response_is_found_once_and_not_all_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[str] = []
     monkeypatch.setattr(Rules, "operations", lambda self, principal, host, kind, name: asked.append(name))
     monkeypatch.setattr(standard, "CACHED_MAX", 2)

@@ -141,7 +141,7 @@ def test_leaders_that_are_away_are_waited_for(cluster: Cluster, topic: str, monk
 
 @pytest.fixture
 def take() -> Iterator[Callable[..., list[bytes | None]]]:
-    """What a fetcher makes of the bytes of an answer."""
+    """What a fetcher makes of the bytes of a response."""
     unreachable = Cluster("127.0.0.1:1", "tests")
 
     def take_batches(
@@ -188,7 +188,7 @@ def test_aborted_records_are_passed_over_when_only_committed_ones_are_wanted(tak
 
 
 def test_records_before_the_position_are_passed_over(take: Callable[..., list[bytes | None]]) -> None:
-    """An answer begins with the whole batch that the position lies in."""
+    """A response begins with the whole batch that the position lies in."""
     assert take(transactional(0, 7, b"0", b"1", b"2"), committed=False, at=2) == [b"2"]
 
 

@@ -151,7 +151,7 @@ def test_without_idempotence_there_is_no_producer_id(cluster: Cluster, make: Cal
         sender.append(None, b"v")
         sender.flush()
         assert (leader.batches[-1][1].producer_id, leader.batches[-1][1].base_sequence) == (-1, -1)
-        # An answer on the same connection: what was sent without one was taken by then.
+        # A response on the same connection: what was sent without one was taken by then.
         assert stored(cluster, sender) == {0: 1}
 
 
@@ -170,7 +170,7 @@ def test_what_may_pass_is_sent_again_as_it_was(
 
 
 def test_a_batch_that_came_twice_is_delivered(cluster: Cluster, make: Callable[..., Sender], leader: Leader) -> None:
-    """The first answer was lost: the leader knows the sequence numbers."""
+    """The first response was lost: the leader knows the sequence numbers."""
     sender = make()
     sender.append(None, b"first")
     sender.flush()

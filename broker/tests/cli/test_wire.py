@@ -25,7 +25,7 @@ def silent(connection: socket.socket) -> None:
         pass
 
 
-def test_one_request_and_its_answer(bootstrap: str) -> None:
+def test_one_request_and_its_response(bootstrap: str) -> None:
     connection = connect(bootstrap)
     response = connection.ask(ALL, MetadataResponse)
     assert [f"{one.host}:{one.port}" for one in response.brokers] == [bootstrap]

@@ -128,9 +128,9 @@ def test_what_a_dead_node_asked_for_is_never_called() -> None:
     dies.call_at(5, lambda: ran.append("cancelled")).cancel()
     clock.run_until(5)
     dies.crash()
-    dies.call_at(20, lambda: ran.append(("the next life", 20)))
+    dies.call_at(20, lambda: ran.append(("the next incarnation", 20)))
     clock.run_until(30)
-    assert ran == [("dies", 0), ("lives", 0), ("lives", 10), ("the next life", 20)]
+    assert ran == [("dies", 0), ("lives", 0), ("lives", 10), ("the next incarnation", 20)]
 
 
 def test_a_paused_node_goes_on_with_what_was_due_meanwhile() -> None:
@@ -153,11 +153,11 @@ def test_a_paused_node_goes_on_with_what_was_due_meanwhile() -> None:
 def test_a_node_that_dies_while_it_is_paused_does_nothing_more() -> None:
     clock, ran = SimulatedClock(), []
     node = NodeClock(clock)
-    node.call_at(10, lambda: ran.append("a former life"))
+    node.call_at(10, lambda: ran.append("a former incarnation"))
     node.pause()
     clock.run_until(20)
     node.crash()
     node.resume()
-    node.call_at(30, lambda: ran.append("the next life"))
+    node.call_at(30, lambda: ran.append("the next incarnation"))
     clock.run_until(40)
-    assert ran == ["the next life"]
+    assert ran == ["the next incarnation"]

@@ -21,7 +21,7 @@ SESSION_MS = 9000
 
 
 class Controller(Voter):
-    """A voter with a controller and the published image. Every life has its own; the disk stays."""
+    """A voter with a controller and the published image. Every incarnation has its own; the disk stays."""
 
     def __init__(self, quorum: Quorum | None = None, node_id: int = 1, **settings: str) -> None:
         self.settings = {name.replace("_", "."): value for name, value in settings.items()}
@@ -57,16 +57,16 @@ class Controller(Voter):
         self.manager.submit(request, 0, self.responses.append)
 
     def ask(self, request: Request) -> Any:
-        """The answer to a request of its own."""
+        """The response to a request of its own."""
         found: list[Any] = []
         self.manager.submit(request, 0, found.append)
         self.settle()
         (response,) = found
         return response
 
-    def enter(self, broker_id: int = 1, life: int = 1) -> None:
+    def enter(self, broker_id: int = 1, incarnation: int = 1) -> None:
         """A broker registers, and serves."""
-        response = self.ask(registration(broker_id, life))
+        response = self.ask(registration(broker_id, incarnation))
         assert response.error_code == ErrorCode.NONE
         self.hear(broker_id)
         assert not self.metadata.image.brokers[broker_id].fenced
@@ -126,11 +126,11 @@ class Controllers(Quorum):
             self.wires.part(other.host, controller.host)
 
 
-def registration(broker_id: int = 1, life: int = 1) -> BrokerRegistrationRequest:
+def registration(broker_id: int = 1, incarnation: int = 1) -> BrokerRegistrationRequest:
     return BrokerRegistrationRequest(
         broker_id=broker_id,
         cluster_id=CLUSTER_ID,
-        incarnation_id=UUID(int=life),
+        incarnation_id=UUID(int=incarnation),
         features=[Feature(name=name, min_supported_version=0, max_supported_version=level) for name, level in FEATURES.items()],
         log_dirs=[UUID(int=1000 + broker_id)],
     )

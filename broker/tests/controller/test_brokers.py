@@ -50,11 +50,11 @@ TRANSACTION_FEATURE = able("transaction.version", 0, 2)
 OTHER_FEATURES = [ELR_FEATURE, TRANSACTION_FEATURE, able("group.version", 0, 1), able("share.version", 0, 1)]
 
 
-def registration(broker_id: int = 1, life: int = 5, **changes: Any) -> BrokerRegistrationRequest:
+def registration(broker_id: int = 1, incarnation: int = 5, **changes: Any) -> BrokerRegistrationRequest:
     fields: dict[str, Any] = {
         "broker_id": broker_id,
         "cluster_id": CLUSTER_ID,
-        "incarnation_id": UUID(int=life),
+        "incarnation_id": UUID(int=incarnation),
         "listeners": [Listener(name="PLAINTEXT", host="h", port=9092)],
         "features": [METADATA_FEATURE, ELR_FEATURE, TRANSACTION_FEATURE],
         "rack": "r",
@@ -63,8 +63,8 @@ def registration(broker_id: int = 1, life: int = 5, **changes: Any) -> BrokerReg
     return BrokerRegistrationRequest(**fields | changes)
 
 
-def enter(cluster: Cluster, broker_id: int = 1, life: int = 5, **changes: Any) -> BrokerRegistrationResponse:
-    response: BrokerRegistrationResponse = cluster.decide(register, registration(broker_id, life, **changes))
+def enter(cluster: Cluster, broker_id: int = 1, incarnation: int = 5, **changes: Any) -> BrokerRegistrationResponse:
+    response: BrokerRegistrationResponse = cluster.decide(register, registration(broker_id, incarnation, **changes))
     return response
 
 
@@ -156,14 +156,14 @@ def test_a_new_incarnation_has_a_new_epoch() -> None:
     cluster = Cluster(())
     first = enter(cluster).broker_epoch
     cluster.now_ms += cluster.config.broker_session_timeout_ms
-    second = enter(cluster, life=6)
+    second = enter(cluster, incarnation=6)
     assert second.error_code == ErrorCode.NONE
     assert second.broker_epoch > first
     assert cluster.decide(heartbeat, beat(first, 100)).error_code == ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_the_same_life_keeps_its_epoch_and_its_place() -> None:
-    """It asks again when it has not heard the answer: nothing is taken from it."""
+def test_the_same_incarnation_keeps_its_epoch_and_its_place() -> None:
+    """It asks again when it has not heard the response: nothing is taken from it."""
     cluster = serve(1)
     make(cluster, [1])
     before, epoch = partition(cluster), cluster.image.brokers[1].epoch
@@ -178,16 +178,16 @@ def test_an_id_belongs_to_who_has_it_until_its_session_ends() -> None:
     cluster = serve(1)
     timeout_ms = cluster.config.broker_session_timeout_ms
     cluster.now_ms += timeout_ms - 1
-    assert (enter(cluster, life=6).error_code, cluster.records) == (ErrorCode.DUPLICATE_BROKER_REGISTRATION, [])
+    assert (enter(cluster, incarnation=6).error_code, cluster.records) == (ErrorCode.DUPLICATE_BROKER_REGISTRATION, [])
     assert not hear(cluster).is_fenced, "the one that has it is not harmed"
     cluster.now_ms += timeout_ms - 1
-    assert enter(cluster, life=6).error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
+    assert enter(cluster, incarnation=6).error_code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     cluster.now_ms += 1
-    assert enter(cluster, life=6).error_code == ErrorCode.NONE
+    assert enter(cluster, incarnation=6).error_code == ErrorCode.NONE
 
 
-def test_a_controller_that_has_heard_nobody_lets_the_next_life_in() -> None:
-    """It knows of the former life from the log alone."""
+def test_a_controller_that_has_heard_nobody_lets_the_next_incarnation_in() -> None:
+    """It knows of the former incarnation from the log alone."""
     cluster = Cluster((1,))
     cluster.sessions.begin(cluster.image.brokers.values(), cluster.now_ms)
     assert enter(cluster).error_code == ErrorCode.NONE
@@ -259,7 +259,7 @@ def test_a_heartbeat_has_to_know_the_registration_itself() -> None:
     cluster = serve(1)
     make(cluster, [1], [1])
     cluster.now_ms += cluster.config.broker_session_timeout_ms
-    epoch = enter(cluster, life=6).broker_epoch
+    epoch = enter(cluster, incarnation=6).broker_epoch
     registered_at = cluster.image.brokers[1].registered_at
     assert registered_at == epoch + 2, "it left two partitions"
     assert cluster.decide(heartbeat, beat(epoch, registered_at - 1)).is_fenced
@@ -283,7 +283,7 @@ def test_a_broker_that_wants_a_fence_gets_one() -> None:
 
 
 @pytest.mark.parametrize(("broker_id", "epoch"), [(1, 99), (7, 0)])
-def test_a_heartbeat_of_another_life(broker_id: int, epoch: int) -> None:
+def test_a_heartbeat_of_another_incarnation(broker_id: int, epoch: int) -> None:
     cluster = Cluster((1,))
     response = cluster.decide(heartbeat, beat(epoch, 100, broker_id))
     assert (response.error_code, cluster.records) == (ErrorCode.STALE_BROKER_EPOCH, [])
@@ -310,7 +310,7 @@ def test_who_is_fenced_leads_nothing_and_comes_back_by_its_next_heartbeat() -> N
     assert [partition(cluster, number).leader_epoch for number in range(3)] == [1, 0, 2]
 
 
-# Another life.
+# Another incarnation.
 
 
 def test_a_broker_that_came_back_leads_again_in_a_new_epoch() -> None:
@@ -319,7 +319,7 @@ def test_a_broker_that_came_back_leads_again_in_a_new_epoch() -> None:
     make(cluster, [1], [2], [2, 1])
     before = [partition(cluster, number) for number in range(3)]
     cluster.now_ms += cluster.config.broker_session_timeout_ms
-    enter(cluster, life=6, previous_broker_epoch=cluster.image.brokers[1].epoch)
+    enter(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch)
     assert partition(cluster, 0).leader == NO_LEADER
     hear(cluster)
     after = [partition(cluster, number) for number in range(3)]
@@ -337,7 +337,7 @@ def test_whoever_did_not_stop_cleanly_may_have_lost_the_end_of_its_logs(
     cluster = serve(1)
     make(cluster, [1])
     cluster.now_ms += cluster.config.broker_session_timeout_ms
-    enter(cluster, life=6, previous_broker_epoch=cluster.image.brokers[1].epoch if clean else -1)
+    enter(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch if clean else -1)
     gone = partition(cluster)
     assert (gone.leader, gone.isr, gone.elr, gone.last_known_elr) == (NO_LEADER, (), elr, (1,))
     hear(cluster)
@@ -352,7 +352,7 @@ def test_an_unclean_end_is_noticed_behind_the_fence_as_well() -> None:
         cluster.replay(fence(cluster.image.brokers[broker_id], cluster.context))
         cluster.sessions.close(broker_id)
     assert (partition(cluster).leader, partition(cluster).isr, partition(cluster).elr) == (NO_LEADER, (), (1,))
-    enter(cluster, life=6, previous_broker_epoch=-1)
+    enter(cluster, incarnation=6, previous_broker_epoch=-1)
     assert partition(cluster).elr == ()
 
 
@@ -399,8 +399,8 @@ def test_a_broker_that_leads_nothing_stops_at_once() -> None:
     response = hear(cluster, want_shut_down=True)
     assert (response.is_fenced, response.should_shut_down) == (True, True)
     assert (partition(cluster).leader, partition(cluster).isr) == (2, (2,))
-    # It goes by its own wish, and may be back soon in another life.
-    assert enter(cluster, life=6).error_code == ErrorCode.NONE
+    # It goes by its own wish, and may be back soon in another incarnation.
+    assert enter(cluster, incarnation=6).error_code == ErrorCode.NONE
     assert not cluster.image.brokers[1].in_controlled_shutdown
 
 
@@ -417,7 +417,7 @@ def test_the_last_broker_stops_although_nobody_takes_its_leaders() -> None:
     assert not hear(cluster, want_shut_down=True).should_shut_down
     assert (partition(cluster).leader, partition(cluster).elr) == (NO_LEADER, (1,))
     assert hear(cluster, want_shut_down=True).should_shut_down
-    enter(cluster, life=6, previous_broker_epoch=cluster.image.brokers[1].epoch)
+    enter(cluster, incarnation=6, previous_broker_epoch=cluster.image.brokers[1].epoch)
     hear(cluster)
     assert (partition(cluster).leader, partition(cluster).leader_recovery_state) == (1, 0)
 
@@ -446,7 +446,7 @@ def test_a_broker_that_is_forgotten_leaves_its_partitions() -> None:
     assert (partition(cluster, 0).leader, partition(cluster, 0).isr) == (2, (2,))
     assert (partition(cluster, 1).leader, partition(cluster, 1).isr, partition(cluster, 1).elr) == (NO_LEADER, (), ())
     assert cluster.decide(heartbeat, beat(epoch, 100)).error_code == ErrorCode.STALE_BROKER_EPOCH
-    assert enter(cluster).error_code == ErrorCode.NONE, "the same life as well, which then has a new epoch"
+    assert enter(cluster).error_code == ErrorCode.NONE, "the same incarnation as well, which then has a new epoch"
     assert cluster.image.brokers[1].epoch > epoch
 
 
@@ -473,7 +473,7 @@ def test_every_block_of_producer_ids_is_given_once() -> None:
 
 
 @pytest.mark.parametrize(("broker_id", "epoch"), [(1, 99), (7, 0)])
-def test_a_former_life_gets_no_producer_ids(broker_id: int, epoch: int) -> None:
+def test_a_former_incarnation_gets_no_producer_ids(broker_id: int, epoch: int) -> None:
     cluster = Cluster((1,))
     response = cluster.decide(allocate_producer_ids, AllocateProducerIdsRequest(broker_id=broker_id, broker_epoch=epoch))
     assert (response.error_code, cluster.records) == (ErrorCode.STALE_BROKER_EPOCH, [])

@@ -55,6 +55,6 @@ def test_a_replica_in_a_lost_directory_leaves_the_isr(cluster: Cluster) -> None:
     assert (partition.leader, partition.isr, partition.directories[0]) == (2, (2,), LOST)
 
 
-def test_a_former_life_assigns_nothing(cluster: Cluster) -> None:
+def test_a_former_incarnation_assigns_nothing(cluster: Cluster) -> None:
     assert ask(cluster, OWN, 0, epoch=9).error_code == ErrorCode.STALE_BROKER_EPOCH
     assert not cluster.records

@@ -55,7 +55,7 @@ def running(levels: Mapping[str, int] = NEWEST_LEVELS, ranges: Ranges = SUPPORTE
 
 
 def start_broker(cluster: Cluster, node_id: int, ranges: Ranges = SUPPORTED_FEATURES) -> ErrorCode:
-    """A new life of a broker, which serves unless it is refused."""
+    """A new incarnation of a broker, which serves unless it is refused."""
     cluster.sessions.close(node_id)
     request = BrokerRegistrationRequest(
         broker_id=node_id,

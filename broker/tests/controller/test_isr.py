@@ -105,7 +105,7 @@ def test_what_is_refused(settings: dict[str, Any], expected: str) -> None:
 
 
 @pytest.mark.parametrize(("broker_id", "epoch"), [(1, 0), (1, 99), (9, 9)])
-def test_a_leader_of_another_life_is_refused_as_a_whole(broker_id: int, epoch: int) -> None:
+def test_a_leader_of_another_incarnation_is_refused_as_a_whole(broker_id: int, epoch: int) -> None:
     made = cluster()
     response = ask(made, broker_id=broker_id, broker_epoch=epoch)
     assert (response.error_code, response.topics, made.records) == (ErrorCode.STALE_BROKER_EPOCH, [], [])

@@ -51,7 +51,7 @@ def test_an_empty_log_gets_its_features_and_its_minimum_once() -> None:
     assert made.log.log_end_offset == end + 1, "only the leader change is new"
 
 
-def test_an_answer_waits_for_the_commit(controller: Controller) -> None:
+def test_a_response_waits_for_the_commit(controller: Controller) -> None:
     controller.submit(create(topic("t")))
     assert (controller.responses, names(controller)) == ([], [])
     controller.settle()
@@ -66,7 +66,7 @@ def test_two_requests_in_one_turn_cannot_contradict_each_other(controller: Contr
     assert [codes(response.topics) for response in controller.responses] == [[("t", "NONE")], [("t", "TOPIC_ALREADY_EXISTS")]]
 
 
-def test_an_answer_without_records_waits_for_what_it_saw(controller: Controller) -> None:
+def test_a_response_without_records_waits_for_what_it_saw(controller: Controller) -> None:
     """That a topic exists must not be said before it is durable."""
     controller.storage.fsync_delay_ms = 50
     controller.submit(create(topic("t")))
@@ -222,9 +222,9 @@ def test_who_is_found_gone_is_fenced_at_once_and_once() -> None:
     made = Controller()
     made.begin(1, 2)
     made.make("t", 2, 1)
-    made.manager.fence(2, "its door is closed")
+    made.manager.fence(2, "it refuses connections")
     end = made.log.log_end_offset
-    made.manager.fence(2, "its door is closed")
+    made.manager.fence(2, "it refuses connections")
     made.manager.fence(9, "nobody knows it")
     assert made.log.log_end_offset == end
     made.settle()
@@ -234,7 +234,7 @@ def test_who_is_found_gone_is_fenced_at_once_and_once() -> None:
 def test_only_the_active_controller_fences(controller: Controller) -> None:
     controller.manager.stop()
     end = controller.log.log_end_offset
-    controller.manager.fence(1, "its door is closed")
+    controller.manager.fence(1, "it refuses connections")
     controller.settle(3 * SESSION_MS)
     assert controller.log.log_end_offset == end
 
@@ -243,7 +243,7 @@ def test_a_fence_that_finds_the_disk_full_comes_again() -> None:
     made = Controller()
     made.begin(1, 2)
     made.storage.capacity_bytes = made.storage.used_bytes
-    made.manager.fence(2, "its door is closed")
+    made.manager.fence(2, "it refuses connections")
     made.settle()
     assert made.fenced() == []
     made.storage.capacity_bytes = None
@@ -251,7 +251,7 @@ def test_a_fence_that_finds_the_disk_full_comes_again() -> None:
     assert made.fenced() == [2]
 
 
-def test_a_closed_door_does_not_fence_a_broker_that_still_sends_heartbeats() -> None:
+def test_a_failed_probe_does_not_fence_a_broker_that_still_sends_heartbeats() -> None:
     made = Controller()
     made.begin(1, 2)
     made.manager.doubt(2)
@@ -268,7 +268,7 @@ def test_a_closed_door_does_not_fence_a_broker_that_still_sends_heartbeats() -> 
 def test_who_did_not_come_by_itself_is_known() -> None:
     made = Controller()
     made.begin(1, 2, 3)
-    made.manager.fence(3, "its door is closed")
+    made.manager.fence(3, "it refuses connections")
     made.crash()
     made.lead()
     since = made.clock.monotonic_ms()

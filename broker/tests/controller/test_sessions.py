@@ -17,7 +17,7 @@ def test_who_registered_or_is_heard_has_a_session() -> None:
     sessions.open(1, 5, 0)
     assert sessions.is_valid(1, 5, TIMEOUT_MS - 1)
     assert not sessions.is_valid(1, 5, TIMEOUT_MS)
-    assert not sessions.is_valid(1, 4, 0), "another life"
+    assert not sessions.is_valid(1, 4, 0), "another incarnation"
     sessions.touch(1, 5, 7, 4000)
     assert sessions.is_valid(1, 5, TIMEOUT_MS + 3999)
 
@@ -36,7 +36,7 @@ def test_the_silent_ones_by_id() -> None:
 
 
 def test_a_new_controller_gives_everybody_a_whole_session_and_has_heard_nobody() -> None:
-    """Who stopped while nobody led may come back in another life at once."""
+    """Who stopped while nobody led may come back in another incarnation at once."""
     sessions = BrokerSessions(TIMEOUT_MS)
     sessions.open(9, 1, 0)
     sessions.begin([broker(1), broker(2)], 1000)
@@ -71,7 +71,7 @@ def test_what_everybody_who_serves_has_replayed() -> None:
     assert sessions.lowest_active_offset(image) == 10
 
 
-def test_who_waits_for_an_answer_is_not_silent() -> None:
+def test_who_waits_for_a_response_is_not_silent() -> None:
     """It speaks again when it was answered, and has a whole session for that."""
     sessions = BrokerSessions(TIMEOUT_MS)
     assert sessions.hold(1) is None
@@ -89,7 +89,7 @@ def test_who_waits_for_an_answer_is_not_silent() -> None:
     assert sessions.expired(32 * TIMEOUT_MS) == [1]
 
 
-def test_an_answer_to_a_life_that_is_over_says_nothing_about_the_next() -> None:
+def test_a_response_to_an_incarnation_that_is_over_says_nothing_about_the_next() -> None:
     sessions = BrokerSessions(TIMEOUT_MS)
     sessions.open(1, 5, 0)
     held = sessions.hold(1)

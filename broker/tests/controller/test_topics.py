@@ -51,7 +51,7 @@ def test_a_topic_is_made_with_its_partitions() -> None:
     assert [type(record) for record in cluster.records] == [TopicRecord, ConfigRecord, *[PartitionRecord] * 3]
 
 
-def test_the_answer_shows_all_settings() -> None:
+def test_the_response_shows_all_settings() -> None:
     cluster = Cluster(log_retention_ms="9")
     (result,) = cluster.decide(create_topics, create(topic("t", segment_bytes="2000000"))).topics
     shown = {entry.name: (entry.value, entry.config_source) for entry in result.configs}

@@ -14,7 +14,7 @@ NODE_ID = 1
 
 
 class MemoryLog:
-    """One list of batches per partition. `refuse` is the answer to the next append; `hold` keeps commits back."""
+    """One list of batches per partition. `refuse` is the response to the next append; `hold` keeps commits back."""
 
     name = "__consumer_offsets"
 

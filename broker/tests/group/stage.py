@@ -1,6 +1,6 @@
 """The stage of the group scenarios: one coordinator on a virtual clock, and members that are called by short names.
 
-Every answer is a line of the trace, in the order in which they are given: `m1: join generation=1 …`; those that come while
+Every response is a line of the trace, in the order in which they are given: `m1: join generation=1 …`; those that come while
 time passes say when. Commands take `group=`; without it they mean `g`. Members keep the id they were given, so that
 `join m1` after MEMBER_ID_REQUIRED is the second step of KIP-394; `id=new` forgets it.
 """

@@ -206,7 +206,7 @@ def test_who_waits() -> None:
     assert not one.is_waiting
     one.join_reply = print
     assert one.is_waiting
-    # A new member has five minutes for its first answer, then it is timed out even though it waits.
+    # A new member has five minutes for its first response, then it is timed out even though it waits.
     one.is_new = True
     assert not one.is_waiting
     one.join_reply, one.sync_reply = None, print

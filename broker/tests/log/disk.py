@@ -106,7 +106,7 @@ def append(log: PartitionLog, count: int = 1, *, epoch: int = 0, **settings: Any
 
 
 def headers(log: PartitionLog, offset: int | None = None, max_bytes: int = 1 << 20) -> Iterator[BatchHeader]:
-    """All batches that a reader sees who goes on where the last answer ended."""
+    """All batches that a reader sees who goes on where the last response ended."""
     position = log.log_start_offset if offset is None else offset
     while position < log.log_end_offset:
         buffers = log.read(position, max_bytes, log.log_end_offset)

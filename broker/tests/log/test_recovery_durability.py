@@ -146,8 +146,8 @@ def test_a_cut_is_durable_with_what_came_after_it(how: str) -> None:
         assert disk.read(name) == surviving(disk)[name]
 
 
-def test_a_cut_of_an_earlier_life_is_durable_after_a_clean_stop() -> None:
-    """The process died before it fsynced the cut; the next life knows of it by the recovery point alone."""
+def test_a_cut_of_an_earlier_incarnation_is_durable_after_a_clean_stop() -> None:
+    """The process died before it fsynced the cut; the next incarnation knows of it by the recovery point alone."""
     disk = Disk()
     _, name, before = cut_and_rolled(disk)
     disk.crash()
@@ -174,7 +174,7 @@ def test_a_cut_alone_asks_for_an_fsync() -> None:
 @pytest.mark.parametrize("goes_on", [False, True])
 @pytest.mark.parametrize("how", ["flush", "clean stop"])
 @pytest.mark.parametrize("seed", range(8))
-def test_a_cut_of_an_earlier_life_is_durable_wherever_the_log_goes_on(how: str, goes_on: bool, seed: int) -> None:
+def test_a_cut_of_an_earlier_incarnation_is_durable_wherever_the_log_goes_on(how: str, goes_on: bool, seed: int) -> None:
     """The process died when nothing stood behind the cut yet."""
     disk = Disk()
     _, name, before = cut(disk)

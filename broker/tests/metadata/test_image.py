@@ -69,10 +69,10 @@ def broker(broker_id: int = 1, **settings: bool) -> RegisterBrokerRecord:
     )
 
 
-def controller(controller_id: int = 1, life: int = 5) -> RegisterControllerRecord:
+def controller(controller_id: int = 1, incarnation: int = 5) -> RegisterControllerRecord:
     return RegisterControllerRecord(
         controller_id=controller_id,
-        incarnation_id=uuid.UUID(int=life),
+        incarnation_id=uuid.UUID(int=incarnation),
         end_points=[ControllerEndpoint(name="CONTROLLER", host="c", port=9093)],
         features=[ControllerFeature(name="f", min_supported_version=1, max_supported_version=2)],
     )
@@ -233,13 +233,13 @@ def test_a_broker_says_other_directories(image: MetadataImage) -> None:
     assert same.apply([change(cordoned_log_dirs=[])], 6).brokers[1].cordoned_directories == ()
 
 
-def test_a_controller_registers_and_again_in_another_life(image: MetadataImage) -> None:
+def test_a_controller_registers_and_again_in_another_incarnation(image: MetadataImage) -> None:
     endpoints = (EndpointImage("CONTROLLER", "c", 9093),)
     known = image.apply([controller()], 4)
     assert known.controllers == {1: ControllerImage(1, uuid.UUID(int=5), endpoints, (FeatureRange("f", 1, 2),))}
     assert known.controllers[1].endpoint("CONTROLLER") == endpoints[0]
     assert known.controllers[1].endpoint("OTHER") is None
-    again = known.apply([controller(life=6), controller(2)], 6)
+    again = known.apply([controller(incarnation=6), controller(2)], 6)
     assert {one: found.incarnation_id.int for one, found in again.controllers.items()} == {1: 6, 2: 5}
 
 

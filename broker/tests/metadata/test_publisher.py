@@ -30,7 +30,7 @@ def test_the_start_is_told_as_one_image() -> None:
     assert heard == [(0, 3), (3, 4), (4, 5)]
 
 
-def test_what_says_nothing_is_nobodys_news() -> None:
+def test_what_says_nothing_is_no_update() -> None:
     publisher = MetadataPublisher()
     heard: list[tuple[int, int]] = []
     publisher.subscribe(lambda before, after: heard.append((before.offset, after.offset)))

@@ -1,4 +1,4 @@
-"""What the network port promises, held against both twins: the same calls, the same outcomes, in the same order."""
+"""What the network port promises, held against both implementations: the same calls, the same outcomes, in the same order."""
 
 import asyncio
 import contextlib

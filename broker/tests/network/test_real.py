@@ -1,4 +1,4 @@
-"""The real twin: what only sockets have."""
+"""The real implementation: what only sockets have."""
 
 import asyncio
 import errno

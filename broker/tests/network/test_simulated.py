@@ -1,4 +1,4 @@
-"""The simulated twin: what its faults do, and that everything follows from the seed."""
+"""The simulated implementation: what its faults do, and that everything follows from the seed."""
 
 import asyncio
 import random

@@ -34,7 +34,7 @@ WAIT_MS = 60_000
 
 
 class Machine:
-    """Where one broker is started, one life after the other."""
+    """Where one broker is started, one incarnation after the other."""
 
     def __init__(self, machines: "Machines", node_id: int) -> None:
         self.node_id = node_id

@@ -123,7 +123,7 @@ def test_a_stop_ends_connections_and_takes_no_new_ones(machine: Machine) -> None
     assert isinstance(connect(machine)[1][0], ConnectionRefusedError)
 
 
-def test_a_client_that_takes_no_answers_does_not_hold_up_the_stop(machine: Machine) -> None:
+def test_a_client_that_takes_no_responses_does_not_hold_up_the_stop(machine: Machine) -> None:
     broker = machine.start()
     client, _ = connect(machine)
     client.transport.pause_reading()
@@ -259,7 +259,7 @@ def test_without_a_majority_nobody_serves() -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("controller", [False, True], ids=["a broker", "the active controller"])
 def test_a_node_that_dies_is_replaced_long_before_its_session_ends(three: Three, controller: bool) -> None:
-    """Its connections have ended, and its door is closed."""
+    """Its connections have ended, and it refuses new ones."""
     victim = three.controller if controller else next(number for number in three.nodes if number != three.controller)
     others = [number for number in three.nodes if number != victim]
     create(three, "t", [victim, *others])

@@ -64,8 +64,8 @@ def test_a_broker_that_comes_back_is_let_in_at_once_and_catches_up(machines: Mac
 
 @pytest.mark.full
 @pytest.mark.parametrize("victim", IDS)
-def test_a_broker_that_is_back_before_anybody_knocked(machines: Machines, victim: int) -> None:
-    """Its session has not ended, and its door is open: it must not wait for nine seconds because of its former life."""
+def test_a_broker_that_is_back_before_anybody_probed(machines: Machines, victim: int) -> None:
+    """Its session has not ended, and its port is open: it must not wait for nine seconds because of its former incarnation."""
     machines[victim].kill()
     machines[victim].start()
     took = machines.until(lambda: machines[victim].ready)

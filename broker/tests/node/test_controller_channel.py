@@ -35,7 +35,7 @@ def create(name: str, timeout_ms: int = 10_000) -> CreateTopicsRequest:
 
 
 def submit(machines: Machines, node_id: int, request: Request, version: int) -> list[Outcome]:
-    """Where the answer to what a broker's handler asks comes."""
+    """Where the response to what a broker's handler asks comes."""
     responses: list[Outcome] = []
     machines[node_id].broker.channel.submit(request, version, responses.append)
     return responses
@@ -143,7 +143,7 @@ def test_a_heartbeat_waits_for_nobody_elses_answer(machines: Machines) -> None:
     assert codes(made) == ["NONE"]
 
 
-def test_a_refusal_of_a_later_release_is_an_answer() -> None:
+def test_a_refusal_of_a_later_release_is_a_response() -> None:
     response = _opened(AllocateProducerIdsRequest(broker_id=1, broker_epoch=1), 0, EnvelopeResponse(error_code=30_000))
     assert isinstance(response, AllocateProducerIdsResponse)
     assert response.error_code == ErrorCode.UNKNOWN_SERVER_ERROR

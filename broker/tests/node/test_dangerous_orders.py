@@ -1,4 +1,4 @@
-"""Orders of events that are easily got wrong: two of three die at once, and one comes back; doors close while others open.
+"""Orders of events that are easily got wrong: two of three die at once, and one comes back; ports close while others open.
 
 Whatever the order: service returns within a bound, and nothing that was acknowledged is lost.
 """
@@ -87,7 +87,7 @@ def test_what_was_asked_of_the_survivor_is_answered_when_another_one_is_back(mac
 
 
 def test_it_comes_back_while_it_is_being_fenced(machines: Machines) -> None:
-    """Its fence is decided and not yet committed when its next life registers."""
+    """Its fence is decided and not yet committed when its next incarnation registers."""
     controller = machines.controller
     victim, other = (one for one in IDS if one != controller)
     for one in (controller, other):
@@ -107,7 +107,7 @@ def test_it_comes_back_while_it_is_being_fenced(machines: Machines) -> None:
 
 
 @pytest.mark.full
-def test_a_door_that_only_the_controller_cannot_reach(machines: Machines) -> None:
+def test_a_node_that_only_the_controller_cannot_reach(machines: Machines) -> None:
     """It is fenced, for who is not heard cannot be relied on; clients are served, and it is back when the way is."""
     controller = machines.controller
     victim, other = (one for one in IDS if one != controller)
@@ -194,7 +194,7 @@ def test_a_stop_without_a_quorum_leaves_a_clean_stop_as_clean(machines: Machines
 
 
 def checkpoints(machine: Machine) -> dict[str, bytes]:
-    """What the last life has noted of each partition."""
+    """What the last incarnation has noted of each partition."""
     return {name: machine.storage.read(f"/data/{name}") for name in (RECOVERY_POINTS, HIGH_WATERMARKS)}
 
 

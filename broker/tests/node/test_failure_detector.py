@@ -1,4 +1,4 @@
-"""Closed doors: who has died is found out at once, who is only slow or there again is not taken for dead."""
+"""The failure detector: who has died is found out at once, who is only slow or there again is not taken for dead."""
 
 import asyncio
 import errno
@@ -26,7 +26,7 @@ Made = tuple[ProtocolFactory, Callable[[OSError], None]]
 
 
 class Transport(asyncio.BaseTransport):
-    """The knocking end of a connection."""
+    """The probing end of a connection."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -37,11 +37,11 @@ class Transport(asyncio.BaseTransport):
 
 
 class World:
-    """Node 2 has an address; what becomes of each knock the test says."""
+    """Node 2 has an address; what becomes of each probe the test says."""
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
-        self.knocks: list[Made] = []
+        self.probes: list[Made] = []
         self.addresses: list[tuple[str, int]] = []
         self.closed: list[int] = []
         # The names that are being looked up; none wait as a rule.
@@ -63,13 +63,13 @@ class World:
             self.lookups.append(on_resolved)
         else:
             on_resolved()
-        self.knocks.append((protocol_factory, on_failure))
+        self.probes.append((protocol_factory, on_failure))
 
     def turn(self, milliseconds: int) -> None:
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def refuse(self, number: int = errno.ECONNREFUSED) -> None:
-        self.knocks.pop(0)[1](OSError(number, os.strerror(number)))
+        self.probes.pop(0)[1](OSError(number, os.strerror(number)))
 
     def die(self) -> None:
         """Node 2 refuses twice."""
@@ -79,7 +79,7 @@ class World:
         self.refuse()
 
     def open(self) -> asyncio.BaseProtocol:
-        protocol = self.knocks.pop(0)[0]()
+        protocol = self.probes.pop(0)[0]()
         self.transport = Transport()
         protocol.connection_made(self.transport)
         return protocol
@@ -99,10 +99,10 @@ def test_two_refusals_mean_dead(world: World) -> None:
     world.refuse()
     assert (world.closed, world.failure_detector.recently_closed()) == ([2], [2])
     world.turn(60_000)
-    assert world.knocks == []
+    assert world.probes == []
 
 
-def test_a_broker_that_is_no_voter_has_a_door_as_well(world: World) -> None:
+def test_a_broker_that_is_no_voter_is_probed_as_well(world: World) -> None:
     world.failure_detector.suspect(4)
     assert not world.addresses
     for host in ("b4", "c4"):
@@ -113,11 +113,11 @@ def test_a_broker_that_is_no_voter_has_a_door_as_well(world: World) -> None:
     assert world.addresses == [("b4", 9092), ("c4", 9092)]
 
 
-def test_silence_is_an_answer(world: World) -> None:
+def test_a_timeout_is_a_result(world: World) -> None:
     """A machine that is gone refuses nothing. It takes longer than a lost packet does."""
     world.failure_detector.suspect(2)
     world.turn(UNREACHABLE_AFTER_MS - 1)
-    assert (len(world.knocks), world.closed) == (2, [])
+    assert (len(world.probes), world.closed) == (2, [])
     world.turn(1)
     assert world.closed == [2]
     world.open()
@@ -126,7 +126,7 @@ def test_silence_is_an_answer(world: World) -> None:
     assert world.closed == [2], "what comes late tells nothing more"
 
 
-def test_silence_behind_a_refusal(world: World) -> None:
+def test_a_timeout_behind_a_refusal(world: World) -> None:
     """A container that ends: its process is gone, then its address."""
     world.failure_detector.suspect(2)
     world.refuse()
@@ -134,7 +134,7 @@ def test_silence_behind_a_refusal(world: World) -> None:
     assert world.closed == [2]
 
 
-def test_silence_behind_a_connection_that_was_cut(world: World) -> None:
+def test_a_timeout_behind_a_connection_that_was_cut(world: World) -> None:
     """The network has ended it, and not the node: a refusal it was not."""
     world.failure_detector.suspect(2)
     world.open().connection_lost(ConnectionResetError())
@@ -145,18 +145,18 @@ def test_silence_behind_a_connection_that_was_cut(world: World) -> None:
     assert world.closed == []
 
 
-def test_an_answer_that_was_not_read_in_time_is_no_silence(world: World) -> None:
-    """This process was stopped: its timer is due, and so are the answers in its sockets, which are read afterwards."""
+def test_a_response_that_was_not_read_in_time_is_no_timeout(world: World) -> None:
+    """This process was stopped: its timer is due, and so are the responses in its sockets, which are read afterwards."""
     world.failure_detector.suspect(2)
     world.turn(UNREACHABLE_AFTER_MS - STAYS_OPEN_MS)
-    del world.knocks[0]
+    del world.probes[0]
     world.open()
     world.turn(60_000)
     assert world.closed == []
 
 
 @pytest.mark.parametrize("answer", ["open", "refused", "silent"])
-def test_one_short_knock_confirms_what_was_found(world: World, answer: str) -> None:
+def test_one_short_probe_confirms_what_was_found(world: World, answer: str) -> None:
     world.die()
     world.closed.clear()
     world.failure_detector.confirm(2)
@@ -169,7 +169,7 @@ def test_one_short_knock_confirms_what_was_found(world: World, answer: str) -> N
     assert world.closed == world.failure_detector.recently_closed() == ([] if answer == "open" else [2])
 
 
-def test_a_name_that_is_looked_up_is_no_silence(world: World) -> None:
+def test_a_name_that_is_looked_up_is_no_timeout(world: World) -> None:
     world.names_are_slow = True
     world.failure_detector.suspect(2)
     world.turn(RESOLVE_MS - 1)
@@ -204,8 +204,8 @@ def test_other_errors_prove_nothing(world: World, number: int) -> None:
 
 
 @pytest.mark.parametrize("is_dead", [True, False], ids=["dead", "alive"])
-def test_after_a_reset_the_second_knock_decides(world: World, is_dead: bool) -> None:
-    """A killed process may close its listener after its connections, with the first knock in the backlog."""
+def test_after_a_reset_the_second_probe_decides(world: World, is_dead: bool) -> None:
+    """A killed process may close its listener after its connections, with the first probe in the backlog."""
     world.failure_detector.suspect(2)
     world.refuse(errno.ECONNRESET)
     assert (world.closed, world.failure_detector.in_doubt(2)) == ([], True)
@@ -219,7 +219,7 @@ def test_after_a_reset_the_second_knock_decides(world: World, is_dead: bool) -> 
 
 
 @pytest.mark.parametrize("is_dead", [True, False])
-def test_knocks_that_are_reset_after_a_wait_prove_nothing(world: World, is_dead: bool) -> None:
+def test_probes_that_are_reset_after_a_wait_prove_nothing(world: World, is_dead: bool) -> None:
     """They wait in a full backlog, while something on the way resets connections."""
     world.failure_detector.suspect(2)
     for _ in range(2):
@@ -235,16 +235,16 @@ def test_knocks_that_are_reset_after_a_wait_prove_nothing(world: World, is_dead:
     assert world.closed == ([2] if is_dead else [])
 
 
-def test_an_open_door(world: World) -> None:
+def test_an_open_port(world: World) -> None:
     world.failure_detector.suspect(2)
     world.open()
     world.turn(STAYS_OPEN_MS)
     assert world.transport.closed
     world.turn(60_000)
-    assert (world.closed, world.knocks, world.failure_detector.recently_closed()) == ([], [], [])
+    assert (world.closed, world.probes, world.failure_detector.recently_closed()) == ([], [], [])
 
 
-def test_the_second_knock_may_be_answered(world: World) -> None:
+def test_the_second_probe_may_be_answered(world: World) -> None:
     """A process that starts again is no dead one."""
     world.failure_detector.suspect(2)
     world.refuse()
@@ -264,14 +264,14 @@ def test_a_connection_that_ends_at_once_is_somebody_elses(world: World) -> None:
     assert world.closed == [2]
 
 
-def test_one_knocking_at_a_time(world: World) -> None:
+def test_one_probe_at_a_time(world: World) -> None:
     for _ in range(5):
         world.failure_detector.suspect(2)
-    assert len(world.knocks) == 1
+    assert len(world.probes) == 1
     world.failure_detector.suspect(3)
     assert world.addresses[1:] == [("b3", 9093)]
     world.failure_detector.suspect(9)
-    assert len(world.knocks) == 2, "nobody knows where 9 is"
+    assert len(world.probes) == 2, "nobody knows where 9 is"
 
 
 def test_what_was_found_is_forgotten_after_a_while(world: World) -> None:
@@ -287,8 +287,8 @@ def test_who_is_heard_is_there(world: World) -> None:
     assert world.failure_detector.recently_closed() == []
 
 
-@pytest.mark.parametrize("refused", [False, True], ids=["first knock", "second knock"])
-def test_a_knock_from_before_its_return_is_not_held_against_it(world: World, refused: bool) -> None:
+@pytest.mark.parametrize("refused", [False, True], ids=["first probe", "second probe"])
+def test_a_probe_from_before_its_return_is_not_held_against_it(world: World, refused: bool) -> None:
     """It has another address now: the old one stays silent."""
     world.failure_detector.suspect(2)
     if refused:
@@ -297,13 +297,13 @@ def test_a_knock_from_before_its_return_is_not_held_against_it(world: World, ref
     world.failure_detector.heard(2)
     world.turn(UNREACHABLE_AFTER_MS - 1)
     assert world.closed == []
-    world.knocks = world.knocks[-1:]
+    world.probes = world.probes[-1:]
     world.open()
     world.turn(60_000)
     assert (world.closed, world.failure_detector.in_doubt(2)) == ([], False)
 
 
-def test_old_news_do_not_hide_a_death(world: World) -> None:
+def test_an_old_message_does_not_hide_a_death(world: World) -> None:
     world.failure_detector.suspect(2)
     world.failure_detector.heard(2)
     world.turn(UNREACHABLE_AFTER_MS)
@@ -319,7 +319,7 @@ def test_it_is_in_doubt_until_it_is_heard(world: World) -> None:
     assert world.closed == [2] and world.failure_detector.in_doubt(2)
     world.failure_detector.heard(2)
     assert not world.failure_detector.in_doubt(2)
-    world.knocks.clear()
+    world.probes.clear()
     world.failure_detector.suspect(2)
     world.open()
     world.turn(STAYS_OPEN_MS)
@@ -332,7 +332,7 @@ def test_stopped_it_says_nothing(world: World) -> None:
     world.refuse()
     world.turn(60_000)
     world.failure_detector.suspect(2)
-    assert (world.closed, world.knocks) == ([], [])
+    assert (world.closed, world.probes) == ([], [])
 
 
 def test_a_death_is_told_once(world: World, caplog: pytest.LogCaptureFixture) -> None:

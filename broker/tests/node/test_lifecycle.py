@@ -140,7 +140,7 @@ def test_a_registration_that_is_refused_for_good_ends_the_broker(world: World, c
 
 
 def test_two_brokers_with_one_id(world: World) -> None:
-    """A former life is forgotten when its session ends; another broker stays, and somebody has to be told."""
+    """A former incarnation is forgotten when its session ends; another broker stays, and somebody has to be told."""
     while world.clock.now_ms < DUPLICATE_MS:
         world.register(ErrorCode.DUPLICATE_BROKER_REGISTRATION)
         assert world.heard == []

@@ -1,4 +1,4 @@
-"""The figures of a cluster: a dead broker, a busy loop and a slow disk are seen in them."""
+"""The metrics of a cluster: a dead broker, a busy loop and a slow disk are seen in them."""
 
 import math
 

@@ -85,7 +85,7 @@ def test_a_request_reaches_the_handler_of_its_broker(three: Machines, node_id: i
     ) == (node_id != 1)
 
 
-def test_those_that_gather_leave_as_one_and_get_their_own_results(three: Machines, held: Held) -> None:
+def test_those_that_queue_up_leave_as_one_and_get_their_own_results(three: Machines, held: Held) -> None:
     outcomes = [send(three, 2, 1)]
     three.until(lambda: bool(held.producers))
     outcomes += [send(three, 2, one) for one in (2, 3, 2, 4)]
@@ -117,7 +117,7 @@ def test_the_version_is_one_that_both_know(three: Machines, monkeypatch: pytest.
     assert older.contexts[0].api_version == 1
 
 
-def test_all_fail_when_the_broker_dies_and_the_next_reaches_its_next_life(three: Machines, held: Held) -> None:
+def test_all_fail_when_the_broker_dies_and_the_next_reaches_its_next_incarnation(three: Machines, held: Held) -> None:
     outcomes = [send(three, 2, 1)]
     three.until(lambda: bool(held.producers))
     outcomes.append(send(three, 2, 2))
@@ -146,7 +146,7 @@ def test_nobody_waits_for_a_silent_broker_once_it_is_fenced(three: Machines, hel
 
 
 @pytest.mark.full
-def test_a_request_without_an_answer_times_out(three: Machines, held: Held) -> None:
+def test_a_request_without_a_response_times_out(three: Machines, held: Held) -> None:
     outcomes = send(three, 2, 1)
     three.until(lambda: bool(outcomes))
     assert (held.producers, str(outcomes[0])) == ([[1]], "no response in time")

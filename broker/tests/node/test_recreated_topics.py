@@ -24,7 +24,7 @@ def commit(machines: Machines, group_id: str, offset: int) -> None:
     assert response.topics[0].partitions[0].error_code == ErrorCode.NONE
 
 
-def test_a_coordinator_that_is_elected_with_the_news_of_a_recreated_topic_keeps_its_new_offsets(
+def test_a_coordinator_that_is_elected_with_the_update_of_a_recreated_topic_keeps_its_new_offsets(
     machines: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     machines.create(CONSUMER_OFFSETS)

@@ -79,7 +79,7 @@ def test_who_it_is() -> None:
     assert register(listeners="PLAINTEXT://h:9092,CONTROLLER://:9093").rack is None
 
 
-def test_which_life_ended_cleanly_before() -> None:
+def test_which_incarnation_ended_cleanly_before() -> None:
     assert register(listeners="PLAINTEXT://h:9092,CONTROLLER://:9093").previous_broker_epoch == -1
     assert register(77, listeners="PLAINTEXT://h:9092,CONTROLLER://:9093").previous_broker_epoch == 77
 
@@ -131,11 +131,11 @@ class Asking:
         on_done(ControllerRegistrationResponse(error_code=code, error_message=message))
 
 
-def image(life: uuid.UUID) -> MetadataImage:
-    return MetadataImage(controllers={1: ControllerImage(1, life, ())})
+def image(incarnation: uuid.UUID) -> MetadataImage:
+    return MetadataImage(controllers={1: ControllerImage(1, incarnation, ())})
 
 
-def test_a_controller_registers_once_in_its_life() -> None:
+def test_a_controller_registers_once_in_its_incarnation() -> None:
     world = Asking()
     former = image(uuid.UUID(int=99))
     world.registration.follow(MetadataImage(), former)

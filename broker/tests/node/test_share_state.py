@@ -58,7 +58,7 @@ class Scene:
 
 
 @pytest.mark.parametrize("is_local", [False, True])
-def test_writes_that_gather_become_one_and_end_in_order(is_local: bool) -> None:
+def test_writes_that_queue_up_become_one_and_end_in_order(is_local: bool) -> None:
     scene, ended = Scene(), []
     scene.asker = scene.coordinator if is_local else scene.asker
     before = scene.log().log_end_offset

@@ -124,7 +124,7 @@ class Voter:
         )
 
     def open(self) -> None:
-        """A new life, which takes no part yet."""
+        """A new incarnation, which takes no part yet."""
         self.up = True
         self.log = PartitionLog(
             OpenFiles(self.storage),

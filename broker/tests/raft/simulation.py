@@ -42,7 +42,7 @@ class Violation(AssertionError):
 
 
 class CountsOldEpochs(QuorumLeader):
-    """A planted bug: entries of earlier epochs are committed by counting alone (Raft, figure 8)."""
+    """A planted bug: entries of earlier epochs are committed by counting alone (Raft, metric 8)."""
 
     def committed(self, high_watermark: int) -> int:
         by_majority = sorted((progress.end_offset for progress in self.voters.values()), reverse=True)[self.majority - 1]

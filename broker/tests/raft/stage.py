@@ -36,7 +36,7 @@ Delivery = tuple[int, int, str, Callable[[], None]]
 
 
 class Least(Randomness):
-    """Chance without surprises: node 1 is the first to lose patience, then 2, and so on."""
+    """Chance without surprises: node 1 is the first to time out, then 2, and so on."""
 
     def __init__(self, node_id: int) -> None:
         super().__init__(0)
@@ -248,7 +248,7 @@ class Stage:
         return self.told()
 
     def do_down(self, command: Command) -> Trace:
-        """`down 2 1`: 2 has found the door of 1 closed."""
+        """`down 2 1`: 2 has found 1 dead."""
         actor = self.actors[command.number(0)]
         actor.core.node_down(command.number(1), self.now)
         actor.pump()

@@ -198,7 +198,7 @@ def test_who_loses_again_and_again_waits_longer_up_to_a_bound() -> None:
 
 
 def vote(stage: Stage, request: Vote) -> tuple[VoteResponse, bool]:
-    """The answer, and whether it waits for the disk."""
+    """The response, and whether it waits for the disk."""
     stage.core.observe_vote(9, request, stage.now)
     at_once, after = stage.take()
     (effect,) = [e for e in at_once + after if isinstance(e, Reply)]
@@ -249,7 +249,7 @@ def test_a_follower_gives_pre_votes_only_while_its_leader_is_in_doubt() -> None:
 
 
 def test_a_leader_that_answers_a_pre_vote_is_in_doubt_no_more() -> None:
-    """A fetch waits for news, and may be answered much later."""
+    """A fetch waits for an update, and may be answered much later."""
     stage = Stage()
     stage.follow()
     stage.core.node_down(2, stage.now)
@@ -373,7 +373,7 @@ def test_a_new_leader_tells_no_high_watermark_before_it_has_committed() -> None:
     assert [response.high_watermark for response in told if isinstance(response, FetchResponse)] == [NOT_TOLD, 11]
 
 
-def test_a_waiting_fetch_is_answered_by_news_and_by_time() -> None:
+def test_a_waiting_fetch_is_answered_by_an_update_and_by_time() -> None:
     stage = Stage()
     stage.lead()
     assert fetched(stage, 2, 11, max_wait_ms=500, high_watermark=0) == []

@@ -96,7 +96,7 @@ def test_committed_metadata_is_read_again_before_the_node_gives_up() -> None:
     assert (len(voter.failures), "b" in voter.answers) == (1, False)
 
 
-def test_an_answer_waits_for_the_fsync() -> None:
+def test_a_response_waits_for_the_fsync() -> None:
     voter = Voter()
     voter.lead()
     voter.append("a", "b")

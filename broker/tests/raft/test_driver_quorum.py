@@ -132,7 +132,7 @@ def test_a_dead_leader_is_replaced_and_nothing_answered_is_lost(seed: int) -> No
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(20))
-def test_a_closed_door_makes_it_quick(seed: int) -> None:
+def test_a_failed_probe_makes_it_quick(seed: int) -> None:
     quorum = Quorum(3, seed)
     quorum.start()
     dead = quorum.leader
@@ -146,7 +146,7 @@ def test_a_closed_door_makes_it_quick(seed: int) -> None:
     assert quorum.clock.now_ms - began <= 400
 
 
-def test_one_that_believes_a_door_closed_harms_nobody() -> None:
+def test_one_that_believes_a_node_dead_harms_nobody() -> None:
     quorum = Quorum(3)
     quorum.start()
     leader, epoch = quorum.leader, quorum.leader.driver.epoch

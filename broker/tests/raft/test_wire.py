@@ -45,7 +45,7 @@ def answered(response: Response, version: int) -> Response:
 
 
 @pytest.mark.parametrize("asked", ASKED, ids=str)
-def test_a_question_arrives_as_it_was_asked(asked: Asked) -> None:
+def test_a_request_arrives_as_it_was_asked(asked: Asked) -> None:
     request = WIRE.request(2, asked)
     version = type(request).VERSIONS[1]
     assert OTHER.asked_by(sent(request, version), version) == asked
@@ -67,7 +67,7 @@ def test_a_question_arrives_as_it_was_asked(asked: Asked) -> None:
     ],
     ids=str,
 )
-def test_an_answer_arrives_as_it_was_given(asked: Asked, answer: AnyResponse) -> None:
+def test_a_response_arrives_as_it_was_given(asked: Asked, answer: AnyResponse) -> None:
     request = WIRE.request(2, asked)
     records = [answer.records] if isinstance(answer, FetchResponse) and len(answer.records) else []
     version = type(request).VERSIONS[1]
@@ -78,7 +78,7 @@ def test_an_answer_arrives_as_it_was_given(asked: Asked, answer: AnyResponse) ->
 
 
 @pytest.mark.parametrize("asked", ASKED, ids=str)
-def test_a_refusal_of_the_whole_request_is_no_answer(asked: Asked) -> None:
+def test_a_refusal_of_the_whole_request_is_no_response(asked: Asked) -> None:
     request = WIRE.request(2, asked)
     response = answered(refusal(request, ErrorCode.INCONSISTENT_CLUSTER_ID), type(request).VERSIONS[1])
     with pytest.raises(KafkaError) as caught:
@@ -106,7 +106,7 @@ def test_a_fetch_of_a_version_that_cannot_say_where_logs_part_is_refused() -> No
     assert caught.value.code is ErrorCode.UNSUPPORTED_VERSION
 
 
-def test_a_question_for_another_voter_is_refused() -> None:
+def test_a_request_for_another_voter_is_refused() -> None:
     for asked in (ASKED[0], ASKED[2]):
         with pytest.raises(KafkaError) as caught:
             OTHER.asked_by(WIRE.request(3, asked), 1)

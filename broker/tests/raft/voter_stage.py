@@ -34,9 +34,9 @@ class VoterStage:
 
     def do_tick(self, command: Command) -> Iterator[str]:
         self.voter.settle(command.milliseconds(0))
-        return self._news()
+        return self._changes()
 
-    def _news(self) -> Iterator[str]:
+    def _changes(self) -> Iterator[str]:
         """What was heard and answered since the last time, and how far the log is durable and committed."""
         for text in self.voter.listener.heard[self.heard :]:
             yield f"heard {text}"
@@ -67,7 +67,7 @@ class VoterStage:
 
     def do_stop(self, command: Command) -> Iterator[str]:
         self.voter.stop()
-        return self._news()
+        return self._changes()
 
     def do_open(self, command: Command) -> None:
         self._forget()

@@ -99,7 +99,7 @@ class Replica:
         self.up = False
 
     def start(self, agreed: Sequence[Sequence[bytes]]) -> None:
-        """A new life that knows the first of what was agreed on."""
+        """A new incarnation that knows the first of what was agreed on."""
         self.fetches: list[Carried] = []
         self.wishes: list[tuple[AlterPartitionRequest, Callable[[Any], None]]] = []
         self.logs = LogManager(self.storage, self.clock, ROOT, self.failures.append)
@@ -225,7 +225,7 @@ class Cluster:
                 replica.hear(batch)
 
     def register(self, node_id: int, *, clean: bool = True) -> None:
-        """A new life of a broker, fenced until it is let in."""
+        """A new incarnation of a broker, fenced until it is let in."""
         known = self.image.brokers.get(node_id)
         records = changes_without(self.context, node_id, unclean_shutdown=not clean) if known is not None else []
         epoch = self.image.offset + 1
@@ -283,9 +283,9 @@ class Cluster:
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def fetch(self, node_id: int, *, drop: str = "") -> tuple[FetchRequest, FetchResponse | None] | None:
-        """Carry a follower's oldest fetch to its leader, and the answer back: (request, answer).
+        """Carry a follower's oldest fetch to its leader, and the response back: (request, answer).
 
-        `drop`: what is lost on the way, `request` or `answer`. The answer is None when it was lost, or is not there yet.
+        `drop`: what is lost on the way, `request` or `answer`. The response is None when it was lost, or is not there yet.
         """
         self.turn()
         replica = self.replicas[node_id]

@@ -149,7 +149,7 @@ class ClusterStage:
         self.cluster[command.number(0)].crash("torn" if command.flag("torn") else "process")
 
     def do_restart(self, command: Command) -> list[str]:
-        """A new life, registered and not let in yet: `unclean` without the marker of an orderly stop."""
+        """A new incarnation, registered and not let in yet: `unclean` without the marker of an orderly stop."""
         node_id = command.number(0)
         replica = self.cluster[node_id]
         if replica.up:

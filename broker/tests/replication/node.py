@@ -59,7 +59,7 @@ class Node:
         self.start()
 
     def start(self) -> None:
-        """A new life on the same disk, that learns what was agreed on."""
+        """A new incarnation on the same disk, that learns what was agreed on."""
         self.logs = LogManager(self.storage, self.clock, ROOT, self.failures.append)
         self.logs.claim()
         if self.logs.meta is None:

@@ -1,4 +1,4 @@
-"""Fetching from one leader: what is asked in a session, what an answer may do, and when a partition rests."""
+"""Fetching from one leader: what is asked in a session, what a response may do, and when a partition rests."""
 
 from collections.abc import Callable
 from typing import Any
@@ -164,7 +164,7 @@ def test_what_is_followed_no_more_is_forgotten(world: World) -> None:
     assert world.forgotten() == []
 
 
-def test_an_answer_for_what_is_followed_no_more_does_nothing(world: World) -> None:
+def test_a_response_for_what_is_followed_no_more_does_nothing(world: World) -> None:
     world.fetcher.remove(world.partitions[1])
     world.answer(records(0), records(1))
     assert ends(world) == [1, 0]
@@ -174,7 +174,7 @@ def ends(world: World) -> list[int]:
     return [partition.log.log_end_offset for partition in world.partitions]
 
 
-def test_an_answer_of_another_epoch_does_nothing(world: World) -> None:
+def test_a_response_of_another_epoch_does_nothing(world: World) -> None:
     """The leader has changed while the fetch was under way: what it brings may not be what the new one has."""
     world.node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=2))
     world.fetcher.remove(world.partitions[0])
@@ -185,7 +185,7 @@ def test_an_answer_of_another_epoch_does_nothing(world: World) -> None:
     assert asked == {0: (0, 4), 1: (1, 3)}
 
 
-def test_an_answer_after_this_node_began_to_lead_does_nothing(world: World) -> None:
+def test_a_response_after_this_node_began_to_lead_does_nothing(world: World) -> None:
     world.node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=NODE, isr=[1]))
     world.answer(records(0), records(1))
     assert ends(world) == [0, 1]

@@ -55,7 +55,7 @@ def append(cluster: Cluster, index: int = 0, acks: int = 1) -> None:
 
 
 def said(carried: tuple[FetchRequest, FetchResponse | None] | None) -> tuple[list[int], list[int]]:
-    """The partitions that are named in the request, and in the answer."""
+    """The partitions that are named in the request, and in the response."""
     assert carried is not None
     request, response = carried
     asked = [data.partition for topic in request.topics for data in topic.partitions]
@@ -135,7 +135,7 @@ def test_a_follower_that_fetches_others_only_falls_behind(cluster: Cluster) -> N
 
 
 def test_what_does_not_fit_is_not_forgotten() -> None:
-    """Each answer takes one batch; the others have their turn, none is lost."""
+    """Each response takes one batch; the others have their turn, none is lost."""
     made = Cluster((1, 2), replica_fetch_response_max_bytes="1")
     for number in (1, 2, 3):
         partition = PartitionRecord(
@@ -155,7 +155,7 @@ def test_what_does_not_fit_is_not_forgotten() -> None:
     assert [made[2].partition(f"t{number}").log.log_end_offset for number in (1, 2, 3)] == [4, 4, 4]
 
 
-def test_the_start_of_the_log_is_news(cluster: Cluster) -> None:
+def test_the_start_of_the_log_is_an_update(cluster: Cluster) -> None:
     append(cluster)
     rounds(cluster, 3)
     cluster.agree(ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name="t", name="retention.ms", value="1"))
@@ -179,7 +179,7 @@ def test_a_follower_outside_the_isr_is_never_quiet(cluster: Cluster) -> None:
     assert session(cluster).unread == {}
 
 
-def test_a_new_leader_epoch_is_news(cluster: Cluster) -> None:
+def test_a_new_leader_epoch_is_an_update(cluster: Cluster) -> None:
     cluster.deaf.add(2)
     cluster.fence(2)
     cluster.fence(1)
@@ -222,7 +222,7 @@ def test_all_partitions_are_rechecked_in_turn() -> None:
     assert counts == [0, 0, RECHECK_PARTITIONS, RECHECK_PARTITIONS, len(keys)]
 
 
-def test_a_fetch_of_a_life_that_is_over_says_nothing(cluster: Cluster) -> None:
+def test_a_fetch_of_an_incarnation_that_is_over_says_nothing(cluster: Cluster) -> None:
     """It lay in a connection while its broker lost the end of its log and registered anew (KIP-903)."""
     append(cluster, acks=-1)
     cluster.fetch(2)
@@ -281,7 +281,7 @@ def test_a_follower_that_hears_of_it_later_is_hurried_by_the_first_record(cluste
 
 
 def test_a_fetch_is_answered_once_however_it_is_hurried(cluster: Cluster) -> None:
-    """Time and news come in the same turn."""
+    """The deadline and an update come in the same turn."""
     cluster.fetch(2)
     append(cluster, 3)
     add_topic(cluster)

@@ -174,7 +174,7 @@ def test_what_nobody_decided_on_is_asked_again_after_a_while(world: World, whole
     assert world.isr() == (1, 2)
 
 
-def test_an_answer_without_the_partition_is_none(world: World) -> None:
+def test_a_response_without_the_partition_is_none(world: World) -> None:
     world.propose(0)
     world.propose(1)
     world.turn()
@@ -183,7 +183,7 @@ def test_an_answer_without_the_partition_is_none(world: World) -> None:
     assert [p.partition_index for topic in world.asked[0][0].topics for p in topic.partitions] == [1]
 
 
-def test_an_answer_of_another_epoch_is_nobodys(world: World) -> None:
+def test_a_response_of_another_epoch_is_nobodys(world: World) -> None:
     world.propose(0)
     world.turn()
     partition = world.partitions[0]
@@ -195,7 +195,7 @@ def test_an_answer_of_another_epoch_is_nobodys(world: World) -> None:
     assert world.asked == []
 
 
-def test_an_answer_that_the_metadata_was_faster_than(world: World) -> None:
+def test_a_response_that_the_metadata_was_faster_than(world: World) -> None:
     world.propose(0)
     world.turn()
     partition = world.partitions[0]

@@ -426,5 +426,5 @@ def test_a_thousand_leader_changes_touch_no_file() -> None:
         node.replicas.append(partition, batch(3), 1)
     node.crash()
     entries = [partition.log.epochs.entries for partition in node.replicas.partitions.values()]
-    # A new life of this node leads in the same epoch.
+    # A new incarnation of this node leads in the same epoch.
     assert entries == [[(0, 0), (1, 2)]] * count

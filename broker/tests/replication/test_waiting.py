@@ -49,7 +49,7 @@ def test_a_failure_is_told_to_all_once() -> None:
 
 
 @pytest.mark.parametrize("others", ["fail", "expire"])
-def test_an_answer_may_lead_to_the_answer_of_all_others(others: str) -> None:
+def test_a_response_may_lead_to_the_response_of_all_others(others: str) -> None:
     """Each request is still answered once."""
     told = Told()
     waiters = ProduceWaiters()
@@ -65,7 +65,7 @@ def test_an_answer_may_lead_to_the_answer_of_all_others(others: str) -> None:
     assert len(waiters) == 0
 
 
-def test_an_answer_may_lead_to_the_next_request() -> None:
+def test_a_response_may_lead_to_the_next_request() -> None:
     """The next produce of a connection runs when the one before it is answered."""
     told = Told()
     told.waiters.add(4, 99, lambda code: told.add("next", 6, 99))

@@ -208,7 +208,7 @@ def test_nothing_is_run_for_who_does_not_read(node: Node, client: Client) -> Non
     assert (client.correlation_ids, client.transport.reading) == ([1], True)
 
 
-def test_who_takes_no_answer_is_cut_off(node: Node, client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_who_takes_no_response_is_cut_off(node: Node, client: Client, caplog: pytest.LogCaptureFixture) -> None:
     client.connection.pause_writing()
     node.pass_time(WRITE_STALL_MS)
     assert not client.transport.aborted
@@ -355,7 +355,7 @@ def test_a_defect_ends_one_connection_and_leaves_a_trace(
 
 
 @pytest.mark.parametrize("cluster_id", [5, "x" * 2**16])
-def test_an_answer_that_cannot_be_written_ends_the_connection(
+def test_a_response_that_cannot_be_written_ends_the_connection(
     client: Client, deferred: list[RequestContext], caplog: pytest.LogCaptureFixture, cluster_id: Any
 ) -> None:
     client.feed(produce(1))
@@ -372,7 +372,7 @@ def slots_alive() -> int:
 
 
 @pytest.mark.full
-def test_no_answer_leaves_work_for_the_garbage_collector(node: Node, client: Client) -> None:
+def test_no_response_leaves_work_for_the_garbage_collector(node: Node, client: Client) -> None:
     gc.collect()
     gc.disable()
     try:

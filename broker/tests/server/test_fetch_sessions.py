@@ -47,7 +47,7 @@ def test_a_session_keeps_to_names_or_to_ids() -> None:
     assert code_of(sessions, session_id, 1, by_id=True) is ErrorCode.NONE
 
 
-def test_ids_are_not_those_of_another_life() -> None:
+def test_ids_are_not_those_of_another_incarnation() -> None:
     first, second = (FetchSessions(100, Randomness(seed)) for seed in (1, 2))
     ids = [{sessions.open(partitions(1), 0, by_id=False) for _ in range(50)} for sessions in (first, second)]
     assert [len(one) for one in ids] == [50, 50]

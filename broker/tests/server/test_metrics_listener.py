@@ -53,7 +53,7 @@ class World:
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def ask(self, *pieces: bytes) -> str:
-        """The whole answer; the connection has ended with it."""
+        """The whole response; the connection has ended with it."""
         client = self.connect()
         for piece in pieces:
             client.transport.write(piece)
@@ -116,7 +116,7 @@ def test_a_request_without_end_is_refused(world: World) -> None:
     assert f"more than {REQUEST_BYTES_MAX} bytes" in response
 
 
-def test_a_defect_costs_its_answer_alone(world: World, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_defect_costs_its_response_alone(world: World, caplog: pytest.LogCaptureFixture) -> None:
     world.is_broken = True
     assert world.ask(GET).startswith("HTTP/1.1 500 ")
     assert "a defect" in caplog.text

@@ -145,7 +145,7 @@ def test_a_marker_during_the_wait_refuses_the_batch(node: Node, client: Client, 
     assert (told(client), node.partition("t").log.log_end_offset) == (["INVALID_TXN_STATE"], 1)
 
 
-def test_so_does_one_in_a_partition_that_needed_no_question(node: Node, client: Client, coordinator: Coordinator) -> None:
+def test_so_does_one_in_a_partition_that_needed_no_request(node: Node, client: Client, coordinator: Coordinator) -> None:
     client.send(request(records()), VERIFYING)
     coordinator.answer("NONE")
     client.send(request(records(1), records()), VERIFYING)
@@ -261,14 +261,14 @@ def test_a_partition_that_appears_during_the_wait_takes_nothing_unverified(
         (request(records()[:16] + b"\1" + records()[17:], transactional_id=None), ["INVALID_RECORD"]),
     ],
 )
-def test_what_is_refused_without_a_question(
+def test_what_is_refused_without_a_request(
     node: Node, client: Client, coordinator: Coordinator, sent: ProduceRequest, expected: list[str]
 ) -> None:
     client.send(sent, ADDING)
     assert (told(client, ADDING), coordinator.asked, node.partition("t").log.log_end_offset) == (expected, [], 0)
 
 
-def test_an_old_epoch_is_refused_without_a_question(node: Node, client: Client, coordinator: Coordinator) -> None:
+def test_an_old_epoch_is_refused_without_a_request(node: Node, client: Client, coordinator: Coordinator) -> None:
     end(node, epoch=1)
     client.send(request(records()), ADDING)
     assert (told(client, ADDING), coordinator.asked) == (["INVALID_PRODUCER_EPOCH"], [])

@@ -113,11 +113,11 @@ class Client:
 
     @property
     def correlation_ids(self) -> list[int]:
-        """Of the answers so far, in their order."""
+        """Of the responses so far, in their order."""
         return [int.from_bytes(one[:4], "big") for one in split_frames(bytes(self.transport.written))]
 
     def answers(self, *asked: tuple[type[Response], int]) -> Sequence[Any]:
-        """All answers, read as these messages in these versions."""
+        """All responses, read as these messages in these versions."""
         frames = split_frames(bytes(self.transport.written))
         assert len(frames) == len(asked)
         found = []

@@ -1,6 +1,6 @@
 """A whole broker without sockets: the real parts on a virtual clock and a disk in memory, asked through its handlers.
 
-`Node.ask` is what a connection does after decoding and before encoding; every answer is encoded and decoded once, so that a
+`Node.ask` is what a connection does after decoding and before encoding; every response is encoded and decoded once, so that a
 test also sees what the version of the request can say.
 """
 
@@ -135,7 +135,7 @@ class Node:
         client_id: str = "test",
         peers: list[int] | None = None,
     ) -> Asked:
-        """Hand a request to its handler as a connection would; the answer may come later. `peers`: nodes that made themselves
+        """Hand a request to its handler as a connection would; the response may come later. `peers`: nodes that made themselves
         known by it."""
         api = BY_KEY[request.API_KEY]
         chosen = api.last if version is None else version
@@ -163,7 +163,7 @@ class Node:
         return asked
 
     def ask(self, request: Request, version: int | None = None, *, listener: str = "PLAINTEXT", client_id: str = "test") -> Any:
-        """Send a request and wait for its answer."""
+        """Send a request and wait for its response."""
         asked = self.send(request, version, listener=listener, client_id=client_id)
         self.until(lambda: bool(asked.answers))
         assert len(asked.answers) == 1

@@ -1,4 +1,4 @@
-"""What the storage port promises, held against both twins: the same calls, the same outcomes, the same errors."""
+"""What the storage port promises, held against both implementations: the same calls, the same outcomes, the same errors."""
 
 import errno
 import os

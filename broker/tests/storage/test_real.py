@@ -1,4 +1,4 @@
-"""The real twin under faults of the operating system: partial writes, full disks, failed fsyncs, other processes."""
+"""The real implementation under faults of the operating system: partial writes, full disks, failed fsyncs, other processes."""
 
 import errno
 import os

@@ -1,4 +1,4 @@
-"""The simulated twin: what a crash leaves, faults, and that everything follows from the seed."""
+"""The simulated implementation: what a crash leaves, faults, and that everything follows from the seed."""
 
 import contextlib
 import errno

@@ -56,7 +56,10 @@ class Sent(NamedTuple):
 
 
 class Stage:
-    """One transaction coordinator on a virtual clock, with its log in memory. Requests return the list that gets their answer."""
+    """One transaction coordinator on a virtual clock, with its log in memory.
+
+    Requests return the list that gets their response.
+    """
 
     def __init__(self, level: int = 2, **settings: str) -> None:
         self.clock = SimulatedClock()

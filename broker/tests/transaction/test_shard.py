@@ -18,7 +18,7 @@ def stage() -> Stage:
     return Stage(transactional_id_expiration_ms=str(HOUR_MS))
 
 
-def test_no_answer_and_no_marker_leaves_before_the_commit(stage: Stage) -> None:
+def test_no_response_and_no_marker_leaves_before_the_commit(stage: Stage) -> None:
     producer = stage.begin(0)
     stage.log.hold = True
     added, verified, ended = stage.add(producer, 1), stage.verify(producer, 1), stage.end(producer, 0)

@@ -18,7 +18,7 @@ def block(name: object, fifo: str) -> None:
 
 
 def application(environ, start_response):
-    """Each request sends a task and waits for a result. The answer is the process id and that result."""
+    """Each request sends a task and waits for a result. The response is the process id and that result."""
     number = int(environ["QUERY_STRING"])
     work.delay(number)
     result = add.delay(number, 1).get(timeout=120)

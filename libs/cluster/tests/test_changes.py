@@ -1,4 +1,4 @@
-"""What happened between two looks, and nothing when only offsets have changed."""
+"""What happened between two snapshots, and nothing when only offsets have changed."""
 
 from dataclasses import replace
 

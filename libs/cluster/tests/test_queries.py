@@ -17,7 +17,7 @@ PARTITION = "orders", 0
 
 
 class FakeConnection:
-    """A broker that gives these answers, each to its question."""
+    """A broker that gives these answers, each to its query."""
 
     def __init__(self, *responses: Response) -> None:
         self.cache = IdentityCache()

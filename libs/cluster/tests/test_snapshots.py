@@ -186,7 +186,7 @@ def test_brokers_that_fail_as_another_answers_log_nothing(monkeypatch: pytest.Mo
 
     async def watch() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda _loop, context: complaints.append(context))
-        # Many, since their answers are read in any order.
+        # Many, since their responses are read in any order.
         async with Watch(",".join(f"broker:{port}" for port in range(1, 41))) as one:
             await one.overview()
 

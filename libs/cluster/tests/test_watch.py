@@ -97,7 +97,7 @@ def end_of_metadata(found: Cluster) -> int:
 
 
 @pytest.mark.full
-def test_a_broker_that_hangs_holds_no_look_up(kafka_cluster: Brokers) -> None:
+def test_a_broker_that_hangs_holds_no_snapshot_up(kafka_cluster: Brokers) -> None:
     """It would have the whole time of the test to answer, and others are seen to change meanwhile."""
 
     async def scenario(watch: Watch) -> None:
@@ -131,7 +131,7 @@ def test_a_broker_that_dies_is_noticed_at_once(kafka_cluster: Brokers) -> None:
 
 
 @pytest.mark.full
-def test_memory_keeps_what_was_used_last() -> None:
+def test_the_cache_keeps_what_was_used_last() -> None:
     cache, made = IdentityCache(kept_max=2), []
 
     def double(part: list[int]) -> list[int]:

@@ -36,7 +36,7 @@ class UnknownRun(Exception):
 
 
 def replay(kind: str, seed: int, bug: str | None, tell: Callable[[int], Any]) -> Values:
-    """The whole run. `tell` hears how far it is, in simulated milliseconds. UnknownRun."""
+    """The whole run. `tell` hears how far it is, in simulated milliseconds. Raises UnknownRun if the arguments name no run."""
     if kind not in KINDS and kind not in SCRIPTS:
         raise UnknownRun(f"there is no kind {kind!r}; there are {', '.join(KINDS)}")
     if bug is not None and bug not in BUGS:

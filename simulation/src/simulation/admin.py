@@ -33,7 +33,7 @@ NAMED_UNTIL = 9
 
 
 class Admin(CheckedClient):
-    """Creates topics and changes them as `plan` says; records acknowledged changes in the ledger."""
+    """Creates topics and changes them as `plan` says; records acknowledged changes in the oracle."""
 
     def create_topic(self, name: str, partitions: int = 3, settings: Mapping[str, str] | None = None) -> Script:
         try:

@@ -61,7 +61,7 @@ class Audit:
         self.budget = Budget(self.view, hosts)
         self.disks = {node_id: Disk(host.storage) for node_id, host in hosts.items()}
         self.occurred: Counter[str] = Counter()
-        # The records known to be committed, by partition; the ledger adds to them.
+        # The records known to be committed, by partition; the oracle adds to them.
         self.committed: dict[Key, dict[int, bytes]] = {}
         self._unchecked: dict[Key, list[int]] = {}
         # Every batch seen so far, by partition, offset and epoch.
@@ -78,7 +78,7 @@ class Audit:
         self._new_votes: dict[int, int] = {}
         self._quorum_files: dict[int, Any] = {}
         self._checkpoints: dict[int, Any] = {}
-        # By host: the life in which its disk was last read, and how often its metadata log restarted after a snapshot.
+        # By host: the incarnation in which its disk was last read, and how often its metadata log restarted after a snapshot.
         self._checked_in: dict[int, int] = {}
         # Hosts whose power failed and whose broker has not been ready since: it may not have recovered all its logs yet.
         self._unrecovered: set[int] = set()
@@ -94,7 +94,7 @@ class Audit:
     # Reading disks.
 
     def scan(self) -> None:
-        """Read new data and check it. InvariantBroken."""
+        """Read new data and check it. Raises InvariantBroken if an invariant is violated."""
         for node_id, host in self.hosts.items():
             if host.opened:
                 only = CLUSTER_METADATA if node_id in self._unrecovered else None
@@ -265,7 +265,7 @@ class Audit:
         self.view.fenced.clear()
 
     def compare_images(self) -> None:
-        """Compare the metadata of all brokers that are at the same offset. InvariantBroken.
+        """Compare the metadata of all brokers that are at the same offset. Raises InvariantBroken if they differ.
 
         The history of the logs does not cover what a broker has loaded from a snapshot.
         """

@@ -32,7 +32,7 @@ class Calm:
         self._seen: dict[int, tuple[int, int]] = {}
 
     def check(self) -> None:
-        """InvariantBroken when a broker was fenced without a reason."""
+        """Raises InvariantBroken if a broker was fenced without a reason."""
         now = self._simulation.clock.now_ms
         if not self._is_calm():
             self._since_ms = now

@@ -132,7 +132,7 @@ class Cluster:
         self.simulation.later(CHECK_EVERY_MS, self._check_periodically)
 
     def check(self) -> None:
-        """The checks that apply at any time. InvariantBroken."""
+        """The checks that apply at any time. Raises InvariantBroken if an invariant is violated."""
         self.audit.scan()
         self.oracle.check_starts()
         self._calm.check()

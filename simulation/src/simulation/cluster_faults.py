@@ -64,7 +64,7 @@ class ClusterFaultPlan(FaultPlan):
         simulation.may_tear = lambda host: beyond_budget or self._may_tear(host)
 
     def _may_tear(self, host: Host) -> bool:
-        # A host that dies within a disk operation may have committed metadata since the last look.
+        # A host that dies within a disk operation may have committed metadata since the last scan.
         self._audit.scan()
         return is_clean(host) or self._audit.budget.allows(host, "torn")
 

@@ -1,10 +1,10 @@
 """What clients of a cluster were promised, compared with the cluster's disks (`audit`).
 
-As in `ledger`, with these differences:
+As in `oracle`, with these differences:
 
 - only records acknowledged with acks=all, or read by a consumer, are promised; those acknowledged by the leader alone are
   counted, as are the lost ones among them
-- an isolated broker may answer with old metadata: high watermarks are compared within a leader epoch, and a group's offset only
+- an isolated broker may respond with old metadata: high watermarks are compared within a leader epoch, and a group's offset only
   when the answering broker led the partition of that group, both at the request and at the response
 - all brokers name the same leader for a partition and epoch
 - when the disk budget is exceeded, lost records are counted, and everything else is still checked
@@ -129,7 +129,7 @@ class ClusterOracle(Oracle):
         if epoch is not None and epoch == asked and not self.forgiving:
             super().committed(group, topic, index, offset, since=since)
             return
-        # The broker may answer with a state from before it was isolated, but not with an offset that no client ever committed.
+        # The broker may respond with a state from before it was isolated, but not with an offset that no client ever committed.
         commits = self.commits.setdefault((group, topic, index), Commits())
         if offset not in {NO_OFFSET, *commits.sent.values()}:
             raise broken(f"group {group} stands at {offset} in {topic}-{index}, which nobody has committed")
@@ -155,7 +155,7 @@ class ClusterOracle(Oracle):
             raise broken(f"topic {self.topics[topic_id].name} ({topic_id}) was deleted, and is in the committed metadata")
 
     def described(self, found: Mapping[UUID, tuple[str, int]], made: Mapping[UUID, int], deleted: set[UUID]) -> None:
-        """A broker may lag behind: only the answers after all faults have ended are checked."""
+        """A broker may lag behind: only the responses after all faults have ended are checked."""
         if not self.responses_lag:
             super().described(found, made, deleted)
 
@@ -202,7 +202,7 @@ class ClusterOracle(Oracle):
     # The end.
 
     def missed(self, group: str, topics: Iterable[UUID]) -> list[str]:
-        """As in `ledger`; called when all replicas are in sync, so that losses beyond the budget are known by now."""
+        """As in `oracle`; called when all replicas are in sync, so that losses beyond the budget are known by now."""
         if self.forgiving:
             self.audit.scan()
             for key, partition in self.audit.view.partitions.items():

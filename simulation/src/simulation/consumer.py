@@ -279,7 +279,7 @@ class Consumer(CheckedClient):
         return FetchRequest(max_wait_ms=self.timeouts.fetch_wait_ms, min_bytes=1, max_bytes=1 << 20, topics=list(topics.values()))
 
     def _epoch_said_of(self, leader: Leader) -> int:
-        """The leader epoch that requests carry; without one, the leader of another epoch may answer."""
+        """The leader epoch that requests carry; without one, the leader of another epoch may respond."""
         return leader.epoch if self.version_max is None or self.version_max >= EPOCHS_SINCE else NO_EPOCH
 
     def _take(self, name: str, data: PartitionData, floor: int, leader: Leader) -> None:

@@ -1,7 +1,7 @@
 """Faults in which somebody else speaks in a broker's name: its own requests of earlier connections, and a second process.
 
 Not done at random: a second process that gets into the quorum, where it counts as the voter, and the registration of an earlier
-life, which counts as an unclean stop. Both exceed what replication survives (`budget`), in Apache Kafka as well.
+incarnation, which counts as an unclean stop. Both exceed what replication survives (`budget`), in Apache Kafka as well.
 """
 
 import asyncio

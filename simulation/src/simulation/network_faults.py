@@ -18,7 +18,7 @@ PORTS = (PORT, PORT + 1)
 # An application opens connections at this interval, and never closes one.
 LEAK_EVERY_MS = 2
 CUT_EVERY_MS = 1000
-# Of three cuts within this time, the last two may end both knocks at a node, which then is not reachable (docs/adr/0010).
+# Of three cuts within this time, the last two may end both probes at a node, which then is not reachable (docs/adr/0010).
 PROBES_MS = 400
 ERRORS = (
     socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution"),

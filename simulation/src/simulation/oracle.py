@@ -24,7 +24,7 @@ from simulation.world import DATA, Host
 
 NO_OFFSET = -1
 NO_EPOCH = -1
-# Per group and partition, in a simulation that runs for hours: no broker answers with an older one.
+# Per group and partition, in a simulation that runs for hours: no broker responds with an older one.
 COMMITS_RETAINED = 1000
 CLEAN_MARKER = f"{DATA}/.kafka_cleanshutdown"
 RECOVERY_POINTS = f"{DATA}/recovery-point-offset-checkpoint"
@@ -108,7 +108,7 @@ class Oracle:
     commits: dict[tuple[str, str, int], Commits] = field(default_factory=dict)
     processed: dict[str, dict[Key, set[int]]] = field(default_factory=dict)
     idempotent: set[str] = field(default_factory=set)
-    # Whether a broker may answer with outdated metadata, because other brokers decide.
+    # Whether a broker may respond with outdated metadata, because other brokers decide.
     responses_lag: bool = False
     # Whether a new leader may begin with a lower high watermark, since it waits for followers or for an fsync.
     new_leaders_catch_up: bool = False

@@ -161,7 +161,7 @@ class Lane:
         return ProduceRequest(transactional_id=None, acks=self.producer.acks, timeout_ms=10_000, topic_data=[topic])
 
     def _judge(self, batch: Batch, outcome: Any) -> ErrorCode:
-        """The error of a batch. InvariantBroken for one that a healthy broker never returns."""
+        """The error of a batch. Raises InvariantBroken for one that a healthy broker never returns."""
         producer = self.producer
         if not isinstance(outcome, ProduceResponse):
             producer.routes.doubt(producer.topic_id, self.index)

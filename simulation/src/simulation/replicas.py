@@ -84,7 +84,7 @@ class LogView:
     # By producer id: the base offsets and leader epochs of the batches that wait for a marker.
     _open: dict[int, list[tuple[int, int]]] = field(default_factory=dict)
     _segments: dict[int, _Segment] = field(default_factory=dict)
-    # The entries of the directory at the last look.
+    # The entries of the directory at the last check.
     _files: dict[str, Any] = field(default_factory=dict)
 
     @property

@@ -46,7 +46,7 @@ class Routes:
         return Leader(host, epoch) if host is not None and key not in self._stale else None
 
     def doubt(self, topic_id: UUID, index: int) -> None:
-        """The known leader does not answer, or does not lead the partition."""
+        """The known leader does not respond, or does not lead the partition."""
         self._stale.add((topic_id, index))
 
     def learn(self, answer: MetadataResponse) -> None:

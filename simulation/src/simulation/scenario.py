@@ -196,7 +196,7 @@ class Scenario:
         return sum(len(partition.acknowledged) for partition in self.oracle.partitions.values())
 
     def run(self) -> Outcome:
-        """Run everything. InvariantBroken when a check fails."""
+        """Run everything. Raises InvariantBroken if a check fails."""
         try:
             self._run()
         except InvariantBroken as error:
@@ -271,7 +271,7 @@ class Scenario:
             self._special.check_end()
 
     def _wait_for_current_responses(self) -> None:
-        """Topics and settings change no more: once all brokers know that much, the observer checks their answers too."""
+        """Topics and settings change no more: once all brokers know that much, the observer checks their responses too."""
 
         def offsets() -> list[int]:
             return [host.broker.metadata.image.offset if host.broker is not None else -1 for host in self.hosts]

@@ -203,7 +203,10 @@ class Client:
         return found.host
 
     def create_topic(self, name: str, partitions: int = 3, settings: Mapping[str, str] | None = None) -> Script:
-        """Create a topic and return its id. KafkaError. An earlier request, whose response was lost, may have created it."""
+        """Create a topic and return its id.
+
+        Raises KafkaError if the broker refuses. An earlier request, whose response was lost, may have created it.
+        """
         configs = [CreatableTopicConfig(name=key, value=value) for key, value in (settings or {}).items()]
         topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=-1, configs=configs)
         request = CreateTopicsRequest(topics=[topic], timeout_ms=10_000)
@@ -225,7 +228,7 @@ class Client:
 
 
 class CheckedClient(Client):
-    """A client that records all responses in a ledger, which detects broken promises."""
+    """A client that records all responses in an oracle, which detects broken promises."""
 
     def __init__(self, simulation: Simulation, ledger: Oracle, name: str, brokers: str | Sequence[str]) -> None:
         super().__init__(simulation, name, brokers)

@@ -1,1 +1,1 @@
-"""Who may do what: the questions that handlers ask, and Kafka's StandardAuthorizer, which answers them from ACLs."""
+"""Who may do what: the checks that handlers make, and Kafka's StandardAuthorizer, which decides them by ACLs."""

@@ -90,7 +90,7 @@ class Authorizer:
         return SUPPORTED[resource_type]
 
     def check(self, caller: Caller, permission: Permission, name: str = CLUSTER_NAME) -> None:
-        """KafkaError unless it `allows` this."""
+        """Raises KafkaError unless it `allows` this."""
         if not self.allows(caller, permission, name):
             raise permission.denial()
 

@@ -1,7 +1,7 @@
-"""The ACLs of the cluster, indexed so that a question costs the same however many there are, and what they say.
+"""The ACLs of the cluster, indexed so that a check costs the same however many there are, and what they say.
 
 A DENY wins over any ALLOW. An ALLOW implies describing, a DENY implies nothing. Source: ``StandardAuthorizerData``,
-``Authorizer.authorizeByResourceType``. Leaves out: super users, and the answer when no ACL names a resource (`standard`).
+``Authorizer.authorizeByResourceType``. Leaves out: super users, and the decision when no ACL names a resource (`standard`).
 """
 
 from collections import Counter

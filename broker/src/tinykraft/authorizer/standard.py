@@ -1,7 +1,7 @@
 """Kafka's StandardAuthorizer: super users may do everything, the others what the ACLs of the metadata image say.
 
-Invariants: until the image has caught up with the log, only super users are allowed anything; a remembered answer is dropped with
-any change of the ACLs. Bounds: `CACHED_MAX` answers, `LINES_MAX` lines of the log in `LINES_MS`.
+Invariants: until the image has caught up with the log, only super users are allowed anything; a cached decision is dropped with
+any change of the ACLs. Bounds: `CACHED_MAX` decisions, `LINES_MAX` lines of the log in `LINES_MS`.
 """
 
 import logging
@@ -18,7 +18,7 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.principal import THIS_NODE, Caller, Principal, acl_host
 
 log = logging.getLogger("tinykraft.authorizer")
-# A name that is longer than a topic's can be is not remembered: a group id may have 32 kB.
+# A name that is longer than a topic's can be is not cached: a group id may have 32 kB.
 CACHED_MAX, CACHED_NAME_MAX = 50_000, 249
 LINES_MAX, LINES_MS = 100, 60_000
 SHOWN_CHARACTERS = 250

@@ -117,7 +117,7 @@ def _operation(text: str) -> AclOperation:
 
 
 def check_options(options: argparse.Namespace) -> None:
-    """UsageError for options that contradict each other, or that would be ignored."""
+    """Raises UsageError for options that contradict each other, or that would be ignored."""
     given = {name.replace("_", "-") for name, value in vars(options).items() if value}
     if len(given & {"add", "remove", "list"}) != 1:
         raise UsageError("exactly one of --list, --add and --remove is needed")
@@ -147,7 +147,10 @@ def resources(options: argparse.Namespace) -> list[Resource]:
 
 
 def entries_by_resource(options: argparse.Namespace) -> dict[Resource, list[Entry]]:
-    """What is to be added or removed; no entries stand for all. UsageError."""
+    """What is to be added or removed; no entries stand for all.
+
+    Raises UsageError if the options do not name valid resources and entries.
+    """
     if not resources(options):
         raise UsageError("a resource is needed: --topic, --group, --transactional-id or --cluster")
     found = {}

@@ -26,7 +26,7 @@ CONTROLLER = ("KAFKA_CONTROLLER_USER", "KAFKA_CONTROLLER_PASSWORD")
 
 
 def derived_settings(config: BrokerConfig, environment: Mapping[str, str]) -> dict[str, str]:
-    """For the listeners of `config`. ConfigError, UsageError."""
+    """For the listeners of `config`. Raises ConfigError or UsageError if the variables cannot be used."""
     return _sasl_settings(config, environment) | _tls_settings(config, environment)
 
 

@@ -17,7 +17,7 @@ log = logging.getLogger("tinykraft.config")
 
 
 def check_bootstrap_server(config: BrokerConfig) -> None:
-    """ConfigError for another host. A directory that has already run as a quorum of one goes on, with a warning."""
+    """Raises ConfigError for another host. A directory that has already run as a quorum of one goes on, with a warning."""
     for server in () if config.voters else config.value(BOOTSTRAP_SERVERS):
         if _is_this_node(config, server.rpartition(":")[0].strip("[]").lower()):
             continue

@@ -40,7 +40,7 @@ class Node(NamedTuple):
 
 
 class Cluster:
-    """A context manager: leaving it closes all connections. UsageError when `bootstrap` is no list of host:port.
+    """A context manager: leaving it closes all connections. Raises UsageError if `bootstrap` is no list of host:port.
 
     `option` says where `bootstrap` comes from. Of controllers only what `describe` and `any` give can be asked.
     """
@@ -141,7 +141,7 @@ class Cluster:
         return response
 
     def topic(self, name: str, *, create: bool = False) -> MetadataResponseTopic:
-        """One topic. KafkaError when there is none, with the way to make it; waits for one that is being made."""
+        """One topic. Raises KafkaError if there is none, with the way to make it; waits for one that is being made."""
 
         def find() -> MetadataResponseTopic:
             found = self.metadata([name], create=create).topics[0]

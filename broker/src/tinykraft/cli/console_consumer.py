@@ -148,7 +148,7 @@ def _settings(options: argparse.Namespace) -> dict[str, str]:
 
 
 def fetcher_settings(settings: dict[str, str]) -> FetcherSettings:
-    """UsageError for a value that is none."""
+    """Raises UsageError for a value that is none."""
     default = FetcherSettings()
     isolation = choice(settings, "isolation.level", "read_uncommitted", ("read_uncommitted", "read_committed"))
     return FetcherSettings(
@@ -162,7 +162,7 @@ def fetcher_settings(settings: dict[str, str]) -> FetcherSettings:
 
 
 def member_settings(settings: dict[str, str]) -> MemberSettings:
-    """UsageError for a value that is none."""
+    """Raises UsageError for a value that is none."""
     default = MemberSettings()
     return MemberSettings(
         session_timeout_ms=number(settings, "session.timeout.ms", default.session_timeout_ms, 1),
@@ -263,7 +263,7 @@ class _Copy:
         self.count = 0
 
     def run(self, source: Source) -> None:
-        """BrokenPipeError when nobody reads."""
+        """Raises BrokenPipeError if nobody reads."""
         limit, timeout_ms = self._options.max_messages, self._options.timeout_ms
         last = time.monotonic()
         while limit == UNLIMITED or self.count < limit:

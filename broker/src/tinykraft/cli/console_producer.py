@@ -97,7 +97,7 @@ def _parser() -> Parser:
 
 
 def sender_settings(settings: dict[str, str]) -> SenderSettings:
-    """The producer's settings, checked. UsageError."""
+    """The producer's settings, checked. Raises UsageError if one is invalid."""
     acks = ACKS[choice(settings, "acks", "all", ACKS)]
     idempotent = flag(settings, "enable.idempotence", acks == ALL_REPLICAS)
     if idempotent and acks != ALL_REPLICAS:

@@ -55,7 +55,7 @@ def _group_ids(cluster: Cluster, options: argparse.Namespace) -> list[str]:
 
 
 def _validate_regex(regex: str) -> int:
-    """As with Kafka's tool, either answer is a success."""
+    """As with Kafka's tool, either result is a success."""
     try:
         translate(regex)
     except PatternError as error:

@@ -1,6 +1,6 @@
 """Why a tool could not do what it was asked, as one line for a person; the exit status is then 1.
 
-`UsageError`: the options; `Unavailable`: no broker, or no answer; `Refused`: the login; `KafkaError`: a broker's refusal.
+`UsageError`: the options; `Unavailable`: no broker, or no response; `Refused`: the login; `KafkaError`: a broker's refusal.
 """
 
 from tinykraft_wire.client.retriable import error_of
@@ -59,7 +59,7 @@ class UsageError(Failure):
 
 
 class Unavailable(Failure):
-    """A broker cannot be reached, or did not answer in time."""
+    """A broker cannot be reached, or did not respond in time."""
 
 
 class Refused(Failure):
@@ -73,7 +73,7 @@ def meaning(code: int, message: str | None = None) -> str:
 
 
 def check(code: int, what: str = "", message: str | None = None) -> None:
-    """KafkaError for any code but NONE; `what` names the thing, e.g. `group 'x'`."""
+    """Raises KafkaError for any code but NONE; `what` names the thing, e.g. `group 'x'`."""
     if code != ErrorCode.NONE:
         said = meaning(code, message)
         raise KafkaError(error_of(code), f"{what}: {said}" if what else said)

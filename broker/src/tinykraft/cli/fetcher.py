@@ -24,7 +24,7 @@ from tinykraft.cli.retrying import PAUSE_S
 
 # The newest version that names topics, not their ids.
 FETCH_VERSION = 12
-# What a broker may take longer to answer than it may wait for records.
+# What a broker may take longer to respond than it may wait for records.
 RESPONSE_MARGIN_S = 30.0
 # How long leaders may be away before reading is given up.
 UNAVAILABLE_S = 60.0
@@ -61,7 +61,7 @@ class Fetcher:
         self.reset([partition for partition, offset in positions.items() if offset is None])
 
     def reset(self, partitions: Iterable[TopicPartition]) -> None:
-        """Go where auto.offset.reset says. KafkaError when it says `none`."""
+        """Go where auto.offset.reset says. Raises KafkaError if it says `none`."""
         wanted = list(partitions)
         if not wanted:
             return

@@ -8,7 +8,7 @@ from tinykraft.cli.failures import UsageError
 
 
 def read_text(file: str) -> str:
-    """The text, in whatever encoding an editor saved it. UsageError when the file cannot be read."""
+    """The text, in whatever encoding an editor saved it. Raises UsageError if the file cannot be read."""
     try:
         text = decode(Path(file).read_bytes(), file)
     except OSError as error:

@@ -66,7 +66,10 @@ class Formatter:
         self._key, self._value, self._header = (_reader(properties.get(name)) for name in DESERIALIZERS)
 
     def format(self, consumed: Consumed) -> bytes:
-        """The line of a record, with its end; nothing when no column is wanted. Unreadable."""
+        """The line of a record, with its end; nothing when no column is wanted.
+
+        Raises Unreadable if the record cannot be deserialized.
+        """
         if not self._columns:
             return b""
         return self._column_separator.join(self._cell(column, consumed) for column in self._columns) + self._line_separator

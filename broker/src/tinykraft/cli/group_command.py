@@ -71,7 +71,7 @@ def _option(name: str) -> str:
 
 
 def chosen_action(options: argparse.Namespace, actions: Sequence[str]) -> str:
-    """UsageError unless the options name one action and fit it."""
+    """Raises UsageError unless the options name one action and fit it."""
     chosen = [name for name in actions if getattr(options, name) not in (None, False)]
     if len(chosen) != 1:
         raise UsageError(f"exactly one action is needed: {', '.join(map(_option, actions))}")
@@ -80,7 +80,7 @@ def chosen_action(options: argparse.Namespace, actions: Sequence[str]) -> str:
 
 
 def _check_combination(options: argparse.Namespace, action: str) -> None:
-    """UsageError for an option that the action has no use for, or that it lacks."""
+    """Raises UsageError for an option that the action has no use for, or that it lacks."""
     for name, actions in FOR_ACTIONS.items():
         if getattr(options, name, None) not in (None, False) and action not in actions:
             raise UsageError(f"{_option(name)} cannot be used with {_option(action)}")

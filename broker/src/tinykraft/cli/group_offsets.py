@@ -34,7 +34,7 @@ class Committed(NamedTuple):
 
 
 def asking_coordinator(cluster: Cluster, group: str, ask: Callable[[], T]) -> T:
-    """What `ask` gives; the coordinator is looked for again while it moves or loads, and once when it does not answer.
+    """What `ask` gives; the coordinator is looked for again while it moves or loads, and once when it does not respond.
 
     A connection that lay idle may have ended without anybody noticing. What is asked here does no harm twice.
     """

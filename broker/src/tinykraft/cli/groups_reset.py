@@ -29,7 +29,7 @@ Plan = dict[TopicPartition, int]
 
 
 def reset_offsets(cluster: Cluster, group: str, options: argparse.Namespace) -> Plan:
-    """The plan for a group, carried out with --execute. KafkaError when it has members."""
+    """The plan for a group, carried out with --execute. Raises KafkaError if it has members."""
     try:
         state = describe_group(cluster, group).state
     except KafkaError as error:
@@ -116,7 +116,7 @@ def _at_time(cluster: Cluster, wanted: list[TopicPartition], timestamp: int) -> 
 
 
 def moment_ms(text: str) -> int:
-    """`YYYY-MM-DDThh:mm:ss.sss`, in UTC unless it names an offset. UsageError."""
+    """`YYYY-MM-DDThh:mm:ss.sss`, in UTC unless it names an offset. Raises UsageError if the text has another form."""
     try:
         moment = datetime.fromisoformat(text)
         if "T" not in text:
@@ -130,7 +130,7 @@ def moment_ms(text: str) -> int:
 
 
 def duration_ms(text: str) -> int:
-    """`PnDTnHnMnS` as Java reads it. UsageError."""
+    """`PnDTnHnMnS` as Java reads it. Raises UsageError if the text has another form."""
     milliseconds = parse_duration_ms(text)
     if milliseconds is None:
         raise UsageError(f"--by-duration {text} is not of the form PnDTnHnMnS, e.g. PT1H30M or P7D")

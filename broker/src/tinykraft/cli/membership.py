@@ -35,7 +35,7 @@ from tinykraft.cli.retrying import PAUSE_S
 
 NO_MEMBER = ""
 NO_GENERATION = -1
-# Beyond the rebalance time-out, for the answer to a JoinGroup.
+# Beyond the rebalance time-out, for the response to a JoinGroup.
 RESPONSE_MARGIN_S = 5.0
 # How long a coordinator may be away before the member gives up.
 UNAVAILABLE_S = 60.0
@@ -88,7 +88,7 @@ class Member:
         return self._generation_id != NO_GENERATION
 
     def join(self, topics: set[str]) -> list[TopicPartition]:
-        """Become, or stay, a member; the partitions this one is to read. KafkaError when the group does not take it."""
+        """Become, or stay, a member; the partitions this one is to read. Raises KafkaError if the group does not take it."""
         timeout_s = UNAVAILABLE_S + self._settings.max_poll_interval_ms / 1000
         deadline = time.monotonic() + timeout_s
         while True:
@@ -149,7 +149,7 @@ class Member:
         ]
 
     def beat(self) -> None:
-        """A heartbeat when one is due. Rejoin when the group rebalances."""
+        """A heartbeat when one is due. Raises Rejoin if the group rebalances."""
         if time.monotonic() >= self._next_beat:
             self._heartbeat()
 
@@ -168,7 +168,7 @@ class Member:
         return {partition: one.offset for partition, one in committed(self._cluster, self._group).items()}
 
     def commit(self, positions: Mapping[TopicPartition, int]) -> None:
-        """Commit as a member of this generation. Rejoin when it is over."""
+        """Commit as a member of this generation. Raises Rejoin if it is over."""
         try:
             commit(
                 self._cluster,
@@ -183,7 +183,7 @@ class Member:
             raise
 
     def leave(self) -> None:
-        """A static member stays: its session time-out decides. Without an answer it is no matter either."""
+        """A static member stays: its session time-out decides. Without a response it is no matter either."""
         if not self.joined or self._settings.group_instance_id is not None:
             return
         identity = MemberIdentity(member_id=self._member_id, reason="the consumer is being closed")
@@ -197,7 +197,7 @@ class Member:
     def _ask(
         self, request: Callable[[], Request], response: type[R], code_of: Callable[[R], int], timeout_s: float | None = None
     ) -> R:
-        """Ask the coordinator, wherever it is. Rejoin, or KafkaError."""
+        """Ask the coordinator, wherever it is. Raises Rejoin if the member has to join again, and KafkaError for other errors."""
         deadline = time.monotonic() + UNAVAILABLE_S
         while True:
             try:

@@ -28,7 +28,7 @@ from tinykraft.metadata.topic_names import CLUSTER_METADATA
 
 DESCRIBE, FIXED = "describe", ("add-controller", "remove-controller")
 HEADER = ("NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp", "Status")
-# The leader may have moved between two questions.
+# The leader may have moved between two requests.
 MOVED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.REQUEST_TIMED_OUT)
 NEVER = -1
 NO_DIRECTORY = UUID(int=0)

@@ -168,7 +168,7 @@ def client_settings(
 
 
 def read_properties(file: str | None) -> dict[str, str]:
-    """A properties file; none gives nothing. UsageError when it cannot be read."""
+    """A properties file; none gives nothing. Raises UsageError if it cannot be read."""
     return {} if file is None else parse_properties(read_text(file))
 
 
@@ -184,7 +184,7 @@ def key_values(pairs: list[str], option: str) -> dict[str, str]:
 
 
 def number(settings: Mapping[str, str], name: str, default: int, least: int) -> int:
-    """A setting as a number. UsageError when it is none, or less than it may be."""
+    """A setting as a number. Raises UsageError if it is none, or less than it may be."""
     text = settings.get(name)
     if text is None:
         return default
@@ -224,7 +224,7 @@ def partitions_of(text: str) -> tuple[str, list[int] | None]:
 
 
 def compile_pattern(text: str, option: str) -> re.Pattern[str]:
-    """A topic pattern of Kafka's tools: a regular expression, `,` means `|`. UsageError."""
+    """A topic pattern of Kafka's tools: a regular expression, `,` means `|`. Raises UsageError if it is malformed."""
     try:
         return re.compile(text.strip().strip("\"'").replace(",", "|"))
     except re.error as error:

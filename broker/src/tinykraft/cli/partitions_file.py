@@ -14,7 +14,7 @@ from tinykraft.cli.files import read_text
 def read_partitions(path: str, form: str, numbers: Sequence[str] = ("partition",)) -> list[dict[str, Any]]:
     """The partitions in a file, each with a topic and these numbers.
 
-    UsageError when the file cannot be read, is not of the `form`, or names a partition twice.
+    Raises UsageError if the file cannot be read, is not of the `form`, or names a partition twice.
     """
     try:
         # No name of a topic has a blank, so each is one between tokens.

@@ -1,4 +1,4 @@
-"""Asking again while the answer is "not yet": bounded, with the last answer when the bound is reached."""
+"""Asking again while the response is "not yet": bounded, with the last response when the bound is reached."""
 
 import time
 from collections.abc import Callable, Collection

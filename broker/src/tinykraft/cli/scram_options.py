@@ -22,7 +22,7 @@ _PAIR = re.compile(rf'\s*({"|".join(KEYS)})\s*=\s*(?:"(.*?)"|(.*?)){_NEXT}', re.
 
 
 def parse_add_scram(option: str) -> ScramCredentialUpsertion:
-    """`MECHANISM=[name=…,password=…]`. UsageError."""
+    """`MECHANISM=[name=…,password=…]`. Raises UsageError if the text has another form."""
     mechanism, _, rest = option.strip().partition("=")
     rest = rest.strip()
     if not (rest.startswith("[") and rest.endswith("]")):
@@ -31,13 +31,13 @@ def parse_add_scram(option: str) -> ScramCredentialUpsertion:
 
 
 def upsertion(mechanism: str, text: str, name: str | None = None) -> ScramCredentialUpsertion:
-    """`text` is what stands between the brackets; it names the user unless `name` does. UsageError."""
+    """`text` is what stands between the brackets; it names the user unless `name` does. Raises UsageError if it is malformed."""
     given = _pairs(text)
     return upsertion_of(mechanism, name or given.get("name"), given)
 
 
 def upsertion_of(mechanism: str, name: str | None, given: Mapping[str, str]) -> ScramCredentialUpsertion:
-    """`given` has some of `KEYS`. UsageError."""
+    """`given` has some of `KEYS`. Raises UsageError if a value is missing or invalid."""
     scram = SCRAMS.get(mechanism.upper())
     if scram is None:
         raise UsageError(f"the mechanism is not one of {', '.join(SCRAMS)}")

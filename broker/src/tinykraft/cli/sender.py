@@ -36,7 +36,7 @@ PRODUCE_VERSION = 12
 TRANSACTION_TIMEOUT_MS = 2**31 - 1
 # The maximum overhead of a record besides its key, value and headers.
 RECORD_OVERHEAD_BYTES = 40
-# The leader has the batch: it came before, and the answer was lost.
+# The leader has the batch: it came before, and the response was lost.
 DELIVERED = frozenset({ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER})
 # The leader and this producer do not agree on what came before.
 LOST_COUNT = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID, ErrorCode.INVALID_PRODUCER_EPOCH})
@@ -194,7 +194,7 @@ class Sender:
 
 
 def _outcome(response: PartitionProduceResponse | None) -> tuple[ErrorCode, str]:
-    """No answer at all is what acks=0 gives."""
+    """No response at all is what acks=0 gives."""
     if response is None or response.error_code == ErrorCode.NONE:
         return ErrorCode.NONE, ""
     return error_of(response.error_code), meaning(response.error_code, response.error_message)

@@ -3,7 +3,7 @@
 Settings come from the file, then KAFKA_* variables, then KAFKA_CFG_*, then --override; without a file the values of Kafka's
 shipped server.properties hold. CLUSTER_ID, or else KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, names the cluster of a directory
 that is formatted now. KAFKA_OPTS=-Djava.security.auth.login.config=FILE names a JAAS file.
---metrics HOST:PORT, or TINYKRAFT_METRICS, serves the broker's figures to Prometheus at http://HOST:PORT/metrics.
+--metrics HOST:PORT, or TINYKRAFT_METRICS, serves the broker's metrics to Prometheus at http://HOST:PORT/metrics.
 """
 
 import argparse

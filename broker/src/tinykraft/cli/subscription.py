@@ -111,7 +111,7 @@ class GroupShare:
         self._look_at = now + self._metadata_max_age_s
 
     def _keep_up(self) -> None:
-        """Whatever is due: a heartbeat, a commit, a look at the topics."""
+        """Whatever is due: a heartbeat, a commit, a check of the topics."""
         self._member.beat()
         now = time.monotonic()
         if self._commit_interval_s is not None and now >= self._commit_at:

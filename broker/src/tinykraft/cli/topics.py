@@ -95,7 +95,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _check_combination(options: argparse.Namespace, action: str) -> None:
-    """UsageError for an option that the action has no use for, or that it lacks."""
+    """Raises UsageError for an option that the action has no use for, or that it lacks."""
     for name, actions in FOR_ACTIONS.items():
         if getattr(options, name) not in (None, False, []) and action not in actions:
             hint = "; tinykraft configs alters settings" if name == "config" else ""
@@ -193,7 +193,7 @@ def _delete(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _matching(cluster: Cluster, options: argparse.Namespace, *, needed: bool) -> list[MetadataResponseTopic]:
-    """The topics that --topic or --topic-id mean, by name. UsageError when they mean none and it is `needed`."""
+    """The topics that --topic or --topic-id mean, by name. Raises UsageError if they mean none and it is `needed`."""
     found = sorted(cluster.metadata(None).topics, key=lambda topic: topic.name or "")
     if options.exclude_internal:
         found = [topic for topic in found if topic.name not in INTERNAL]

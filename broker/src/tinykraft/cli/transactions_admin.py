@@ -48,7 +48,7 @@ def list_transactions(cluster: Cluster, request: ListTransactionsRequest) -> lis
 
 
 def describe_transaction(cluster: Cluster, transactional_id: str) -> tuple[int, TransactionState]:
-    """The coordinator of an id, and what it knows. KafkaError when it does not know the id."""
+    """The coordinator of an id, and what it knows. Raises KafkaError if it does not know the id."""
 
     def ask() -> tuple[int, TransactionState]:
         node_id = cluster.transaction_coordinator(transactional_id).node_id

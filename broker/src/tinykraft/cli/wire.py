@@ -14,7 +14,7 @@ __all__ = ["REQUEST_TIMEOUT_S", "Connection", "Pending"]
 
 
 class Connection(BlockingConnection):
-    """One broker. Unavailable when it cannot be reached, Refused when the login fails."""
+    """One broker. Raises Unavailable if it cannot be reached, Refused when the login fails."""
 
     def __init__(
         self,
@@ -33,7 +33,7 @@ class Connection(BlockingConnection):
             raise Unavailable(f"no broker responds at {self.address} ({getattr(error, 'strerror', None) or error})") from error
 
     def wait(self, pending: Pending, response: type[R]) -> R:
-        """The answer. Unavailable when it does not come; KafkaError when the broker cannot answer such a request."""
+        """The response. Raises Unavailable if it does not come; raises KafkaError if the broker cannot answer such a request."""
         try:
             return super().wait(pending, response)
         except LoginFailed as error:

@@ -5,7 +5,7 @@ import uuid
 
 
 class Randomness:
-    """The real twin draws from the system; a seed makes the simulated one."""
+    """The real implementation draws from the system; a seed makes the simulated one."""
 
     def __init__(self, seed: int | str | None = None) -> None:
         self._rng: random.Random = random.SystemRandom() if seed is None else random.Random(seed)

@@ -1,4 +1,4 @@
-"""The real twin of the clock, on an asyncio loop."""
+"""The real implementation of the clock, on an asyncio loop."""
 
 import asyncio
 import time

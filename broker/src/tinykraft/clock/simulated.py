@@ -1,4 +1,4 @@
-"""The simulated twin of the clock: a heap of callbacks and a time that jumps to the next of them.
+"""The simulated implementation of the clock: a heap of callbacks and a time that jumps to the next of them.
 
 `SimulatedClock` is the time of the whole simulation, `NodeClock` what one node sees of it: its own wall clock, and callbacks
 that die with the node. A node can be paused: time continues, and callbacks that were due meanwhile run when it resumes.

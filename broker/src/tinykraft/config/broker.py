@@ -402,7 +402,7 @@ class TopicConfig:
             setattr(self, attribute(name), setting.render(value) if name == "cleanup.policy" else value)
 
     def check(self) -> None:
-        """ConfigError when two settings contradict each other."""
+        """Raises ConfigError if two settings contradict each other."""
         if self.min_compaction_lag_ms > self.max_compaction_lag_ms:
             raise ConfigError(
                 f"min.compaction.lag.ms={self.min_compaction_lag_ms} is not allowed: "

@@ -139,7 +139,7 @@ def outside_bounds(value: Callable[[str], Any]) -> Iterator[str]:
 
 
 def check_sessions(values: Mapping[str, Any], prefix: str = "") -> None:
-    """ConfigError when members would be removed between two of their heartbeats."""
+    """Raises ConfigError if members would be removed between two of their heartbeats."""
     for kind in KINDS:
         session, heartbeat = f"{prefix}{kind}.session.timeout.ms", f"{prefix}{kind}.heartbeat.interval.ms"
         if values[session] <= values[heartbeat]:

@@ -64,7 +64,7 @@ def parse_group(name: str, text: str) -> Any:
 
 
 def check_group(broker: BrokerConfig, own: Mapping[str, str]) -> None:
-    """ConfigError when a group may not have these settings. The words are Kafka's, since its tools print them."""
+    """Raises ConfigError if a group may not have these settings. The words are Kafka's, since its tools print them."""
     for name, text in own.items():
         value = parse_group(name, text)
         if (allowed := _within_bounds(broker, name, value)) != value:

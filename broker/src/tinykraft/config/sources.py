@@ -128,7 +128,7 @@ def foreign(environment: Mapping[str, str]) -> list[str]:
 
 
 def _meant(environment: Mapping[str, str]) -> dict[str, str]:
-    """The settings among the variables; ConfigError for one that users rely on and this broker lacks."""
+    """The settings among the variables; raises ConfigError for one that users rely on and this broker lacks."""
     found = {}
     for name, key in _keys(environment).items():
         text = environment[name]

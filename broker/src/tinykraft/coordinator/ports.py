@@ -66,4 +66,4 @@ class CoordinatorLog(Protocol):
         """As `when_committed` without a time-out. Never called when this node stops to lead before."""
 
     def read_batches(self, partition: int) -> Iterator[tuple[BatchHeader, Buffer]]:
-        """Every batch of the partition in order, committed or not. KafkaError when it cannot be read now."""
+        """Every batch of the partition in order, committed or not. Raises KafkaError if it cannot be read now."""

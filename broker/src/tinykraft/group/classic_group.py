@@ -69,7 +69,7 @@ class Member:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether it is the coordinator's turn, so that silence is no death."""
+        """Whether it waits for the coordinator, so that its session must not time out."""
         return self.sync_reply is not None or (self.join_reply is not None and not self.is_new)
 
 
@@ -118,7 +118,7 @@ class ClassicGroup:
         return self.state in VALID_PREVIOUS[GroupState.PREPARING_REBALANCE]
 
     def validate_member(self, member_id: str, instance_id: str | None) -> Member:
-        """The member; KafkaError when it is not known, or when another process has taken its instance id."""
+        """The member; raises KafkaError if it is not known, or when another process has taken its instance id."""
         if instance_id is not None:
             known = self.static_members.get(instance_id)
             if known is None:

@@ -41,7 +41,7 @@ from tinykraft.group.pending import TopicPartition
 from tinykraft.group.records import NO_TIMESTAMP, OffsetRecord, offset_record
 from tinykraft.group.shard import Shard
 
-# Before this version a client does not know GROUP_ID_NOT_FOUND as an answer to OffsetCommit.
+# Before this version a client does not know GROUP_ID_NOT_FOUND as a response to OffsetCommit.
 GROUP_ID_NOT_FOUND_SINCE = 9
 NO_OFFSET = -1
 MINUTE_MS = 60_000
@@ -60,7 +60,7 @@ class Offsets:
     # Committing.
 
     def commit(self, request: OffsetCommitRequest, version: int, reply: Reply, producer: Producer = NO_PRODUCER) -> None:
-        """Write the offsets as one batch and answer when it is committed. Those of a `producer` wait for its transaction."""
+        """Write the offsets as one batch and respond when it is committed. Those of a `producer` wait for its transaction."""
         try:
             self._check_commit(request, version, transactional=producer is not NO_PRODUCER)
         except KafkaError as error:

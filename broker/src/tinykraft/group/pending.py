@@ -1,7 +1,7 @@
 """Offsets that were committed in transactions which have not ended. Source: ``OffsetMetadataManager``.
 
 Invariant: of two commits of a partition the later in the log wins, whenever their transactions end. Compaction keeps the later
-record, so any other rule would give one answer before it and another after.
+record, so any other rule would give one result before it and another after.
 """
 
 from collections.abc import Collection, Iterator

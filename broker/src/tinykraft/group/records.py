@@ -58,7 +58,7 @@ def group_record(group: str, value: GroupMetadataValue | None) -> KeyValue:
 
 
 def decode(key: bytes, value: bytes | None) -> OffsetRecord | GroupRecord | None:
-    """An offset or a classic group, and None for any other type; MalformedMessage when the bytes are broken."""
+    """An offset or a classic group, and None for any other type; raises MalformedMessage if the bytes are broken."""
     kind = _version(key)
     if kind in (LEGACY_OFFSET_KEY, OFFSET_KEY):
         offset_key = codec.decode(OffsetCommitKey, 0, key, VERSION_BYTES)
@@ -75,7 +75,7 @@ def encode_record(key: Record, value: Record | None) -> KeyValue:
 
 
 def decode_record(key_class: type[Record], value_class: type[Record], key: bytes, value: bytes | None) -> tuple[Any, Any]:
-    """The reverse of `encode_record`; MalformedMessage when the bytes are broken."""
+    """The reverse of `encode_record`; raises MalformedMessage if the bytes are broken."""
     return codec.decode(key_class, 0, key, VERSION_BYTES), _value(value_class, value)
 
 

@@ -9,7 +9,7 @@ from tinykraft.clock.port import Clock, Timer
 from tinykraft.coordinator.journal import Journal
 from tinykraft.group.classic_group import ClassicGroup, Member
 
-# A new member gets its first answer when the others have rejoined; until then it need not send heartbeats (Kafka's constant).
+# A new member gets its first response when the others have rejoined; until then it need not send heartbeats (Kafka's constant).
 NEW_MEMBER_JOIN_TIMEOUT_MS = 5 * 60_000
 
 
@@ -42,7 +42,7 @@ class GroupTimers:
 
     def _session_over(self, group: ClassicGroup, member: Member) -> None:
         member.session_timer = None
-        # While it is the coordinator's turn, silence is no death; the answer begins the next session.
+        # While the member waits for the coordinator, its session does not time out; the response begins the next session.
         if group.members.get(member.member_id) is member and not member.is_waiting:
             self._on_silent(group, member)
 

@@ -75,7 +75,7 @@ def is_no_op(values: Sequence[bytes]) -> bool:
 
 
 def decode_record(value: Buffer) -> Record:
-    """MalformedMessage when the bytes are no record of a known type."""
+    """Raises MalformedMessage if the bytes are no record of a known type."""
     try:
         frame, position = read_uvarint(value, 0)
         key, position = read_uvarint(value, position)

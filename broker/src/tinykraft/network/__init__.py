@@ -1,1 +1,1 @@
-"""Connections: the port, its real twin on uvloop and its simulated twin."""
+"""Connections: the port, its real implementation on uvloop and its simulated implementation."""

@@ -1,6 +1,7 @@
 """The network port: listeners and connections as `asyncio.BufferedProtocol` objects on asyncio-like transports.
 
-The real twin is uvloop; the simulated twin moves bytes between objects on the virtual clock. TLS is a layer on either (`tls`).
+The real implementation is uvloop; the simulated implementation moves bytes between objects on the virtual clock. TLS is a layer
+on either (`tls`).
 """
 
 import asyncio
@@ -37,7 +38,7 @@ class FileSender(Protocol):
     """Sends parts of files on one connection: the system copies them, and this process never has them in its memory."""
 
     def send(self, file: SentFile, length: int, position: int) -> int:
-        """How many bytes the connection takes now; 0 when it has no room. OSError.
+        """How many bytes the connection takes now; 0 when it has no room. Raises OSError if the connection has failed.
 
         They go past the transport, which must have sent everything that was written to it.
         """

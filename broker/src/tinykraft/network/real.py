@@ -1,4 +1,4 @@
-"""The real twin of the network port: sockets on an asyncio loop."""
+"""The real implementation of the network port: sockets on an asyncio loop."""
 
 import asyncio
 import contextlib

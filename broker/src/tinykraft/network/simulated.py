@@ -1,4 +1,4 @@
-"""The simulated twin of the network port: connections between the nodes of one simulation, on its virtual clock.
+"""The simulated implementation of the network port: connections between the nodes of one simulation, on its virtual clock.
 
 `Wires` is what all nodes share: addresses, delays, sizes of pieces, faults. `SimulatedNetwork` is what one node sees of it. A
 connection has two ends (`simulated_transport`).
@@ -22,7 +22,7 @@ from tinykraft.network.simulated_transport import Address, SimulatedFileSender, 
 
 FIRST_FREE_PORT = 32768
 DELAY_MS_MAX = 3
-# A request for a connection that gets no answer is sent again after this, then after twice as long, and so on.
+# A request for a connection that gets no response is sent again after this, then after twice as long, and so on.
 SYN_RETRANSMIT_MS = 1000
 CONNECT_TIMEOUT_MS = 30_000
 EVERY_ADDRESS = frozenset({"", "0.0.0.0", "::"})
@@ -66,7 +66,7 @@ class Wires:
         self.transports: dict[tuple[Address, Address], SimulatedTransport] = {}
         # Listeners whose backlog is full, whatever is in it.
         self.full: set[Address] = set()
-        # Machines without power: nothing there answers, not even with a refusal.
+        # Machines without power: nothing there responds, not even with a refusal.
         self.dark: set[str] = set()
         self._parted: set[tuple[str, str]] = set()
         # Nodes whose connections to or from a port number carry nothing.
@@ -122,7 +122,7 @@ class Wires:
         return not self._parted and not self._cut_off and not self.dark
 
     def responds(self, source: str, target: Address) -> bool:
-        """Whether a request for a connection gets any answer."""
+        """Whether a request for a connection gets any response."""
         both_ways = self.passes(source, target[0]) and self.passes(target[0], source)
         return both_ways and target[0] not in self.dark and not self.is_cut_off((source, target[1]), target)
 
@@ -150,7 +150,7 @@ class Wires:
 
 
 class SimulatedListener:
-    """A bound address. Connections wait in the backlog until the process takes them; while that is full there is no answer."""
+    """A bound address. Connections wait in the backlog until the process takes them; while that is full there is no response."""
 
     def __init__(self, wires: Wires, host: str, port: int, protocol_factory: ProtocolFactory) -> None:
         self.host = host
@@ -271,7 +271,7 @@ class SimulatedNetwork:
                 near.start(protocol_factory())
 
         def ask(waited_ms: int = 0) -> None:
-            """Ask for a connection, and again while there is no answer."""
+            """Ask for a connection, and again while there is no response."""
             again_ms = min(waited_ms + SYN_RETRANSMIT_MS, CONNECT_TIMEOUT_MS - waited_ms)
             if near.is_closing():
                 return

@@ -237,7 +237,7 @@ class TlsLayer(asyncio.BufferedProtocol, asyncio.Transport):
             elif session.ended:
                 self._inner.eof_received()
                 self.close()
-        # TLS answers by itself when the other side changes its keys.
+        # TLS responds by itself when the other side changes its keys.
         if session is not None:
             self._send(session.take_output())
 

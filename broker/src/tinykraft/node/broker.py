@@ -67,7 +67,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("tinykraft.node")
 # What `Broker.start` raises when something hinders it.
 START_ERRORS = (OSError, DirectoryError, ElectionStateError)
-# How long a stopping node lets its clients take their last answers.
+# How long a stopping node lets its clients take their last responses.
 STOP_GRACE_MS = 500
 # How long it waits for the controller to move its leaders away, and a new controller for brokers to come by themselves.
 LEAVE_TIMEOUT_MS = 3_000
@@ -77,7 +77,7 @@ STOP_POLL_MS = 10
 
 @dataclass(frozen=True)
 class World:
-    """The outside of a node: the real one, or its simulated twin."""
+    """The outside of a node: the real one, or its simulated implementation."""
 
     clock: Clock
     randomness: Randomness
@@ -502,7 +502,8 @@ class Broker:
         self.channel.stop()
         self.failure_detector.stop()
         self.disk_watch.stop()
-        # Before the partitions are opened nothing is known of them: their logs are as the previous life left them, clean or not.
+        # Before the partitions are opened nothing is known of them: their logs are as the previous incarnation left them, clean
+        # or not.
         if self._begun:
             self.services.replicas.checkpoint_high_watermarks()
         epoch = self.lifecycle.epoch if self.lifecycle.epoch >= 0 else self.logs.previous_broker_epoch

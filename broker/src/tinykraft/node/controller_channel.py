@@ -119,7 +119,7 @@ class ControllerChannel:
         connection.submit(request, OWN_TIMEOUT_MS, on_response, version_max=version)
 
     def forward(self, request: Request, version: int, timeout_ms: int, on_done: OnDone, caller: Caller | None = None) -> None:
-        """Once, for a client; refused as NOT_CONTROLLER when nobody leads or answers."""
+        """Once, for a client; refused as NOT_CONTROLLER when nobody leads or responds."""
         if self._local.active:
             self._local.submit(request, version, on_done, caller)
             return

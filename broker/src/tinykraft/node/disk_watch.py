@@ -25,7 +25,7 @@ class DiskWatch:
         self._directory = directory
         self._on_failure = on_failure
         self._timer: Timer | None = None
-        # By lane: how many fsyncs had come back at the last look, and when one was last seen to.
+        # By lane: how many fsyncs had come back at the last check, and when one was last seen to.
         self._done = dict.fromkeys(Lane, 0)
         self._moved_ms = dict.fromkeys(Lane, 0)
 

@@ -1,7 +1,7 @@
 """Detects at once that a node has died: its connections end, and its port refuses new ones.
 
 A process that dies closes its connections, and the port of its controller listener refuses the next one, or that of its broker
-listener if it is no voter. So when a connection with a node is lost, this node knocks: it connects again. The result
+listener if it is no voter. So when a connection with a node is lost, this node probes it: it connects again. The result
 (docs/adr/0010):
 
 - refused twice, or closed immediately: the process is dead;
@@ -24,14 +24,15 @@ from tinykraft.network.port import Network
 log = logging.getLogger("tinykraft.node")
 # TCP repeats an unanswered request for a connection after one second.
 UNREACHABLE_AFTER_MS = 1_500
-# The second knock comes soon. Behind a refusal it need not wait long for an answer: a container that ends loses its address next.
+# The second probe comes soon. Behind a refusal it need not wait long for a response: a container that ends loses its address
+# next.
 SECOND_PROBE_AFTER_MS = 50
 SECOND_PROBE_MS = 150
-# A name is looked up within this time, or the knock says nothing; one that was found before always is (`network/names.py`).
+# A name is looked up within this time, or the probe says nothing; one that was found before always is (`network/names.py`).
 RESOLVE_MS = 150
 # A connection that stays open for this long was accepted by the node.
 STAYS_OPEN_MS = 20
-# A door found closed is believed to be so for a while, unless the node is heard.
+# A node that was found dead counts as dead for this long, unless it is heard from.
 CONSIDERED_DEAD_MS = 2_000
 # Errors that come from the other side, or from the way to it. All others but a reset are this node's own.
 REFUSALS = frozenset({errno.ECONNREFUSED, errno.EHOSTUNREACH})
@@ -39,18 +40,18 @@ OnClosed = Callable[[int], None]
 
 
 class ProbeResult(Enum):
-    """What became of a knock."""
+    """The result of a probe."""
 
     OPEN = "open"
     REFUSED = "refused"
     ENDED = "ended"
-    # Reset after a long wait, as in a full backlog: whatever ended it came later, and the next knock will tell.
+    # Reset after a long wait, as in a full backlog: whatever ended it came later, and the next probe will tell.
     BROKEN_OFF = "broken off"
     NO_RESPONSE = "no response"
     NONE = "none"
 
 
-# The answers after which the door counts as closed: to the first knock, to one behind a connection that ended, to one behind a
+# The results after which the node counts as dead: to the first probe, to one behind a connection that ended, to one behind a
 # refusal, and to one that confirms an earlier finding.
 Proof = tuple[ProbeResult, ...]
 FIRST: Proof = ()
@@ -60,7 +61,7 @@ CONFIRMING: Proof = (ProbeResult.REFUSED, ProbeResult.NO_RESPONSE)
 
 
 class _Probe(asyncio.BufferedProtocol):
-    """One connection, made to see whether it can be. `answered` is called once, unless the knock is cancelled."""
+    """One connection, made to see whether it can be. `on_result` is called once, unless the probe is cancelled."""
 
     def __init__(self, clock: Clock, timeout_ms: int, on_result: Callable[[ProbeResult], None]) -> None:
         self._clock = clock
@@ -82,7 +83,7 @@ class _Probe(asyncio.BufferedProtocol):
     def resolved(self) -> None:
         """The address is known: only now is the other side asked.
 
-        The last moments of its patience are a wait of their own: if this process was stopped meanwhile, the answer has come and
+        The last moments of its timeout are a wait of their own: if this process was stopped meanwhile, the response has come and
         was not read yet.
         """
         if not self._over:
@@ -130,7 +131,7 @@ class _Probe(asyncio.BufferedProtocol):
 
 
 class FailureDetector:
-    """The listeners of the other voters, and of brokers that register. `on_closed(node id)` is called for each found closed."""
+    """Probes the other voters and the registered brokers. `on_closed(node id)` is called for each one found dead."""
 
     def __init__(self, network: Network, clock: Clock, addresses: Mapping[int, tuple[str, int]], on_closed: OnClosed) -> None:
         self._network = network
@@ -140,9 +141,9 @@ class FailureDetector:
         # Under way, or due.
         self._probing: dict[int, _Probe | Timer] = {}
         self._closed_at_ms: dict[int, int] = {}
-        # Nodes that were alive when they were last heard: only their end is news.
+        # Nodes that were alive when they were last heard: only their death is logged.
         self._alive: dict[int, None] = {}
-        # Nodes whose last knock got no response: unlike a refusal, that may be because this node is cut off.
+        # Nodes whose last probe got no response: unlike a refusal, that may be because this node is cut off.
         self.silent: set[int] = set()
         self._stopped = False
 
@@ -151,12 +152,12 @@ class FailureDetector:
         self._addresses[node_id] = host, port
 
     def suspect(self, node_id: int) -> None:
-        """A connection with the node has ended: knock, unless that is being done."""
+        """A connection with the node has ended: probe it, unless that is being done."""
         if node_id in self._addresses and node_id not in self._probing and not self._stopped:
             self._probe(node_id, FIRST)
 
     def confirm(self, node_id: int) -> None:
-        """Its door was found closed a moment ago: one short knock says whether it still is."""
+        """The node was found dead a moment ago: one short probe says whether it still is."""
         probe = self._probing.pop(node_id, None)
         if probe is not None:
             probe.cancel()
@@ -164,9 +165,9 @@ class FailureDetector:
             self._probe(node_id, CONFIRMING)
 
     def heard(self, node_id: int) -> None:
-        """The node is alive: what a knock from before finds out is about its former life, or its former address.
+        """The node is alive: what a probe from before finds out is about its former incarnation, or its former address.
 
-        So the knock begins again. It cannot just end: the news may be old, and the node dead since.
+        So the probe begins again. It cannot just end: the message may be old, and the node dead since.
         """
         if node_id in self._addresses:
             self._alive[node_id] = None
@@ -181,7 +182,7 @@ class FailureDetector:
         return node_id in self._probing or node_id in self.recently_closed()
 
     def recently_closed(self) -> list[int]:
-        """Nodes whose doors were found closed a moment ago."""
+        """Nodes that were found dead a moment ago."""
         since = self._clock.monotonic_ms() - CONSIDERED_DEAD_MS
         return sorted(node_id for node_id, at_ms in self._closed_at_ms.items() if at_ms >= since)
 
@@ -207,7 +208,7 @@ class FailureDetector:
         elif result is ProbeResult.NO_RESPONSE:
             self._probe(node_id, CONFIRMING)
         elif result is not ProbeResult.NONE:
-            # Its next life may be about to listen.
+            # Its next incarnation may be about to listen.
             at_ms = self._clock.monotonic_ms() + SECOND_PROBE_AFTER_MS
             second = AFTER_A_REFUSAL if result is ProbeResult.REFUSED else AFTER_AN_END
             self._probing[node_id] = self._clock.call_at(at_ms, lambda: self._probe(node_id, second))

@@ -24,7 +24,7 @@ CLUSTER_ID_LENGTH_MAX = 1000
 
 
 def check_cluster_id(cluster_id: str) -> str:
-    """Kafka takes any text as an id, not only a UUID. DirectoryError for one that cannot be shown or sent."""
+    """Kafka takes any text as an id, not only a UUID. Raises DirectoryError for one that cannot be shown or sent."""
     if not cluster_id.strip() or not cluster_id.isprintable() or len(cluster_id) > CLUSTER_ID_LENGTH_MAX:
         raise DirectoryError(
             f"the cluster id {cluster_id!r} is not allowed: it takes 1 to {CLUSTER_ID_LENGTH_MAX} printable characters; "
@@ -43,7 +43,10 @@ def format_directory(
     levels: Mapping[str, int] | None = None,
     users: Sequence[Record] = (),
 ) -> MetaProperties:
-    """Write the identity of a directory, and the feature `levels` and `users` if chosen. DirectoryError when it is not empty."""
+    """Write the identity of a directory, and the feature `levels` and `users` if chosen.
+
+    Raises DirectoryError if it is not empty.
+    """
     if logs.meta is not None:
         raise DirectoryError(f"{logs.directory} is already formatted for cluster {logs.meta.cluster_id}")
     found = [name for name in storage.list_directory(logs.directory) if name not in HARMLESS]
@@ -63,8 +66,8 @@ def identify(
 ) -> MetaProperties:
     """The identity of the opened directory; an empty one is formatted, and that is said.
 
-    `cluster_id`: what the operator says it is; DirectoryError when the directory says otherwise. `alone`: whether the quorum is
-    this node, which may then choose an id; several nodes need the same one.
+    `cluster_id`: what the operator says it is; raises DirectoryError if the directory says otherwise. `alone`: whether the quorum
+    is this node, which may then choose an id; several nodes need the same one.
     """
     if logs.meta is None and not cluster_id and not alone:
         raise DirectoryError(

@@ -36,7 +36,10 @@ class Location:
 
 
 def check_location(config: BrokerConfig, storage: Storage) -> None:
-    """Note where the formatted directory runs now. DirectoryError when it is a copy that would join the original's cluster."""
+    """Note where the formatted directory runs now.
+
+    Raises DirectoryError if it is a copy that would join the original's cluster.
+    """
     path = posixpath.join(config.log_directory, FILE)
     before, now = _read(storage, path), _present(config, storage)
     if before == now:

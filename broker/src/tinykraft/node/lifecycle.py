@@ -37,7 +37,7 @@ FATAL = {
 
 
 class Phase(Enum):
-    """Where this broker is in its life."""
+    """Where this broker is in its incarnation."""
 
     REGISTERING = "registering"
     FENCED = "fenced"

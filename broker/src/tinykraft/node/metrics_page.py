@@ -1,4 +1,4 @@
-"""The figures of a node, under the names that monitoring of Apache Kafka knows: read from the objects that they belong to.
+"""The metrics of a node, under the names that monitoring of Apache Kafka knows: read from the objects that they belong to.
 
 The names are those that the JMX exporter makes of Kafka's by its example `kafka-kraft-3_0_0.yml`. What Kafka has no name for
 begins with `tinykraft_`; `process_` is what every client library of Prometheus says of its process. Times are in milliseconds, as
@@ -34,7 +34,7 @@ LOGIN_EVENTS = {
 
 
 def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
-    """All figures. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
+    """All metrics. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
     page = Page()
     _requests(page, broker.acceptor)
     _logins(page, broker.acceptor)
@@ -100,7 +100,7 @@ def _traffic(page: Page, replicas: ReplicaManager) -> None:
 
 
 def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now_ms: int) -> None:
-    """One look at every partition. There may be 10,000 of them, and the event loop waits: most cost next to nothing."""
+    """One pass over all partitions. There may be 10,000 of them, and the event loop waits: most cost next to nothing."""
     leaders = under_replicated = under_minimum = max_lag = 0
     # By follower: for how long it lacks something, in the partition where that is longest.
     behind = dict.fromkeys(others, 0)

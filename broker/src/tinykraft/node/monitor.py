@@ -1,4 +1,4 @@
-"""Serves the figures of one node over HTTP, and measures meanwhile how late its event loop is.
+"""Serves the metrics of one node over HTTP, and measures meanwhile how late its event loop is.
 
 Only a node that is asked for them has this timer: simulated ones run as without.
 """

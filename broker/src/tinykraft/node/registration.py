@@ -105,7 +105,7 @@ class ControllerRegistration:
         self._stopped = False
 
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Ask to be registered, unless this life of the controller is, or has asked already."""
+        """Ask to be registered, unless this incarnation of the controller is, or has asked already."""
         if self._asked or self._stopped or metadata_version(after) < CONTROLLER_RECORDS_SINCE:
             return
         request = self._request()

@@ -1,4 +1,4 @@
-"""A broker on this machine: the loop, the real twins of the seam, signals, and the end of the process.
+"""A broker on this machine: the loop, the real implementations of the seam, signals, and the end of the process.
 
 Owns what `tinykraft start` and `tinykraft.testing` share. A second signal during a stop ends the process at once. So does an
 uncaught exception (`fault_handler`), in a callback of the loop or in a thread.
@@ -43,7 +43,7 @@ class StartError(Exception):
 
 
 def real_world(loop: asyncio.AbstractEventLoop) -> World:
-    """The real twins."""
+    """The real implementations."""
     return World(RealClock(loop), Randomness(), RealStorage(loop.call_soon_threadsafe), RealNetwork(loop))
 
 
@@ -57,9 +57,9 @@ async def serve(
     metrics: Address | None = None,
     short_waits: bool = False,
 ) -> None:
-    """Run a broker until `stop` is set. StartError when it cannot start, or fails: its log directory, or a callback.
+    """Run a broker until `stop` is set. Raises StartError if it cannot start, or fails: its log directory, or a callback.
 
-    `metrics`: where its figures are served, if anywhere. `short_waits`: see `replication.lull`.
+    `metrics`: where its metrics are served, if anywhere. `short_waits`: see `replication.lull`.
     """
     loop = asyncio.get_running_loop()
     fatal: list[str] = []
@@ -100,7 +100,7 @@ async def serve(
 
 @contextlib.contextmanager
 def _monitored(broker: Broker, address: Address | None) -> Iterator[Callable[[], None]]:
-    """Serve the figures of a broker from the call of what is yielded on; StartError when the address is taken."""
+    """Serve the metrics of a broker from the call of what is yielded on; raises StartError if the address is taken."""
     if address is None:
         yield lambda: None
         return

@@ -37,14 +37,14 @@ class NodeSecurity:
         self.to_controllers = self._link(config.quorum_listener_name, config, randomness)
 
     def check_stores(self, listener: str, changed: BrokerConfig) -> None:
-        """ConfigError when the listener could not use the stores of these settings."""
+        """Raises ConfigError if the listener could not use the stores of these settings."""
         self.tls[listener].check(changed)
 
     def _link(self, listener: str, config: BrokerConfig, randomness: Randomness) -> LinkSecurity:
         """For connections to this listener of other nodes: as in Kafka, with the settings that it has on this node."""
         login = None
         if listener in self.sasl:
-            from tinykraft.sasl.listeners import login_of  # noqa: PLC0415 - see the module
+            from tinykraft.sasl.listeners import login_of  # noqa: PLC0415 - loaded only when needed
 
             login = login_of(config, listener, randomness)
         return LinkSecurity(self.tls[listener].connected if listener in self.tls else None, login)
@@ -53,7 +53,7 @@ class NodeSecurity:
 def _authorizer(config: BrokerConfig, clock: Clock, metadata: MetadataPublisher) -> Authorizer:
     if not config.value("authorizer.class.name"):
         return Authorizer()
-    from tinykraft.authorizer.standard import StandardAuthorizer  # noqa: PLC0415 - see the module
+    from tinykraft.authorizer.standard import StandardAuthorizer  # noqa: PLC0415 - loaded only when needed
 
     authorizer = StandardAuthorizer(config, clock)
     metadata.subscribe(authorizer.follow)
@@ -63,7 +63,7 @@ def _authorizer(config: BrokerConfig, clock: Clock, metadata: MetadataPublisher)
 def _tls_listeners(config: BrokerConfig, slices: Slices, storage: Storage) -> "dict[str, TlsListener]":
     if not config.tls_listener_names:
         return {}
-    from tinykraft.server.tls_listener import TlsListener  # noqa: PLC0415 - see the module
+    from tinykraft.server.tls_listener import TlsListener  # noqa: PLC0415 - loaded only when needed
 
     return {name: TlsListener(name, config, slices, storage) for name in config.tls_listener_names}
 
@@ -73,7 +73,7 @@ def _sasl_listeners(
 ) -> "dict[str, SaslListener]":
     if not config.sasl_listener_names:
         return {}
-    from tinykraft.sasl.listeners import offers_of  # noqa: PLC0415 - see the module
+    from tinykraft.sasl.listeners import offers_of  # noqa: PLC0415 - loaded only when needed
     from tinykraft.server.authentication import SaslListener  # noqa: PLC0415
 
     return {name: SaslListener(name, offers_of(config, name, clock, randomness, image)) for name in config.sasl_listener_names}

@@ -13,7 +13,10 @@ from tinykraft.storage.port import Storage
 
 
 def check_static_quorum(config: BrokerConfig, storage: Storage) -> None:
-    """DirectoryError for `kraft.version=1`. A directory that this broker ran last keeps opening, and is not read for this."""
+    """Raises DirectoryError for `kraft.version=1`.
+
+    A directory that this broker ran last keeps opening, and is not read for this.
+    """
     directory = posixpath.join(config.log_directory, f"{CLUSTER_METADATA}-0")
     if not storage.exists(directory) or _ran_here_last(storage, config.log_directory, directory):
         return

@@ -71,7 +71,10 @@ Program = list[Instruction]
 
 
 def translate(pattern: str) -> Program:
-    """A text matches when it can lead from the first instruction to just behind the last. PatternError."""
+    """A text matches when it can lead from the first instruction to just behind the last.
+
+    Raises PatternError if the pattern is malformed or unsupported.
+    """
     if len(pattern) > LENGTH_MAX:
         raise PatternError(f"it has {len(pattern)} characters, more than {LENGTH_MAX}")
     parser = _Parser(pattern)

@@ -51,7 +51,10 @@ class Mechanism(Protocol):
     """One login."""
 
     def evaluate(self, token: bytes) -> bytes | Proven | None:
-        """The next challenge, or the end; None when the same token is to be given again a little later. Rejected."""
+        """The next challenge, or the end; None when the same token is to be given again a little later.
+
+        Raises Rejected if the login fails.
+        """
 
 
 class PlainMechanism:

@@ -43,7 +43,7 @@ class Key(NamedTuple):
 
 
 class KeySet:
-    """The JWKS at a URL. OSError or ValueError when it is a file that cannot be used."""
+    """The JWKS at a URL. Raises OSError or ValueError if it is a file that cannot be used."""
 
     def __init__(self, url: str, refresh_ms: int, clock: Clock) -> None:
         self._url = url

@@ -53,7 +53,7 @@ UNSTATED = Permission(*CLUSTER_ACTION)
 
 
 def each(*permissions: Permission) -> tuple[Permission, ...]:
-    """See the module."""
+    """One API that this broker serves: its versions, its permission and its handler."""
     return permissions
 
 

@@ -109,7 +109,7 @@ class Session:
         self._deadline = self._call_in(LOGIN_MS, self._too_slow)
 
     def takes(self, frame: Buffer) -> bool:
-        """Whether a frame belongs to a login. CloseConnection for a request after the end of the session."""
+        """Whether a frame belongs to a login. Raises CloseConnection for a request after the end of the session."""
         if self.principal is None or self._mechanism is not None:
             return True
         if self._ends_ms is None:

@@ -117,7 +117,7 @@ class ListenerCertificates:
         self._check_files()
 
     def check(self, config: BrokerConfig) -> None:
-        """ConfigError when `reconfigure` would refuse these settings."""
+        """Raises ConfigError if `reconfigure` would refuse these settings."""
         try:
             self._renewed(config)
         except TlsConfigError as error:
@@ -169,7 +169,9 @@ class ListenerCertificates:
         return _Loaded(settings, stores, contexts.server_context(settings, stores))
 
     def _renewed(self, config: BrokerConfig) -> _Loaded:
-        """TlsConfigError when it would lock out clients or nodes that get in now, or trust every public authority instead."""
+        """Raises TlsConfigError if it would lock out clients or nodes that get in now, or trust every public
+        authority instead.
+        """
         old, new = self._loaded, self._load(config)
         if old.stores.trusted and not new.stores.trusted:
             raise TlsConfigError("the trust store cannot be removed at run time")

@@ -92,7 +92,7 @@ class Connection(asyncio.BufferedProtocol):
         self._in_steps = False
         self._steps_share: Share | None = None
         self._running = False
-        # On a SASL listener: the login, and whether one of its frames waits for the answer. Nothing is run or read meanwhile.
+        # On a SASL listener: the login, and whether one of its frames waits for the response. Nothing is run or read meanwhile.
         self._sasl = sasl
         self._session: Session | None = None
         self._in_login = False
@@ -328,7 +328,7 @@ class Connection(asyncio.BufferedProtocol):
         self.principal = principal
         self._frames.limits = self._frames.usual_limits
 
-    # Answers.
+    # Responses.
 
     def _respond_in_steps(self, slot: Slot, response: Response, steps: Steps[list[Buffer]]) -> Iterator[None]:
         try:

@@ -1,8 +1,8 @@
 """The two kinds of reader, consumer and follower: which partitions a fetch checks, what it may read, and what wakes it.
 
 For a consumer all of its partitions are checked, and it reads up to the high watermark, or with read_committed up to the last
-stable offset. For a follower only those with news are checked (`replication.follower_session`), and it reads everything; its
-fetch offsets show how far it has replicated.
+stable offset. For a follower only those that have changed are checked (`replication.follower_session`), and it reads everything;
+its fetch offsets show how far it has replicated.
 Leaves out: how long a fetch waits, and its response (`handlers.fetch`).
 """
 
@@ -51,7 +51,10 @@ class Reader(Protocol):
     def read(
         self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
     ) -> Batches | DivergingEpoch | None:
-        """The available batches, or where the reader's log diverges. KafkaError."""
+        """The available batches, or where the reader's log diverges.
+
+        Raises KafkaError if the partition cannot be read at this offset.
+        """
 
     def arrived(self, found: Sequence[Found], now_ms: int) -> None:
         """The partitions were read for the first time."""

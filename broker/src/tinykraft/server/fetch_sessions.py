@@ -81,7 +81,7 @@ class FetchSessions:
         return len(self._sessions)
 
     def take(self, request: FetchRequest, now_ms: int, *, by_id: bool) -> FetchContext:
-        """The partitions of the request and of its session. KafkaError when the session does not exist."""
+        """The partitions of the request and of its session. Raises KafkaError if the session does not exist."""
         named = _named(request)
         if request.session_epoch in (INITIAL_EPOCH, FINAL_EPOCH):
             self.close(request.session_id)
@@ -132,7 +132,7 @@ class FetchSessions:
         return True
 
     def resume(self, session_id: int, epoch: int, now_ms: int, *, by_id: bool) -> FetchSession:
-        """The session of an incremental fetch; KafkaError when it is gone, or the epoch is not the next one."""
+        """The session of an incremental fetch; raises KafkaError if it is gone, or the epoch is not the next one."""
         session = self._sessions.get(session_id)
         if session is None:
             raise KafkaError(ErrorCode.FETCH_SESSION_ID_NOT_FOUND)

@@ -84,7 +84,7 @@ class FrameReader:
     def cut(self, nbytes: int) -> Iterator[memoryview]:
         """The complete frames in the scratch buffer, valid until the next read; the rest begins the next one.
 
-        MalformedMessage when a length is not allowed.
+        Raises MalformedMessage if a length is not allowed.
         """
         data = self._scratch[:nbytes]
         if self._head:

@@ -1,4 +1,4 @@
-"""The figures of a node over HTTP, for Prometheus: `GET /metrics`, one request for each connection.
+"""The metrics of a node over HTTP, for Prometheus: `GET /metrics`, one request for each connection.
 
 Every connection has a buffer for its request, and a time after which it is closed, whatever its client does.
 Bounds: `CONNECTIONS_MAX`, `REQUEST_BYTES_MAX`, `CONNECTION_MS`; a new text is made once in `TEXT_MS`, however many ask.

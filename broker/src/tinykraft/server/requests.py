@@ -36,7 +36,7 @@ class Received(NamedTuple):
 
 
 def read_request(frame: Buffer, listener_name: str, listener_kind: str) -> Received:
-    """MalformedMessage when it is no request that this listener serves. ApiVersions is answered in any version (KIP-511)."""
+    """Raises MalformedMessage if it is no request that this listener serves. ApiVersions is answered in any version (KIP-511)."""
     key, version, correlation_id = peek_api(frame)
     api = BY_KEY.get(key)
     if api is None or listener_kind not in api.listeners:

@@ -176,7 +176,7 @@ class BrokerServices:
 class RequestContext:
     """One request: its client, listener and version; `respond` is called exactly once.
 
-    A handler that answers later may set `abandon`, which is called when the client disconnects before the response. `is_peer`
+    A handler that responds later may set `abandon`, which is called when the client disconnects before the response. `is_peer`
     says that the client is another node of the cluster, so that the end of the connection is a sign of its death.
     """
 
@@ -201,7 +201,7 @@ class RequestContext:
 
 
 class Deferred:
-    """The result of a handler that answers later."""
+    """The result of a handler that responds later."""
 
 
 class NoResponse:

@@ -22,14 +22,17 @@ def check_request(named: int, broker: BrokerServices) -> None:
 
 
 def shares_of(group_id: str, broker: BrokerServices) -> ShareMembership:
-    """The share groups of the shard that keeps this id. KafkaError."""
+    """The share groups of the shard that keeps this id.
+
+    Raises KafkaError if this node is not its coordinator, or is still loading.
+    """
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
     return broker.groups.runtime.find(group_id).shares
 
 
 def find_topic(name: str, permission: Permission, context: RequestContext, broker: BrokerServices) -> TopicImage:
-    """KafkaError for a client without the permission, and else for a topic that does not exist."""
+    """Raises KafkaError for a client without the permission, and else for a topic that does not exist."""
     broker.authorizer.check(context, permission, name)
     topic = broker.metadata.image.topics.get(name)
     if topic is None:

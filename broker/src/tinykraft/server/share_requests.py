@@ -33,7 +33,7 @@ Outcomes = dict[SharePartitionKey, KafkaError | None]
 
 
 class ShareRequest:
-    """One request of either kind. KafkaError when it is refused as a whole."""
+    """One request of either kind. Raises KafkaError if it is refused as a whole."""
 
     def __init__(
         self, request: ShareFetchRequest | ShareAcknowledgeRequest, context: RequestContext, broker: BrokerServices
@@ -66,7 +66,7 @@ class ShareRequest:
         return lock_ms
 
     def topic_of(self, key: SharePartitionKey) -> str:
-        """KafkaError unless the partition exists, and the client may read it now."""
+        """Raises KafkaError unless the partition exists, and the client may read it now."""
         image = self._broker.metadata.image
         topic = image.names_by_id.get(key.topic_id)
         if topic is None:

@@ -49,7 +49,7 @@ class TlsListener:
         self._certificates.reconfigure(config)
 
     def check(self, config: BrokerConfig) -> None:
-        """ConfigError when the stores of these settings would be refused."""
+        """Raises ConfigError if the stores of these settings would be refused."""
         self._certificates.check(config)
 
     def accepted(self, connection: Connection) -> asyncio.BufferedProtocol:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def submit(broker: BrokerServices, transactional_id: str, decide: Decide, on_answer: OnResponse) -> None:
-    """As `TransactionShard.submit`; the answer also says when this broker is not the coordinator."""
+    """As `TransactionShard.submit`; the response also says when this broker is not the coordinator."""
     try:
         shard = broker.transactions.find(transactional_id)
     except KafkaError as error:

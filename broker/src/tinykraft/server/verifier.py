@@ -2,7 +2,7 @@
 
 The coordinator sends markers only to the partitions that it knows of; records anywhere else would stay open for ever. Older
 producers add their partitions themselves, and the leader verifies that. With transaction version 2 the leader adds them.
-Leaves out: a marker that comes between the answer and the append (`log.verification`). Source: ``AddPartitionsToTxnManager``.
+Leaves out: a marker that comes between the response and the append (`log.verification`). Source: ``AddPartitionsToTxnManager``.
 """
 
 from collections.abc import Callable, Mapping
@@ -81,7 +81,7 @@ class Verifier:
     ) -> None:
         """`on_done` gets a verdict for each partition; at once when the transaction is open in all of them.
 
-        The codes are the coordinator's, or NETWORK_EXCEPTION when it did not answer. A fenced producer gets
+        The codes are the coordinator's, or NETWORK_EXCEPTION when it did not respond. A fenced producer gets
         INVALID_PRODUCER_EPOCH, as from a log.
         """
         if not add and not self._config.transaction_partition_verification_enable:
@@ -91,7 +91,7 @@ class Verifier:
         self._attempt(_Write(transactional_id, producer_id, epoch, sequences, add, retry_until_ms, on_done))
 
     def _attempt(self, write: _Write) -> None:
-        """Take the guards first: only a marker that is written from now on can make the coordinator's answer stale."""
+        """Take the guards first: only a marker that is written from now on can make the coordinator's response stale."""
         verdicts = {partition: self._guard(write, partition) for partition in write.sequences}
         asked = [partition for partition, (_, guard) in verdicts.items() if guard is not None and guard is not ONGOING]
         if not asked:

@@ -341,7 +341,7 @@ class ShareLeader:
             self.close()
 
     def close(self, error: KafkaError | None = None) -> None:
-        """A write that is under way still gets its answer."""
+        """A write that is under way still gets its response."""
         if self.is_closed:
             return
         self.is_closed, self.error = True, error

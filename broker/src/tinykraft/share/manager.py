@@ -54,7 +54,7 @@ class SharePartitionManager:
         return self._configs.of(self._metadata.image, group_id)
 
     def open(self, key: SharePartitionKey, topic: str, *, is_new: bool) -> ShareLeader:
-        """For a fetch; it may still be loading. KafkaError when this node does not lead the partition.
+        """For a fetch; it may still be loading. Raises KafkaError if this node does not lead the partition.
 
         `is_new`: the session has not fetched it before. An administrator can move only a group without members, so whoever
         fetches after that is new.
@@ -73,7 +73,7 @@ class SharePartitionManager:
     def acknowledge(
         self, key: SharePartitionKey, topic: str, member_id: str, batches: Sequence[AcknowledgementBatch], done: OnAcknowledged
     ) -> None:
-        """As `ShareLeader.acknowledge`. KafkaError when the partition is not loaded here."""
+        """As `ShareLeader.acknowledge`. Raises KafkaError if the partition is not loaded here."""
         leader = self._current(key)
         if leader is None:
             self._replicas.find(topic, key.partition).leading()

@@ -1,6 +1,6 @@
 """The client of the share coordinators: for the leaders of share partitions, and for the coordinators of share groups.
 
-Each share partition has one call under way, so that a retry never overtakes. Its writes that gather meanwhile become one. The
+Each share partition has one call under way, so that a retry never overtakes. Its writes that queue up meanwhile become one. The
 calls of one group for one broker leave as one request, and those for this node go straight to its coordinator.
 Bounds: `DEADLINE_MS`, `QUEUE_MAX`, `KEYS_AT_ONCE`. Source: ``DefaultStatePersister``, ``PersisterStateManager``.
 """

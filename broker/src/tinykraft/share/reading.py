@@ -46,7 +46,10 @@ class Read(NamedTuple):
 def read_log(
     partition: Partition, offsets: range, max_bytes: int, max_batches: int, *, at_least_one: bool, read_committed: bool
 ) -> Read | None:
-    """The batches that have `offsets`, or else the next one. None when there is none that a consumer may see. KafkaError."""
+    """The batches that have `offsets`, or else the next one.
+
+    None when there is none that a consumer may see. Raises KafkaError if the log cannot be read there.
+    """
     read = partition.read_stable if read_committed else partition.read
     # To the end of the segment: where fewer bytes end, the index would have to say.
     batches = read(offsets.start, sys.maxsize, at_least_one=True)

@@ -65,7 +65,7 @@ class ShareSessions:
         return self.groups.get(session.group_id, {}).get(session.member_id) is session
 
     def open(self, group_id: str, member_id: str, on_close: OnClose) -> ShareSession:
-        """In place of the member's last one. KafkaError when there are too many."""
+        """In place of the member's last one. Raises KafkaError if there are too many."""
         if before := self.groups.get(group_id, {}).get(member_id):
             self.remove(before)
         if self.count >= self._limit:
@@ -78,7 +78,7 @@ class ShareSessions:
         return session
 
     def resume(self, group_id: str, member_id: str, epoch: int) -> ShareSession:
-        """Count a request of a session. KafkaError when there is none, or it expects another epoch."""
+        """Count a request of a session. Raises KafkaError if there is none, or it expects another epoch."""
         session = self.groups.get(group_id, {}).get(member_id)
         if epoch == INITIAL_EPOCH:
             raise KafkaError(ErrorCode.INVALID_SHARE_SESSION_EPOCH, "only a ShareFetch opens a share session")

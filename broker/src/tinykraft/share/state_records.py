@@ -30,7 +30,7 @@ def encode_value(value: Value) -> bytes:
 
 
 def decode(key: bytes, value: bytes | None) -> tuple[SharePartitionKey, Value | None]:
-    """None is a tombstone. MalformedMessage for broken bytes, and for a record of a later release."""
+    """None is a tombstone. Raises MalformedMessage for broken bytes, and for a record of a later release."""
     if not key.startswith((SNAPSHOT, UPDATE)):
         raise MalformedMessage(f"the key has type {int.from_bytes(key[:PREFIX_BYTES])}, and only 0 and 1 are known")
     if value is not None and not value.startswith(VERSION):

@@ -136,7 +136,7 @@ class ShareStateShard:
         def committed(code: ErrorCode) -> None:
             # The group remembers that this was done and never asks again, so a loss of power must not take it back.
             if code is ErrorCode.NONE:
-                self._node.topic.when_durable(self._journal.partition, partial(_answer, done, NO_STATE))
+                self._node.topic.when_durable(self._journal.partition, partial(_complete, done, NO_STATE))
             else:
                 done(code, NO_STATE)
 
@@ -155,7 +155,7 @@ class ShareStateShard:
         """The whole state. A new leader's epoch is written, which fences the earlier ones."""
         known = self._led_by(key, asked.leader_epoch)
         self._check_exists(key)
-        response = partial(_answer, done, known.whole())
+        response = partial(_complete, done, known.whole())
         if asked.leader_epoch in (UNSET, known.state.leader_epoch):
             self._journal.when_committed(response)
         else:
@@ -174,20 +174,20 @@ class ShareStateShard:
         start_offset = max(change.start_offset, state.start_offset)
         batches = merge(change.batches, 0)
         change = ShareState(state.state_epoch, state.leader_epoch, start_offset, newer.delivery_complete_count, batches)
-        self._change(key, known, change, partial(_answer, done, NO_STATE))
+        self._change(key, known, change, partial(_complete, done, NO_STATE))
 
     def summarize(self, key: SharePartitionKey, asked: ShareState, done: OnState) -> None:
         """The state without batches; `NO_STATE` for a share partition that has none."""
         self._check_exists(key)
         known = self.states.get(key)
-        self._journal.when_committed(partial(_answer, done, NO_STATE if known is None else known.state._replace(batches=())))
+        self._journal.when_committed(partial(_complete, done, NO_STATE if known is None else known.state._replace(batches=())))
 
     def delete(self, key: SharePartitionKey, asked: ShareState, done: OnState) -> None:
         self._check_exists(key)
         if key in self.states:
-            self._journal.write([(encode_key(SNAPSHOT, key), None)], partial(_answer, done, NO_STATE))
+            self._journal.write([(encode_key(SNAPSHOT, key), None)], partial(_complete, done, NO_STATE))
         else:
-            self._journal.when_committed(partial(_answer, done, NO_STATE))
+            self._journal.when_committed(partial(_complete, done, NO_STATE))
 
     def _check_exists(self, key: SharePartitionKey) -> None:
         if not self._node.has(key):
@@ -281,5 +281,5 @@ class ShareStateShard:
             yield
 
 
-def _answer(done: OnState, state: ShareState, code: ErrorCode) -> None:
+def _complete(done: OnState, state: ShareState, code: ErrorCode) -> None:
     done(code, state if code is ErrorCode.NONE else NO_STATE)

@@ -1,1 +1,1 @@
-"""Disk: the port, its real twin and a simulated twin that knows what was fsynced."""
+"""Disk: the port, its real implementation and a simulated implementation that knows what was fsynced."""

@@ -40,7 +40,10 @@ def cached_bytes(descriptor: int, length: int, position: int) -> int:
 
 
 def read_without_waiting(descriptor: int, length: int, position: int) -> bytes | None:
-    """The bytes up to the first that is not in memory; None where such reads are not supported. OSError."""
+    """The bytes up to the first that is not in memory; None where such reads are not supported.
+
+    Raises OSError if the read fails.
+    """
     if not NOWAIT:
         return None
     buffer = bytearray(length)

@@ -56,7 +56,10 @@ class File(Protocol):
         """
 
     def pread(self, length: int, position: int) -> bytes:
-        """Up to `length` bytes from `position`; shorter only at the end of the file. ReadError when the disk fails to read."""
+        """Up to `length` bytes from `position`; shorter only at the end of the file.
+
+        Raises ReadError if the disk fails to read.
+        """
 
     def pread_cached(self, length: int, position: int) -> bytes:
         """As `pread`, but only up to the first byte that is not in memory: this never waits for the disk."""
@@ -71,7 +74,10 @@ class File(Protocol):
         """Cut the file to `size` bytes."""
 
     def fsync(self) -> None:
-        """Make what was written durable, blocking; for start, shutdown and small files. FsyncError."""
+        """Make what was written durable, blocking; for start, shutdown and small files.
+
+        Raises FsyncError if the disk reports an error.
+        """
 
     def close(self) -> None:
         """Release the descriptor."""
@@ -99,7 +105,7 @@ class Storage(Protocol):
         """Open for append and read, creating the file when it is absent."""
 
     def read(self, path: str) -> bytes:
-        """The whole of a small file; FileNotFoundError when absent, ReadError when the disk fails to read."""
+        """The whole of a small file; raises FileNotFoundError if absent, ReadError when the disk fails to read."""
 
     def write_atomically(self, path: str, data: bytes, *, durable: bool = True) -> None:
         """Replace a small file as one step: temporary file, fsync, rename, fsync of the directory."""
@@ -107,13 +113,13 @@ class Storage(Protocol):
     def exists(self, path: str) -> bool: ...
 
     def size(self, path: str) -> int:
-        """Bytes in a file that need not be open; FileNotFoundError when absent."""
+        """Bytes in a file that need not be open; raises FileNotFoundError if absent."""
 
     def modified_ms(self, path: str) -> int:
-        """When the file was last written, in milliseconds since the Unix epoch; FileNotFoundError when absent."""
+        """When the file was last written, in milliseconds since the Unix epoch; raises FileNotFoundError if absent."""
 
     def list_directory(self, path: str) -> list[str]:
-        """Sorted names; FileNotFoundError when absent."""
+        """Sorted names; raises FileNotFoundError if absent."""
 
     def make_directory(self, path: str) -> None:
         """With parents; harmless when present."""
@@ -121,7 +127,7 @@ class Storage(Protocol):
     def rename(self, source: str, target: str) -> None: ...
 
     def remove(self, path: str) -> None:
-        """A file; FileNotFoundError when absent."""
+        """A file; raises FileNotFoundError if absent."""
 
     def remove_tree(self, path: str) -> None:
         """A directory with its contents; harmless when absent."""
@@ -139,7 +145,7 @@ class Storage(Protocol):
         """
 
     def fsync_directory(self, path: str) -> None:
-        """Make the names in it durable, blocking. FsyncError."""
+        """Make the names in it durable, blocking. Raises FsyncError if the disk reports an error."""
 
     def fsync_all(self, paths: Sequence[str]) -> None:
         """Make many files and directories durable, blocking, several at a time. FsyncError names one that failed."""
@@ -148,7 +154,7 @@ class Storage(Protocol):
         """Total and available bytes of the volume that holds `path`."""
 
     def lock(self, path: str) -> Lock:
-        """Claim the lock file `path`; BlockingIOError when another process holds it."""
+        """Claim the lock file `path`; raises BlockingIOError if another process holds it."""
 
     def fsync_soon(
         self,

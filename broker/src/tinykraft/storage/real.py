@@ -1,4 +1,4 @@
-"""The real twin of the storage port: files of the operating system, and a worker thread for each lane of fsyncs.
+"""The real implementation of the storage port: files of the operating system, and a worker thread for each lane of fsyncs.
 
 Invariants: a file's size is tracked here and every write goes to that position, so that a partial write can be cut off
 and nothing depends on O_APPEND; after an error the bytes beyond `size` are never seen by a reader. The workers make

@@ -1,4 +1,4 @@
-"""The simulated twin of the storage port: a file system in memory that knows what would survive a power cut.
+"""The simulated implementation of the storage port: a file system in memory that knows what would survive a power cut.
 
 Every file has its content and the content that was fsynced; every directory its entries, the entries that were fsynced,
 and the operations since. `crash(rng, "process")` keeps what was written; `crash(rng, "torn")` keeps what was fsynced and,

@@ -62,7 +62,7 @@ class TransactionCoordinator:
         self.runtime.close()
 
     def _make_shard(self, journal: Journal) -> "TransactionShard":
-        from tinykraft.transaction.shard import TransactionShard  # noqa: PLC0415 - see the module
+        from tinykraft.transaction.shard import TransactionShard  # noqa: PLC0415 - loaded only when needed
 
         if not self._timers:
             self._repeat(

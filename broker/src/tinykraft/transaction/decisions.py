@@ -1,4 +1,4 @@
-"""What a request does to one transactional id: pure functions from its metadata to an answer, and the metadata to write.
+"""What a request does to one transactional id: pure functions from its metadata to a response, and the metadata to write.
 
 They refuse with KafkaError, and check in Kafka's order, since the error code tells a client whether to retry, abort or stop.
 Leaves out: writing, waiting and markers (`shard`). Source: ``TransactionCoordinator``.

@@ -39,7 +39,7 @@ def encode_value(metadata: TransactionMetadata, level: int) -> bytes:
 
 
 def check_known(key: bytes, value: bytes | None) -> None:
-    """MalformedMessage for a record of a later release."""
+    """Raises MalformedMessage for a record of a later release."""
     if not key.startswith(KEY_TYPE):
         raise MalformedMessage(f"the key has type {int.from_bytes(key[:PREFIX_BYTES])}, and only 0 is known")
     if value is not None and not value.startswith((PLAIN_VALUE, FLEXIBLE_VALUE)):
@@ -47,7 +47,7 @@ def check_known(key: bytes, value: bytes | None) -> None:
 
 
 def decode(key: bytes, value: bytes) -> tuple[str, TransactionMetadata]:
-    """A record that `check_known` has passed. MalformedMessage when its bytes are broken."""
+    """A record that `check_known` has passed. Raises MalformedMessage if its bytes are broken."""
     transactional_id = codec.decode_prefix(TransactionLogKey, 0, key, PREFIX_BYTES)[0].transactional_id
     stored = codec.decode_prefix(TransactionLogValue, int.from_bytes(value[:PREFIX_BYTES]), value, PREFIX_BYTES)[0]
     if not State.EMPTY <= stored.transaction_status <= State.COMPLETE_ABORT:

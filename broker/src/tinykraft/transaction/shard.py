@@ -1,7 +1,7 @@
 """The transactional ids of one partition of `__transaction_state`: a state machine on the coordinator runtime.
 
 It writes what `decisions` decides, and takes every prepared transaction to its end: markers, then the Complete record.
-Invariants: no answer leaves before all that it was decided on is committed; an id is in `endings` exactly while it is prepared.
+Invariants: no response leaves before all that it was decided on is committed; an id is in `endings` exactly while it is prepared.
 Bounds: `ID_BYTES_MAX`, `OPEN_PARTITIONS_MAX`, `HOLD_MS`, `HELD_MAX`. Source: ``TransactionStateManager``.
 """
 
@@ -73,7 +73,7 @@ class TransactionShard:
         self._elected_ms = node.clock.monotonic_ms()
         # While loading, the last value of each key: it holds the whole state, so the others need not be decoded.
         self._loaded: dict[bytes, bytes] = {}
-        # This partition's share of the node's figures.
+        # This partition's share of the node's metrics.
         self._id_bytes = self._open_partitions = 0
 
     @property
@@ -156,7 +156,7 @@ class TransactionShard:
     # Changing.
 
     def _write(self, transactional_id: str, metadata: TransactionMetadata) -> None:
-        """KafkaError when the log refuses it; then nothing has changed."""
+        """Raises KafkaError if the log refuses it; then nothing has changed."""
         record = records.encode_key(transactional_id), records.encode_value(metadata, transaction_version(self._node.image()))
         code = self.journal.write([record], apply=partial(self._put, transactional_id, metadata))
         if code is not ErrorCode.NONE:

@@ -37,7 +37,7 @@ def test_a_partition_moves_only_after_its_owner_has_given_it_up(scene: Scene) ->
     assert (partitions(got), got.heartbeat_interval_ms, scene.group.state) == (ALL - kept, 5000, "Stable")
 
 
-def test_a_heartbeat_without_news_writes_nothing_and_sets_no_timer(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_heartbeat_without_changes_writes_nothing_and_sets_no_timer(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     scene.pair()
     scene.wait(5000)
     written = len(scene.log.batches)

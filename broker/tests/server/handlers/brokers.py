@@ -33,7 +33,7 @@ def register(node: Node, broker_id: int, version: int = 4) -> int:
 
 
 def heartbeat(node: Node, broker_id: int, epoch: int, version: int = 2, **wishes: Any) -> Any:
-    """A sign of life of a broker that knows all the metadata, and its answer."""
+    """A sign of life of a broker that knows all the metadata, and its response."""
     fields = {"current_metadata_offset": node.services.metadata.image.offset} | wishes
     request = BrokerHeartbeatRequest(broker_id=broker_id, broker_epoch=epoch, **fields)
     return node.ask(request, version, listener="CONTROLLER")

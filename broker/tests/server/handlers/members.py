@@ -25,7 +25,7 @@ def join_request(member_id: str = "", *, version: int, group: str = "g", instanc
 
 
 def join(node: Node, *, version: int = 9, group: str = "g", instance: str | None = None) -> Any:
-    """Become the only member: the answer that says so."""
+    """Become the only member: the response that says so."""
     response = node.ask(join_request(version=version, group=group, instance=instance), version)
     if response.error_code:
         response = node.ask(join_request(response.member_id, version=version, group=group, instance=instance), version)

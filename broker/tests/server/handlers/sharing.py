@@ -25,7 +25,7 @@ Ack = tuple[int, ...]
 
 
 class Coordinator:
-    """A `Persister` that keeps only the start offset. While `is_slow`, its answers wait for `answer`."""
+    """A `Persister` that keeps only the start offset. While `is_slow`, its responses wait for `answer`."""
 
     def __init__(self, node: Node) -> None:
         self._clock = node.clock
@@ -130,7 +130,7 @@ class Member(User):
         assert not self.transport.written, "it does not wait"
 
     def woken(self) -> Any:
-        """The answer to that fetch, which must come at once."""
+        """The response to that fetch, which must come at once."""
         self.node.pass_time(5)
         assert self.transport.written, "it still waits"
         return self.answer(ShareFetchRequest(), 2)

@@ -28,7 +28,7 @@ def test_every_block_is_given_once_and_when_that_is_committed(node: Node) -> Non
 
 
 @pytest.mark.parametrize(("broker_id", "difference"), [(2, -1), (2, 1), (3, 0)])
-def test_another_life_gets_none(node: Node, broker_id: int, difference: int) -> None:
+def test_another_incarnation_gets_none(node: Node, broker_id: int, difference: int) -> None:
     response = ask(node, broker_id, enter(node, 2) + difference)
     assert (codes([response]), response.producer_id_len) == (["STALE_BROKER_EPOCH"], 0)
     assert node.services.metadata.image.next_producer_id == 0

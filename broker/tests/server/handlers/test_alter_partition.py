@@ -33,7 +33,7 @@ def epoch_of(node: Node, broker_id: int) -> int:
 
 
 def wish(node: Node, *isr: int, index: int = 0, version: int = 3, **changes: Any) -> PartitionData:
-    """That these be the ISR; version 2 does not say in which life."""
+    """That these be the ISR; version 2 does not say in which incarnation."""
     known = node.services.metadata.image.topics["t"].partitions.get(index) or image(node)
     members: dict[str, Any] = {"new_isr": list(isr)}
     if version >= 3:
@@ -97,7 +97,7 @@ def test_a_leader_that_leaves_itself_out_hands_over(led: Node) -> None:
 
 
 @pytest.mark.parametrize("asker", [{"broker_epoch": 0}, {"broker_epoch": 10**6}, {"broker_id": 9}])
-def test_another_life_of_the_leader(led: Node, asker: dict[str, int]) -> None:
+def test_another_incarnation_of_the_leader(led: Node, asker: dict[str, int]) -> None:
     response = ask(led, wish(led, 2, 3), **asker)
     assert (codes([response]), response.topics) == (["STALE_BROKER_EPOCH"], [])
 

@@ -32,7 +32,7 @@ def test_a_sign_of_life_alone_does_not_wait_for_the_disk(node: Node) -> None:
 
 
 @pytest.mark.parametrize(("broker_id", "difference"), [(2, -1), (2, 1), (3, 0)])
-def test_another_life(node: Node, broker_id: int, difference: int) -> None:
+def test_another_incarnation(node: Node, broker_id: int, difference: int) -> None:
     epoch = enter(node, 2)
     response = heartbeat(node, broker_id, epoch + difference)
     assert (codes([response]), response.is_fenced) == (["STALE_BROKER_EPOCH"], True)

@@ -58,7 +58,7 @@ def test_the_id_of_a_broker_that_lives(node: Node) -> None:
     assert node.services.metadata.image.brokers[2].epoch == epoch
 
 
-def test_the_same_life_amends_its_registration(node: Node) -> None:
+def test_the_same_incarnation_amends_its_registration(node: Node) -> None:
     epoch = enter(node, 2)
     moved = registration(node, 2, listeners=[Listener(name="PLAINTEXT", host="elsewhere", port=1)])
     assert ask(node, moved).broker_epoch == epoch

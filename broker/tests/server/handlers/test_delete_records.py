@@ -44,7 +44,7 @@ def test_what_may_not_be_deleted(node: Node) -> None:
     assert deleted(node, 0, "__consumer_offsets") == ("INVALID_TOPIC_EXCEPTION", -1)
 
 
-def test_each_partition_has_an_answer_of_its_own(node: Node) -> None:
+def test_each_partition_has_a_response_of_its_own(node: Node) -> None:
     for topic in ("t", "u"):
         node.produce(node.topic(topic), b"a", b"b")
     asked = request(1)

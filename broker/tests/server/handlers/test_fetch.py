@@ -158,7 +158,7 @@ def test_limits_below_zero_are_zero(node: Node, max_bytes: int) -> None:
     assert [len(values(found["t", index])) for index in (0, 1)] == [1, 0]
 
 
-def test_the_broker_bounds_an_answer() -> None:
+def test_the_broker_bounds_a_response() -> None:
     with running(fetch_max_bytes="1024") as node:
         node.topic("t")
         for _ in range(10):
@@ -321,7 +321,7 @@ def test_a_session_leaves_unsaid_what_did_not_change(node: Node) -> None:
     assert {key: values(data) for key, data in parts(found).items()} == {("t", 0): [b"a"]}
     # The reader has gone on; nothing is new then.
     assert parts(node.ask(request(wanted("t", 1), session_id=session, session_epoch=3), BY_NAME)) == {}
-    # It says again where it stands: that alone is no news.
+    # It says again where it stands: that alone is no update.
     assert parts(node.ask(request(wanted("t", 1), session_id=session, session_epoch=4), BY_NAME)) == {}
 
 
@@ -377,7 +377,7 @@ def test_errors_are_told_as_long_as_they_last_and_their_end_too(node: Node) -> N
     assert parts(node.ask(request(session_id=session, session_epoch=4), BY_NAME)) == {}
 
 
-def test_a_log_that_lost_its_start_is_news(node: Node) -> None:
+def test_a_log_that_lost_its_start_is_an_update(node: Node) -> None:
     node.topic("t")
     node.produce("t", b"a", b"b")
     session = opened(node, wanted("t", 2))

@@ -1,4 +1,4 @@
-"""FindCoordinator: which broker keeps a group; the first question makes the topic that keeps them all."""
+"""FindCoordinator: which broker keeps a group; the first request makes the topic that keeps them all."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -16,7 +16,7 @@ def ready(node: Node) -> Node:
     return node
 
 
-def test_the_first_question_makes_the_topic(node: Node) -> None:
+def test_the_first_request_makes_the_topic(node: Node) -> None:
     for _ in range(2):
         response = node.ask(FindCoordinatorRequest(key="g"), 3)
         assert (response.error_code, response.node_id) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, -1)

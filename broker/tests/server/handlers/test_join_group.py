@@ -44,7 +44,7 @@ def test_a_join_waits_for_the_others(ready: Node) -> None:
 
 
 def test_a_member_whose_client_went_while_it_waited_stays_for_its_session(ready: Node) -> None:
-    """As in Kafka, which cannot tell either: the answer goes nowhere, then the session runs out, and nothing is left."""
+    """As in Kafka, which cannot tell either: the response goes nowhere, then the session runs out, and nothing is left."""
     leader = stable(ready)
     asked = waiting(ready)
     assert asked.context.abandon is None

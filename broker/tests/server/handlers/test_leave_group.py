@@ -1,4 +1,4 @@
-"""LeaveGroup over its versions: one member, or many with an answer each."""
+"""LeaveGroup over its versions: one member, or many with a response each."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode

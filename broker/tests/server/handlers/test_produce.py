@@ -24,7 +24,7 @@ def test_batches_are_appended_one_after_another(node: Node) -> None:
     assert node.partition("t").high_watermark == 3
 
 
-def test_the_answer_names_the_time_only_where_the_broker_sets_it(node: Node) -> None:
+def test_the_response_names_the_time_only_where_the_broker_sets_it(node: Node) -> None:
     node.topic("mine")
     node.topic("theirs", message_timestamp_type="LogAppendTime")
     assert node.produce_batch("mine", batch(b"v")).log_append_time_ms == -1

@@ -28,7 +28,7 @@ def outcome(member: Member) -> list[str]:
     return codes(partitions(member.answer(ShareAcknowledgeRequest(), 2)))
 
 
-def test_the_answer_waits_until_it_is_stored(node: Node, coordinator: Coordinator, holder: Member) -> None:
+def test_the_response_waits_until_it_is_stored(node: Node, coordinator: Coordinator, holder: Member) -> None:
     coordinator.is_slow = True
     holder.send(holder.acknowledge_request((0, 1, ACCEPT)), 2)
     node.pass_time(1000)

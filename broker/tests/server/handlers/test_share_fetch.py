@@ -52,7 +52,7 @@ def test_max_bytes_hold_for_all_partitions_which_take_turns(node: Node) -> None:
     assert served == [[1], [2], [0]]
 
 
-def test_a_partition_without_news_is_named_only_at_first(node: Node) -> None:
+def test_a_partition_without_changes_is_named_only_at_first(node: Node) -> None:
     member = Member(node, indexes=(0, 1, 7))
     assert sorted(codes(partitions(member.fetch()))) == ["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
     assert codes(partitions(member.fetch())) == ["UNKNOWN_TOPIC_OR_PARTITION"]

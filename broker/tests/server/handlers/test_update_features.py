@@ -52,6 +52,6 @@ def test_a_controller_that_does_not_know_the_request_is_named() -> None:
     assert "restart every node on this release" in refuse(to(2), ErrorCode.INVALID_REQUEST).error_message  # type: ignore[attr-defined]
 
 
-def test_the_longest_name_gets_an_answer(node: Node) -> None:
+def test_the_longest_name_gets_a_response(node: Node) -> None:
     update = FeatureUpdateKey(feature="x" * 32767, max_version_level=0)
     assert node.ask(UpdateFeaturesRequest(feature_updates=[update])).error_code == ErrorCode.INVALID_UPDATE_VERSION

@@ -60,7 +60,7 @@ def test_many_markers_in_one_request(opened: Node) -> None:
     assert end(opened, *map(marker, producers)) == {producer_id: ["NONE"] for producer_id in producers}
 
 
-def test_the_answer_waits_for_the_commit(node: Node) -> None:
+def test_the_response_waits_for_the_commit(node: Node) -> None:
     node.topic("t", flush_messages="1")
     asked = node.send(WriteTxnMarkersRequest(markers=[marker()]))
     assert (asked.answers, node.partition("t").high_watermark) == ([], 0)

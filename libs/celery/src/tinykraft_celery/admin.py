@@ -63,7 +63,10 @@ class DeadTask(NamedTuple):
 
 
 def can_create(options: Options, name: str) -> bool:
-    """Whether the cluster lets this user set up the queue, as a worker does; it is then set up. Unavailable."""
+    """Whether the cluster lets this user set up the queue, as a worker does; it is then set up.
+
+    Raises Unavailable if the cluster cannot be reached.
+    """
     with closing(Cluster(options)) as cluster:
         try:
             Queue(cluster, name)._create_required()

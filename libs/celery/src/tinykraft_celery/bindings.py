@@ -84,7 +84,7 @@ class Bindings:
         self._not_stored.add(binding)
 
     def remove(self, is_meant: Callable[[Binding], bool]) -> None:
-        """Refused if such a binding is stored and this user may not write."""
+        """Raises Refused if such a binding is stored and this user may not write."""
         self._not_stored.difference_update([binding for binding in list(self._not_stored) if is_meant(binding)])
         try:
             stored = self._stored()

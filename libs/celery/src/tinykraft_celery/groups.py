@@ -45,7 +45,7 @@ class Progress(NamedTuple):
 
 
 def require_share_groups(cluster: Cluster) -> None:
-    """NoShareGroups unless workers can run on this cluster."""
+    """Raises NoShareGroups unless workers can run on this cluster."""
     request = ApiVersionsRequest(client_software_name="tinykraft-celery", client_software_version="0")
     response = cluster.ask_any(request, ApiVersionsResponse)
     if not any(api.api_key == ShareFetchRequest.API_KEY and api.max_version >= 2 for api in response.api_keys):

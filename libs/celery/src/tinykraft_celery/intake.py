@@ -35,7 +35,7 @@ JOIN_TIMEOUT_S = 60.0
 CLOSE_TIMEOUT_S = 5.0
 # How long a fetch waits when other sessions wait for its credit.
 GLANCE_S = 0.01
-# A worker with plenty to do lets credit gather for this long, and then fetches many tasks at once.
+# A worker with plenty to do lets credit accumulate for this long, and then fetches many tasks at once.
 LINGER_S = 0.02
 # How long a task that came beyond the prefetch count waits for room, before it is given back.
 SURPLUS_S = 1.0
@@ -157,7 +157,7 @@ class Intake:
             self._on_ready()
 
     def close(self) -> None:
-        """Give back all tasks and leave the groups. If the brokers do not answer in time, they release the tasks themselves."""
+        """Give back all tasks and leave the groups. If the brokers do not respond in time, they release the tasks themselves."""
         with within(CLOSE_TIMEOUT_S):
             for scheduler in self._schedulers.values():
                 scheduler.stop()

@@ -60,7 +60,10 @@ class Link:
         self._all[id(self)] = self
 
     def ask(self, request: Request, response: type[R], *, wait_s: float = 0) -> R:
-        """`wait_s`: how long the request lets the broker wait. Unavailable, Refused."""
+        """`wait_s`: how long the request lets the broker wait.
+
+        Raises Unavailable if no response comes, and Refused if a retry cannot help.
+        """
         where = f"broker {self.address[0]}:{self.address[1]}"
         timeout_s = min(wait_s + REQUEST_TIMEOUT_S, time_left())
         if timeout_s <= 0:
@@ -82,8 +85,10 @@ class Link:
 
     def _connect(self, timeout_s: float) -> BlockingConnection:
         forks = Link._forks
-        patience_s = min(max(timeout_s, 1), REQUEST_TIMEOUT_S)
-        self._connection = BlockingConnection(*self.address, CLIENT_ID, patience_s, self._security, receive_bytes=RECEIVE_BYTES)
+        connect_timeout_s = min(max(timeout_s, 1), REQUEST_TIMEOUT_S)
+        self._connection = BlockingConnection(
+            *self.address, CLIENT_ID, connect_timeout_s, self._security, receive_bytes=RECEIVE_BYTES
+        )
         if self._interrupted or forks != Link._forks:
             # A child that was forked meanwhile could not know of the socket.
             self._connection.interrupt()

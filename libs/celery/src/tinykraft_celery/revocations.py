@@ -37,7 +37,10 @@ def revocations_topic(options: Options, exchange: str) -> Topic:
 
 
 def store(producer: Producer, exchange: str, message: Mapping[str, Any]) -> None:
-    """Store the ids that a remote control message of this process revokes, if it revokes any. Unavailable."""
+    """Store the ids that a remote control message of this process revokes, if it revokes any.
+
+    Raises Unavailable if the cluster cannot be reached.
+    """
     task_ids = _revoked_by(message)
     try:
         records = [Outgoing(task_id.encode(errors="replace"), b"") for task_id in task_ids]
@@ -56,7 +59,7 @@ def _revoked_by(message: Mapping[str, Any]) -> list[str]:
 
 
 def stored(cluster: Cluster, exchange: str, limit: int) -> dict[str, float]:
-    """The last `limit` ids, each with the time of its latest revocation. Unavailable."""
+    """The last `limit` ids, each with the time of its latest revocation. Raises Unavailable if the cluster cannot be reached."""
     try:
         return cluster.persist(lambda: _read(cluster, revocations_topic(cluster.options, exchange), limit))
     except Refused as error:

@@ -80,7 +80,7 @@ class WorkerChannel(Channel):
             super().close()
 
     def _is_cut_off(self) -> bool:
-        """Whether there is an outage in which no broker answers, so that waiting for acknowledgements is of no use."""
+        """Whether there is an outage in which no broker responds, so that waiting for acknowledgements is of no use."""
         if self.closed or not is_unreachable(self._client.cluster):
             return False
         try:

@@ -6,7 +6,7 @@ Comparing by identity is fast for large values, but it means that the arguments 
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-# Results; those that were not used for the longest time go first. A look uses about 20, and some are as large as the cluster.
+# Results; those that were not used for the longest time go first. A snapshot uses about 20, and some are as large as the cluster.
 CACHED_MAX = 64
 T = TypeVar("T")
 

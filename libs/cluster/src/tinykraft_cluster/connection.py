@@ -20,7 +20,7 @@ from tinykraft_wire.protocol.types import Buffer
 from tinykraft_cluster.cache import IdentityCache
 
 CLIENT_ID = "tinykraft-cluster"
-# All questions of a look to one broker go out together, in one packet.
+# All queries of a snapshot to one broker go out together, in one packet.
 IN_FLIGHT_MAX = 16
 # Of each connection; larger ones are decoded each time.
 RESPONSES_CACHED, CACHED_RESPONSE_BYTES_MAX = 16, 1 << 20
@@ -91,7 +91,7 @@ class Connection(asyncio.Protocol):
 
         def settle(outcome: Outcome) -> None:
             if future.done():
-                # The question was given up.
+                # The query was given up.
                 return
             if isinstance(outcome, RequestFailed):
                 future.set_exception(outcome)

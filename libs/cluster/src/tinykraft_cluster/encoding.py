@@ -12,7 +12,7 @@ from tinykraft_cluster.changes import Change
 from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, Position, Quorum, Transaction, Voter
 
 Json = Any
-# Most of a look is as it was in the last one, and need not be made again.
+# Most of a snapshot is as it was in the last one, and need not be made again.
 _KNOWN_MAX = 10_000
 _partition = lru_cache(_KNOWN_MAX)(Partition)
 _position = lru_cache(_KNOWN_MAX)(Position)

@@ -1,4 +1,4 @@
-"""Puts the answers of brokers together. Nothing here asks anything; each function is one for `memory`."""
+"""Puts the responses of brokers together. Nothing here asks anything; each function is one for `memory`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -52,7 +52,7 @@ def with_offsets(seen: Overview, *reports: Report) -> dict[TopicPartition, Parti
 
 @lru_cache(PARTITIONS_CACHED)
 def _with_range(partition: Partition, log_start: int | None, log_end: int | None, last_stable: int | None) -> Partition:
-    """Most partitions are as they were in the last look. They stay the same objects, which are quick to compare."""
+    """Most partitions are as they were in the last snapshot. They stay the same objects, which are quick to compare."""
     # The last stable offset was read after the end, and may have passed it since.
     last_stable = None if last_stable is None or log_end is None else min(last_stable, log_end)
     return replace(partition, log_start=log_start, log_end=log_end, last_stable=last_stable)

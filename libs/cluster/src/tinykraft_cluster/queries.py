@@ -214,7 +214,8 @@ def _offsets(response: ListOffsetsResponse) -> dict[TopicPartition, int]:
 async def groups(connection: Connection, expected: Names = NO_NAMES) -> tuple[Names, tuple[Coordinated, ...]]:
     """The consumer groups and share groups that this broker coordinates.
 
-    `expected` are those of an earlier answer: they are asked about without waiting for the list, which is right unless it is new.
+    `expected` are those of an earlier response: they are asked about without waiting for the list, which is right unless it is
+    new.
     """
     listed, *about = await asyncio.gather(connection.ask(LIST_GROUPS, ListGroupsResponse), *_about(connection, expected))
     _check(listed.error_code)

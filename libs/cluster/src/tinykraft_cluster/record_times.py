@@ -1,7 +1,8 @@
 """When records were written: one request reads the first records at many positions of one broker.
 
-A request has each partition once, and a broker answers with whole batches up to a size; only the first partition always gets one.
-What is missing in a response is asked again, as long as each response has something new, and then with room for larger batches.
+A request has each partition once, and a broker responds with whole batches up to a size; only the first partition always gets
+one. What is missing in a response is asked again, as long as each response has something new, and then with room for larger
+batches.
 """
 
 from collections import defaultdict
@@ -91,7 +92,10 @@ def bytes_of(answer: PartitionData) -> bytes | bytearray | memoryview:
 
 
 def batches_of(answer: PartitionData) -> Iterator[tuple[BatchHeader, bool]]:
-    """Of a response with READ_COMMITTED: each header, and whether its records were aborted. KafkaError."""
+    """Of a response with READ_COMMITTED: each header, and whether its records were aborted.
+
+    Raises KafkaError if a batch is corrupt.
+    """
     aborted = AbortedBatches(answer.aborted_transactions)
     return ((header, aborted.is_aborted(header, batch)) for header, batch in iter_batches(bytes_of(answer)))
 

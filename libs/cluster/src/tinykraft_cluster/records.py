@@ -144,7 +144,7 @@ async def _range(connection: Connection, partition: TopicPartition) -> tuple[int
 
 
 async def _offset(connection: Connection, partition: TopicPartition, timestamp: int, isolation: int = READ_UNCOMMITTED) -> int:
-    """KafkaError when this broker does not lead the partition."""
+    """Raises KafkaError if this broker does not lead the partition."""
     found = await offsets(connection, [partition], timestamp, isolation)
     if partition not in found:
         raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)

@@ -49,7 +49,7 @@ __all__ = [
 
 # What is shown of a broker that hangs is as old as this.
 RESPONSE_TIMEOUT_SECONDS = 1.0
-# How long a look waits for a broker that has answered before, and how long for the one that describes the cluster.
+# How long a snapshot waits for a broker that has answered before, and how long for the one that describes the cluster.
 SOFT_TIMEOUT_SECONDS, GUIDE_SECONDS = 0.15, 0.25
 RECENT_SECONDS = 3.0
 # The starts of logs and a healthy quorum seldom change. They are asked for this often, and whenever the metadata is new.
@@ -113,7 +113,7 @@ class Watch:
         self._guide: Conversation | None = None
         self._reports: dict[int, Newest[Report]] = defaultdict(Newest)
         self._quorum: Newest[Quorum] = Newest()
-        # The guide passes this question on to the active controller, and answers nothing else on the same connection meanwhile.
+        # The guide passes this query on to the active controller, and answers nothing else on the same connection meanwhile.
         self._quorum_guide: Conversation | None = None
         # When records were written, in ms; None for those that cannot be read.
         self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
@@ -145,7 +145,7 @@ class Watch:
         `SOFT_TIMEOUT_SECONDS` for each round of requests, and uses the last response of a slower broker until its request times
         out.
         """
-        # Without a recent look the last answers say nothing about the present.
+        # Without a recent snapshot the last responses say nothing about the present.
         is_recent = time.monotonic() - self._snapshot_at <= RECENT_SECONDS
         self._soft_timeout = SOFT_TIMEOUT_SECONDS if is_recent else None
         seen = await self.overview()
@@ -205,7 +205,7 @@ class Watch:
         finally:
             for task in left:
                 task.cancel()
-            # Also those that failed at the moment of the answer: asyncio logs a failure that nobody has read.
+            # Also those that failed at the moment of the response: asyncio logs a failure that nobody has read.
             await asyncio.gather(*asked, return_exceptions=True)
         self._guide = None
         raise NoResponse(
@@ -231,7 +231,7 @@ class Watch:
             self._reports.pop(node_id).close()
 
     async def _ask_each(self, seen: Overview) -> list[Report]:
-        """The newest reports, in order, without those of brokers that do not answer. The quorum is asked for meanwhile."""
+        """The newest reports, in order, without those of brokers that do not respond. The quorum is asked for meanwhile."""
         self._forget_others(seen)
         asks_all = seen is not self._asked_all_of or time.monotonic() - self._asked_all_at >= SELDOM_SECONDS
         if asks_all:
@@ -240,14 +240,14 @@ class Watch:
         if asks_all or not self._is_healthy():
             asked = self._quorum.ask(partial(self._about_quorum().ask, queries.quorum))
         if self._soft_timeout is not None:
-            # It comes with the others, or for the next look: nobody answers while there is no controller.
+            # It comes with the others, or for the next snapshot: nobody answers while there is no controller.
             asked = []
         for node_id, broker in seen.brokers.items():
             newest = self._reports[node_id]
             led = self._cache.of(picture.led_by, node_id, seen)
             query = _report(node_id, led, newest.result, asks_all=asks_all, with_transactions=picture.knows_transactions(seen))
             task = newest.ask(partial(self._to(broker).ask, query))
-            # One that is known to hang is asked again, but only a first look waits for it.
+            # One that is known to hang is asked again, but only a first snapshot waits for it.
             if not newest.hangs or self._soft_timeout is None:
                 asked += task
         await self._wait(asked)
@@ -270,7 +270,7 @@ class Watch:
         return self._quorum_guide
 
     async def _wait(self, asked: list["asyncio.Task[None]"]) -> None:
-        """A first look waits until all have answered or failed, later ones for SOFT_TIMEOUT_SECONDS."""
+        """A first snapshot waits until all have answered or failed, later ones for SOFT_TIMEOUT_SECONDS."""
         if asked:
             await asyncio.wait(asked, timeout=self._soft_timeout)
 

@@ -212,7 +212,7 @@ class Cluster:
 
     @property
     def unfenced(self) -> tuple[int, ...]:
-        """The ids of the brokers that the controller considers alive; they may be slow to answer."""
+        """The ids of the brokers that the controller considers alive; they may be slow to respond."""
         return tuple(sorted(node_id for node_id, broker in self.brokers.items() if not broker.fenced))
 
     @property

@@ -106,7 +106,7 @@ def test_a_broker_that_refuses_every_version_ends_it() -> None:
     assert [type(outcome) for _, outcome in asker.outcomes] == [ConnectionFailed]
 
 
-def test_an_error_for_an_answer_ends_it() -> None:
+def test_an_error_for_a_response_ends_it() -> None:
     asker = Asker()
     asker.exchange.start(0)
     asker.exchange.receive(answer(asker.sent()[0], ApiVersionsResponse(error_code=-1)))
@@ -332,7 +332,7 @@ def test_a_request_that_is_overdue_before_it_was_written_ends_alone() -> None:
         frame(b"\0\0\0\x02\0\0\0\0\0\0\0\0" + b"more than the message has"),
     ],
 )
-def test_bytes_that_are_no_answer_end_it(garbage: bytes) -> None:
+def test_bytes_that_are_no_response_end_it(garbage: bytes) -> None:
     asker = Asker()
     asker.shake_hands()
     asker.ask("a")

@@ -19,7 +19,7 @@ def test_it_takes_the_api_and_the_feature(version: int | None, level: int | None
     assert has_consumer_groups(ApiVersionsResponse(api_keys=apis, finalized_features=features)) is offered
 
 
-def test_a_broker_that_hangs_is_no_answer_and_hides_no_other() -> None:
+def test_a_broker_that_hangs_is_no_response_and_hides_no_other() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent, BrokerThread() as broker:
         hanging = f"127.0.0.1:{silent.getsockname()[1]}"
         assert offers_consumer_groups(f"{hanging},127.0.0.1:port", PLAINTEXT, 0.1) is None

@@ -53,7 +53,7 @@ def test_a_response_header_is_kios(flexible: bool) -> None:
     assert response_header_size(ApiKey.FETCH, flexible=flexible) == len(written.getvalue())
 
 
-def test_the_answer_of_api_versions_has_the_old_header_always() -> None:
+def test_the_response_of_api_versions_has_the_old_header_always() -> None:
     """A client that asks for it does not know yet what the broker speaks (KIP-511)."""
     assert encode_response_header(5, ApiKey.API_VERSIONS, flexible=True) == b"\0\0\0\5"
     assert response_header_size(ApiKey.API_VERSIONS, flexible=True) == 4

@@ -159,7 +159,7 @@ class ConsumerMember(Member):
         # What the coordinator knows, as far as the member can tell.
         self._told_subscription: Subscription | None = None
         self._told_owned: set[Key] | None = None
-        # When it sent the last heartbeat whose answer left it all that it owned then. What it gives up while a heartbeat
+        # When it sent the last heartbeat whose response left it all that it owned then. What it gives up while a heartbeat
         # is on its way, the coordinator still waits for.
         self._at_ease_ms = 0
         self._has_stopped_reading = False

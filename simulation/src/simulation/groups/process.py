@@ -40,7 +40,7 @@ class Process(CheckedClient):
     loses = 0.0
     # Until when its coordinator cannot have removed it, whatever has happened since its last heartbeat.
     lease_ms = 0
-    # Whether a heartbeat has had no answer since the last one that succeeded.
+    # Whether a heartbeat has had no response since the last one that succeeded.
     is_unsure = False
 
     @property
@@ -101,7 +101,7 @@ class Process(CheckedClient):
         return None
 
     def must_join_again(self, code: ErrorCode) -> bool:
-        """After a heartbeat that was refused. InvariantBroken when the member has given no cause."""
+        """After a heartbeat that was refused. Raises InvariantBroken if the member has given no cause."""
         self.note(f"heartbeat: {code.name}")
         self.occurred[code.name] += 1
         if code in RETRIABLE:

@@ -26,7 +26,7 @@ STORED = (
 
 
 def check_reloading(hosts: Sequence[Host]) -> int:
-    """Returns how many coordinators were compared. InvariantBroken."""
+    """Returns how many coordinators were compared. Raises InvariantBroken if a reloaded state differs from the running one."""
     count = 0
     for host in hosts:
         if host.broker is None or not host.ready:

@@ -1,6 +1,6 @@
 """A share session of one member with one broker: its requests, one at a time, and what they mean for the `deliveries`.
 
-It ends with the first request that has no answer. As in Java's client, what was not acknowledged by then is dropped.
+It ends with the first request that has no response. As in Java's client, what was not acknowledged by then is dropped.
 """
 
 import math

@@ -201,7 +201,7 @@ class ShareTeam(Team[ShareConsumer]):
             yield from self._check()
 
     def check_end(self) -> None:
-        """When all replicas are in sync. InvariantBroken."""
+        """When all replicas are in sync. Raises InvariantBroken if an invariant is violated."""
         host = self.hosts[0]
         check_disk(host, self.history, (JOBS,))
         start_ms = self.wall_ms - self.simulation.clock.now_ms

@@ -115,7 +115,7 @@ class Team(CheckedClient, ABC, Generic[M]):
     # The administrator.
 
     def have_done(self, errand: Script) -> None:
-        """Errands are run one after the other."""
+        """Jobs are run one after the other."""
         self._jobs.append(errand)
         if len(self._jobs) == 1:
             self.admin.spawn(self._run_jobs())

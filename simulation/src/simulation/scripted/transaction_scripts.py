@@ -128,7 +128,9 @@ def workers_come_back_as_zombies(run: ScriptedTransactions) -> None:
 
 
 def marker_overtakes_a_write(run: ScriptedTransactions) -> None:
-    """The coordinator has verified a late write, and its answer reaches the leader after the abort marker, of the same epoch."""
+    """The coordinator has verified a late write, and its response reaches the leader after the abort marker,
+    of the same epoch.
+    """
     worker, other = run.application.workers
     run.stop(other, Moment.BEGUN)
     # A leader that is the coordinator as well asks over no connection.

@@ -102,7 +102,7 @@ class Application(CheckedClient):
         transactional_id, protocol = before.transactional_id, before.protocol
         if self.as_group and self.rng.randrange(3) == 0:
             transactional_id = f"job-{len(self.everybody)}"
-        # An upgrade. Never the other way: version 2 would take the next epoch of an older client for the answer to its EndTxn.
+        # An upgrade. Never the other way: version 2 would take the next epoch of an older client for the response to its EndTxn.
         if self.is_supervised and self.rng.randrange(8) == 0 and all(one.left for one in self._of(transactional_id)):
             protocol = VERSION_2
         self.workers[number] = self._start(number, transactional_id, protocol)
@@ -191,7 +191,7 @@ class Application(CheckedClient):
         return next((f"{one.transactional_id} stays {one.transaction_state}" for one in response.transaction_states), None)
 
     def check_end(self) -> None:
-        """When all replicas are in sync. InvariantBroken."""
+        """When all replicas are in sync. Raises InvariantBroken if an invariant is violated."""
         for host in self._hosts:
             check_disk(host, self.history)
         for transaction in self.history.transactions:

@@ -22,7 +22,7 @@ TOPICS = (OUTPUTS, LATEST, CONSUMER_OFFSETS)
 
 
 def check_disk(host: Host, history: History, topics: Sequence[str] = TOPICS) -> None:
-    """InvariantBroken."""
+    """Raises InvariantBroken if the logs on the disk violate an invariant."""
     assert host.broker is not None, "all brokers run at the end"
     files = sorted(host.storage.files().items())
     for (topic, index), log in host.broker.logs.logs.items():

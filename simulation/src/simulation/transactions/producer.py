@@ -1,6 +1,6 @@
 """A transactional producer, in either version of the protocol. It tells the `history` what the brokers have promised it.
 
-Like Kafka's clients it repeats a request until the answer is final. Left out is what the older protocol cannot withstand, in
+Like Kafka's clients it repeats a request until the response is final. Left out is what the older protocol cannot withstand, in
 Apache Kafka as well: a request that it has given up and that `fits_any_transaction` never arrives, and it does not believe a
 replaced coordinator, which takes an EndTxn for the repetition of an earlier one.
 """
@@ -273,7 +273,7 @@ class TransactionalProducer:
         return None
 
     def _has_succeeded(self, what: str, code: ErrorCode, also_refusals: frozenset[ErrorCode]) -> bool:
-        """False for an error that passes. Refused; InvariantBroken."""
+        """False for an error that passes. Raises Refused for a fatal one, and InvariantBroken for an impossible one."""
         if code is ErrorCode.NONE:
             return True
         self._client.note(f"{what}: {code.name}")

@@ -2,7 +2,7 @@
 
 It has a partition of its own, and only its transactional id fences a predecessor; or it is a member of a group, whose generation
 does (KIP-447). After a transaction that it has not seen committed, it continues at the group's stable offsets. It takes those
-only from the current coordinator: a replaced one may answer with old offsets, in Apache Kafka as well.
+only from the current coordinator: a replaced one may respond with old offsets, in Apache Kafka as well.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -163,7 +163,7 @@ class Worker(Consumer):
     # Writing.
 
     def _process(self, inputs: Mapping[int, range]) -> Script:
-        """One transaction; returns whether its commit was acknowledged. Refused when the producer is fenced for good."""
+        """One transaction; returns whether its commit was acknowledged. Raises Refused if the producer is fenced for good."""
         transaction = self.transaction = self._shop.history.begin(inputs)
         self.note(f"begins {transaction.name} for {dict(inputs)}")
         refusal = None

@@ -139,7 +139,7 @@ class ClassicMembers:
 
 
 def _subscription(group: ConsumerGroup, request: JoinGroupRequest) -> ConsumerProtocolSubscription:
-    """KafkaError unless it is a consumer, with an assignor that all classic members have: a downgrade will need one."""
+    """Raises KafkaError unless it is a consumer, with an assignor that all classic members have: a downgrade will need one."""
     common = {protocol.name for protocol in request.protocols}
     for member in group.members.values():
         if member.classic_metadata is not None:

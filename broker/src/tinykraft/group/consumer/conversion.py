@@ -71,7 +71,7 @@ def refusal(group_id: str, why: str) -> KafkaError:
 
 
 def upgrade_records(classic: ClassicGroup, image: MetadataImage, hash_of: Callable[[frozenset[str]], int]) -> list[KeyValue]:
-    """The batch that replaces it by a consumer group, in Kafka's order. KafkaError when something would be lost."""
+    """The batch that replaces it by a consumer group, in Kafka's order. Raises KafkaError if something would be lost."""
     if classic.protocol_type != CONSUMER_PROTOCOL:
         raise refusal(classic.group_id, "the group does not use the consumer embedded protocol")
     try:

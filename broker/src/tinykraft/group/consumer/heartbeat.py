@@ -36,7 +36,7 @@ WAITING_INTERVAL_MS = 250
 
 
 def check_heartbeat(request: ConsumerGroupHeartbeatRequest, version: int, assignors: Collection[str]) -> None:
-    """KafkaError for a request that no group could accept."""
+    """Raises KafkaError for a request that no group could accept."""
     epoch = request.member_epoch
     needs_id = version >= OWN_MEMBER_ID_SINCE or epoch > JOIN_EPOCH or epoch == LEAVE_EPOCH
     ids = (request.member_id if needs_id else None, request.group_id, request.instance_id, request.rack_id)

@@ -99,7 +99,7 @@ class ConsumerMembership(ModernMembership[ConsumerGroup, ConsumerMember]):
 
     @staticmethod
     def known_member(group: ConsumerGroup, member_id: str, instance_id: str | None) -> ConsumerMember:
-        """KafkaError when it is not known, or when another process has taken its instance id."""
+        """Raises KafkaError if it is not known, or when another process has taken its instance id."""
         if instance_id is None:
             return group.member(member_id)
         member = group.static_member(instance_id)

@@ -137,7 +137,7 @@ class ModernGroup(ABC, Generic[M]):
         return not self.members
 
     def member(self, member_id: str) -> M:
-        """KafkaError when there is none."""
+        """Raises KafkaError if there is none."""
         member = self.members.get(member_id)
         if member is None:
             raise KafkaError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {self.group_id}.")

@@ -31,7 +31,7 @@ WAITING_INTERVAL_MS = 250
 
 
 def check_heartbeat(request: ShareGroupHeartbeatRequest) -> None:
-    """KafkaError for a request that no group could accept."""
+    """Raises KafkaError for a request that no group could accept."""
     why = None
     if not request.member_id.strip() or len(request.member_id) > MEMBER_ID_MAX:
         why = f"MemberId must have 1 to {MEMBER_ID_MAX} characters."

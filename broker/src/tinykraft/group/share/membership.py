@@ -45,7 +45,7 @@ class ShareMembership(ModernMembership[ShareGroup, ShareMember]):
     # Members.
 
     def check_room(self, group: ShareGroup, member_id: str) -> None:
-        """KafkaError when a new member cannot join now."""
+        """Raises KafkaError if a new member cannot join now."""
         most = self.node.config.value("group.share.max.size")
         if len(group.members) >= most and member_id not in group.members:
             why = f"The share group has reached its maximum capacity of {most} members."

@@ -1,1 +1,1 @@
-"""One module per API, each with `handle(request, context, broker)`: a plain function that answers, or arranges an answer."""
+"""One module per API, each with `handle(request, context, broker)`: a plain function that responds, or arranges a response."""

@@ -1,4 +1,4 @@
-"""DeleteRecords (API key 21), versions 0-2: advance start offsets, and answer when every live replica has done so.
+"""DeleteRecords (API key 21), versions 0-2: advance start offsets, and respond when every live replica has done so.
 
 Whole segments before that offset are removed. Internal topics are refused: their coordinators manage them.
 """
@@ -71,7 +71,7 @@ def _delete_all(request: DeleteRecordsRequest, context: RequestContext, broker: 
 
 
 def _delete(topic: str, index: int, offset: int, broker: BrokerServices) -> Partition:
-    """Advance one partition's start offset. KafkaError when that is not allowed."""
+    """Advance one partition's start offset. Raises KafkaError if that is not allowed."""
     if topic in INTERNAL:
         raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     partition = broker.replicas.find(topic, index)

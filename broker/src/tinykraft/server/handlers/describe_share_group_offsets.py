@@ -110,18 +110,18 @@ class _Lookup:
         result.topic_id = topic.topic_id
         for place, response in enumerate(responses):
             if response.partition_index in topic.partitions:
-                # A partition that is named twice has one answer in both places.
+                # A partition that is named twice has one result in both places.
                 responses[place] = self._results.setdefault((topic.topic_id, response.partition_index), (name, response))[1]
 
     def begin(self) -> None:
-        """A mere question does not create `__share_group_state`."""
+        """A mere request does not create `__share_group_state`."""
         if self._results and self._group.group_id and SHARE_GROUP_STATE in self._broker.metadata.image.topics:
             self._broker.persister.summarize(self._group.group_id, self._results, self._summarized)
         else:
             self._done()
 
     def _summarized(self, outcomes: Outcomes) -> None:
-        # By leader, topic and partition: the answer, and what to take from the end offset for its lag.
+        # By leader, topic and partition: the response, and what to take from the end offset for its lag.
         lagging: dict[int, dict[str, dict[int, tuple[PartitionResponse, int]]]] = {}
         for partition, (name, response) in self._results.items():
             code, state = outcomes[partition]

@@ -61,7 +61,7 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
 
 
 def _forwarded(key: int, version: int, broker: BrokerServices) -> Api:
-    """KafkaError when no envelope may hold such a request."""
+    """Raises KafkaError if no envelope may hold such a request."""
     api = BY_KEY.get(key)
     if api is None or CONTROLLER not in api.listeners or not (key in READS or broker.local_controller.decides(api.request)):
         raise KafkaError(ErrorCode.INVALID_REQUEST)
@@ -71,7 +71,7 @@ def _forwarded(key: int, version: int, broker: BrokerServices) -> Api:
 
 
 def _sender(request: EnvelopeRequest) -> tuple[Principal, str]:
-    """The client's principal and host. KafkaError."""
+    """The client's principal and host. Raises KafkaError if the envelope does not carry a valid principal and address."""
     written = bytes(request.request_principal or b"")
     try:
         if not written.startswith(PRINCIPAL_VERSION):

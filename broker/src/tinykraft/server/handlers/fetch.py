@@ -127,7 +127,7 @@ class PendingFetch:
         self._reads = broker.logs.cached_reads()
         self._is_new = True
         self._is_retrying = False
-        # Whether to answer now with what is available, and whether the request is answered or its client gone.
+        # Whether to respond now with what is available, and whether the request is answered or its client gone.
         self._is_due = min(request.max_wait_ms, MAX_WAIT_MS) <= 0
         self._is_over = False
         self._timer: Timer | None = None
@@ -135,7 +135,7 @@ class PendingFetch:
     # Waiting.
 
     def try_complete(self) -> None:
-        """Answer when enough is available, or else wait."""
+        """Respond when enough is available, or else wait."""
         if not self._is_over:
             self._reader.leave()
             self._context.abandon = self._end
@@ -181,7 +181,7 @@ class PendingFetch:
         self._reader.wait(found, lacking, self.try_complete, self._finish)
 
     def _finish(self) -> None:
-        """Answer with what is available."""
+        """Respond with what is available."""
         self._is_due = True
         self.try_complete()
 
@@ -275,7 +275,7 @@ class PendingFetch:
     # Answering.
 
     def _respond(self, found: Sequence[Found], size: int) -> None:
-        """All partitions in a full fetch; in an incremental one only those with news."""
+        """All partitions in a full fetch; in an incremental one only those that have changed."""
         self._end()
         if self._quota is not None and not self._charge(self._quota, size):
             self._respond_empty()
@@ -361,7 +361,8 @@ def _aborted(one: Found) -> list[AbortedTransaction]:
 
 
 def _must_report(one: Found, *, is_incremental: bool) -> bool:
-    """Whether it must be reported; remembers it as reported. After an error everything is news (the high watermark is -1).
+    """Whether it must be reported; remembers it as reported. After an error everything counts as changed (the high watermark is
+    -1).
 
     The last stable offset moves only together with the high watermark or the log start offset.
     """

@@ -59,7 +59,7 @@ def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerS
 
 
 class Lookup:
-    """One partition of a request, and its `answer`."""
+    """One partition of a request, and its `response`."""
 
     def __init__(
         self, topic: str, item: ListOffsetsPartition, version: int, broker: BrokerServices, *, read_committed: bool = False
@@ -72,7 +72,7 @@ class Lookup:
         )
 
     def begin(self) -> Search | None:
-        """Fill in the answer, or return the search that will `complete` it."""
+        """Fill in the response, or return the search that will `complete` it."""
         timestamp = self._item.timestamp
         try:
             partition = self._broker.replicas.find(self._topic, self._item.partition_index)

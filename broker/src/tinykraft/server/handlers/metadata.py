@@ -47,7 +47,7 @@ def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServ
 
     def respond() -> None:
         # Most responses take one step, which does not wait for background work.
-        steps = _answer(request, context, broker)
+        steps = _respond(request, context, broker)
         if next(steps, steps) is None:
             context.abandon = steps.close
             broker.slices.add(steps)
@@ -60,7 +60,7 @@ def handle(request: MetadataRequest, context: RequestContext, broker: BrokerServ
     return DEFERRED
 
 
-def _answer(request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> Steps[None]:
+def _respond(request: MetadataRequest, context: RequestContext, broker: BrokerServices) -> Steps[None]:
     wants_all = request.topics is None or (context.api_version == 0 and not request.topics)
     found: Iterable[MetadataResponseTopic | None]
     if wants_all:

@@ -81,7 +81,7 @@ def _fetch(
 def _take_refused(
     group: OffsetFetchRequestGroup, context: RequestContext, broker: BrokerServices
 ) -> list[OffsetFetchResponseTopics]:
-    """Name the topics of the request, and take out those with an unknown id or without permission; their answers."""
+    """Name the topics of the request, and take out those with an unknown id or without permission; their responses."""
     if group.topics is None:
         return []
     kept, refused = [], []

@@ -1,4 +1,4 @@
-"""Produce (API key 0), versions 3-13: append one batch per partition, answer when enough replicas have it.
+"""Produce (API key 0), versions 3-13: append one batch per partition, respond when enough replicas have it.
 
 acks=0: no response is sent, and after an error the connection is closed, so that the client refreshes its metadata. acks=1 is
 answered after the append, and after the fsync if flush.messages asks for one; acks=all when every partition's high watermark has
@@ -142,20 +142,20 @@ def _name_of(topic: TopicProduceData, context: RequestContext, broker: BrokerSer
 def _append_all(
     unchecked: Unchecked, admissions: Admissions, request: ProduceRequest, context: RequestContext, broker: BrokerServices
 ) -> Steps[Reply]:
-    """Answer when every partition has committed its batch (with acks=1: fsynced it) or failed."""
+    """Respond when every partition has committed its batch (with acks=1: fsynced it) or failed."""
     responses: list[TopicProduceResponse] = []
     wait = broker.replicas.when_committed if request.acks == ALL_REPLICAS else broker.replicas.when_flushed
     # The batches that wait, and the appending itself.
     left = 1
 
-    def settled(partition: Partition, answer: PartitionProduceResponse, code: ErrorCode) -> None:
+    def settled(partition: Partition, result: PartitionProduceResponse, code: ErrorCode) -> None:
         nonlocal left
         left -= 1
         if code is not ErrorCode.NONE:
-            answer.error_code = code
+            result.error_code = code
             # A deleted topic may have been created again under the same name, with another leader.
             if code is ErrorCode.NOT_LEADER_OR_FOLLOWER and broker.replicas.name_of(partition.topic_id) is not None:
-                _name_leader(answer, partition.topic, context, broker)
+                _name_leader(result, partition.topic, context, broker)
         if left == 0:
             context.respond(
                 ProduceResponse(
@@ -173,15 +173,15 @@ def _append_all(
             count += 1
             if rules is not None:
                 data.records = yield from check_ahead(cast("Buffer", data.records), rules, broker.clock.wall_ms())
-            answer = PartitionProduceResponse(index=data.index, base_offset=-1)
-            responses[-1].partition_responses.append(answer)
+            result = PartitionProduceResponse(index=data.index, base_offset=-1)
+            responses[-1].partition_responses.append(result)
             name = _name_of(topic, context, broker)
-            appended = _append(name, data, request, context, broker, admission=admissions.get(id(data)), answer=answer)
+            appended = _append(name, data, request, context, broker, admission=admissions.get(id(data)), result=result)
             data.records = None  # a converted batch may be a thousand times what was sent
             if appended is not None and request.acks != 0:
                 # Not in a later step: by then the partition may have another leader, and other records at these offsets.
                 left += 1
-                wait(*appended, request.timeout_ms, partial(settled, appended[0], answer))
+                wait(*appended, request.timeout_ms, partial(settled, appended[0], result))
     if request.acks == 0:
         failed = [p.error_code for topic in responses for p in topic.partition_responses if p.error_code]
         if failed:
@@ -205,9 +205,9 @@ def _append(
     broker: BrokerServices,
     *,
     admission: Admission,
-    answer: PartitionProduceResponse,
+    result: PartitionProduceResponse,
 ) -> Appended | None:
-    """Append one batch and fill in its `answer`; None when it is refused."""
+    """Append one batch and fill in its `result`; None when it is refused."""
     batch = cast("Buffer", data.records or b"")
     try:
         if isinstance(admission, KafkaError):
@@ -216,33 +216,33 @@ def _append(
         info = broker.replicas.append(partition, batch, request.acks, admission)
     except KafkaError as refusal:
         error = broker.refused_batches.error_to_report(name or "", data.index, batch, refusal)
-        answer.error_code = error.code
-        answer.error_message = error.message
+        result.error_code = error.code
+        result.error_message = error.message
         if isinstance(error, RecordValidationError):
-            answer.record_errors = [
+            result.record_errors = [
                 BatchIndexAndErrorMessage(batch_index=one.batch_index, batch_index_error_message=one.message)
                 for one in error.record_errors
             ]
         if error.code is ErrorCode.NOT_LEADER_OR_FOLLOWER and name is not None:
-            _name_leader(answer, name, context, broker)
+            _name_leader(result, name, context, broker)
         return None
-    answer.base_offset = info.first_offset
-    answer.log_append_time_ms = info.log_append_time_ms
-    answer.log_start_offset = partition.log.log_start_offset
+    result.base_offset = info.first_offset
+    result.log_append_time_ms = info.log_append_time_ms
+    result.log_start_offset = partition.log.log_start_offset
     return partition, info
 
 
-def _name_leader(answer: PartitionProduceResponse, topic: str, context: RequestContext, broker: BrokerServices) -> None:
+def _name_leader(result: PartitionProduceResponse, topic: str, context: RequestContext, broker: BrokerServices) -> None:
     """Add the current leader to an error (KIP-951)."""
     if context.api_version >= LEADERS_SINCE:
-        leader_id, leader_epoch = broker.leader_of(topic, answer.index)
-        answer.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
+        leader_id, leader_epoch = broker.leader_of(topic, result.index)
+        result.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
 
 
 def _find(
     name: str | None, data: PartitionProduceData, request: ProduceRequest, context: RequestContext, broker: BrokerServices
 ) -> Partition:
-    """The partition of a batch. KafkaError when there is none, or the batch is refused before its partition sees it."""
+    """The partition of a batch. Raises KafkaError if there is none, or the batch is refused before its partition sees it."""
     if name is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID)
     partition = broker.replicas.find(name, data.index)

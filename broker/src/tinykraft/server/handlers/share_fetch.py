@@ -1,7 +1,7 @@
 """ShareFetch (API key 78), versions 1-2: store the acknowledgements that come along, then acquire records, or wait for some.
 
 A fetch waits until min_bytes are available or max_wait_ms has passed, and no longer than until its client sends another request.
-It acquires only in the moment in which it answers, so nothing is locked for a client that is gone or over its quota. Partitions
+It acquires only in the moment in which it responds, so nothing is locked for a client that is gone or over its quota. Partitions
 take turns at being first. Their errors are reported in the response, but end the wait only if the leader has moved, or no
 partition is left. Source: ``KafkaApis``, ``DelayedShareFetch``.
 """
@@ -109,12 +109,12 @@ class PendingShareFetch:
         # Bytes of the acquired records.
         self._size = 0
         self._may_acquire = request.share_session_epoch != FINAL_EPOCH and request.max_records > 0 and self._max_bytes > 0
-        # Whether to answer with what is available, and whether the request is answered or its client gone.
+        # Whether to respond with what is available, and whether the request is answered or its client gone.
         self._is_due = request.max_wait_ms <= 0
         self._is_over = False
-        # While it waits for its acknowledgements, a further step or the disk. Each of them ends with a look.
+        # While it waits for its acknowledgements, a further step or the disk. Each of them ends with another attempt.
         self._is_busy = True
-        # After a look that found only aborted records, the next one reads as far as it may.
+        # After an attempt that found only aborted records, the next one reads as far as it may.
         self._reads_far = False
         session.move_on()
         session.supersede, context.abandon, context.hurry = self._superseded, self._end, self._finish
@@ -157,7 +157,7 @@ class PendingShareFetch:
     # Waiting.
 
     def _try_complete(self) -> None:
-        """Answer when enough is available, or else wait."""
+        """Respond when enough is available, or else wait."""
         if self._is_over or self._is_busy:
             return
         for key, leader in list(self._leaders.items()) if self._may_acquire else ():

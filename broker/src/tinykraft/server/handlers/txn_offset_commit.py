@@ -80,7 +80,7 @@ def handle(
 
 
 def _offsets_partition(group_id: str, broker: BrokerServices) -> Partition:
-    """KafkaError when it is not on this node."""
+    """Raises KafkaError if it is not on this node."""
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID)
     count = broker.groups.runtime.topic.partition_count()

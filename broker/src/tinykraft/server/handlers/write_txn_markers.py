@@ -71,7 +71,7 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
 
 
 def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, response: OnResponse) -> None:
-    """Append one marker; `answer` is called once."""
+    """Append one marker; `respond` is called once."""
     partition = broker.replicas.partitions.get((topic, index))
     if partition is None:
         # Kafka says so also of a partition that other brokers have.

@@ -30,7 +30,7 @@ _TOKEN = re.compile(r"[-\w~+/.]+=*", re.ASCII)
 
 
 def read_url(url: str, data: bytes | None = None, headers: Mapping[str, str] | None = None) -> bytes:
-    """The document at a file, http or https URL; with `data` by POST. OSError."""
+    """The document at a file, http or https URL; with `data` by POST. Raises OSError if it cannot be read."""
     try:
         parts = urlsplit(url)
         if parts.scheme not in SCHEMES:
@@ -67,7 +67,7 @@ class AccessTokens:
 
     @classmethod
     def of(cls, sasl_settings: Mapping[str, str]) -> "AccessTokens":
-        """From settings in librdkafka's spelling. ValueError."""
+        """From settings in librdkafka's spelling. Raises ValueError if a setting is missing or invalid."""
         url = sasl_settings.get(TOKEN_URL, "")
         if url.partition(":")[0] not in SCHEMES:
             raise ValueError(f"OAUTHBEARER needs {TOKEN_URL}: an https URL, or the file: URL of a token")
@@ -85,7 +85,10 @@ class AccessTokens:
         return time.monotonic() >= self._due_at
 
     def refresh(self) -> None:
-        """Get a token if one is due. LoginFailed when it is refused; ConnectionFailed without an answer or a valid token."""
+        """Get a token if one is due.
+
+        Raises LoginFailed if it is refused; ConnectionFailed without a response or a valid token.
+        """
         if not self.is_due:
             return
         began, is_file = time.monotonic(), self._url.startswith("file:")

@@ -31,7 +31,7 @@ class Pending:
 
 
 class BlockingConnection:
-    """One broker. OSError when it cannot be reached; LoginFailed when the login or a certificate is refused."""
+    """One broker. Raises OSError if it cannot be reached; raises LoginFailed if the login or a certificate is refused."""
 
     def __init__(
         self,
@@ -75,7 +75,7 @@ class BlockingConnection:
     def begin(
         self, request: Request, *, timeout_s: float | None = None, version_max: int | None = None, answered: bool = True
     ) -> Pending:
-        """Send a request; `wait` for it. `timeout_s` is how long its answer may take."""
+        """Send a request; `wait` for it. `timeout_s` is how long its response may take."""
         pending = Pending()
         try:
             self._security.refresh()
@@ -87,7 +87,7 @@ class BlockingConnection:
         return pending
 
     def wait(self, pending: Pending, response: type[R]) -> R:
-        """The answer. RequestFailed when it does not come."""
+        """The response. Raises RequestFailed if it does not come."""
         while pending.outcome is None:
             self._read()
         if isinstance(pending.outcome, RequestFailed):
@@ -96,7 +96,7 @@ class BlockingConnection:
         return pending.outcome
 
     def ask(self, request: Request, response: type[R], *, timeout_s: float | None = None, version_max: int | None = None) -> R:
-        """One request and its answer, as `begin` and `wait`."""
+        """One request and its response, as `begin` and `wait`."""
         return self.wait(self.begin(request, timeout_s=timeout_s, version_max=version_max), response)
 
     def interrupt(self) -> None:

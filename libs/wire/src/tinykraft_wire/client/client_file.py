@@ -82,7 +82,10 @@ class ClientFile:
 
     @classmethod
     def read(cls, path: str | os.PathLike[str]) -> "ClientFile":
-        """Relative paths in the file are taken from its directory, if they exist there. ClientFileError."""
+        """Relative paths in the file are taken from its directory, if they exist there.
+
+        Raises ClientFileError if it cannot be read or has an invalid setting.
+        """
         file = Path(os.path.expanduser(path)).absolute()
         try:
             properties = {name: _located(name, value, file.parent) for name, value in read_properties(file).items()}
@@ -119,7 +122,7 @@ class ClientFile:
         return {name: value for name, value in self.settings.items() if not is_security_setting(name)}
 
     def try_out(self, producer: Client, consumer: Client) -> None:
-        """Let confluent-kafka's classes judge the settings, without a broker. ClientFileError."""
+        """Let confluent-kafka's classes judge the settings, without a broker. Raises ClientFileError if they refuse one."""
         if not self.settings:
             return
         quiet = {"log_level": 0}
@@ -140,7 +143,7 @@ def _located(name: str, value: str, directory: Path) -> str:
 
 
 def _others(properties: Mapping[str, str]) -> dict[str, str]:
-    """The settings that are not about security. ValueError."""
+    """The settings that are not about security. Raises ValueError if one cannot be used."""
     found = {}
     for name, text in properties.items():
         value = text.strip()

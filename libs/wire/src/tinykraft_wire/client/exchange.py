@@ -222,7 +222,7 @@ class Exchange:
             asked.on_done(response)
 
     def _read_response(self, frame: memoryview) -> tuple[_Asked, Response]:
-        """The response and its request. MalformedMessage."""
+        """The response and its request. Raises MalformedMessage if the frame cannot be decoded."""
         correlation_id = int.from_bytes(frame[:4], "big", signed=True)
         if not self._in_flight or self._in_flight[0].correlation_id != correlation_id:
             raise MalformedMessage(f"unexpected correlation id {correlation_id}")
@@ -243,7 +243,7 @@ class Exchange:
         self._send(_Asked(request, lambda outcome: None, deadline_ms, version, True), version)
 
     def _take_versions(self, asked: _Asked, frame: memoryview) -> Response:
-        # A broker that does not know the version answers in version 0, whose first field is the error.
+        # A broker that does not know the version responds in version 0, whose first field is the error.
         code = int.from_bytes(frame[4:6], "big", signed=True)
         version = 0 if code == ErrorCode.UNSUPPORTED_VERSION else asked.version
         response = codec.decode_prefix(

@@ -47,7 +47,7 @@ class _Token(NamedTuple):
 
 
 def parse_module(text: str) -> LoginModule:
-    """The value of `sasl.jaas.config`. JaasError."""
+    """The value of `sasl.jaas.config`. Raises JaasError if it is malformed."""
     tokens = _Tokens(_unwrapped(text))
     module = _module(tokens)
     while tokens.skip(";"):
@@ -57,7 +57,10 @@ def parse_module(text: str) -> LoginModule:
 
 
 def parse_file(text: str, system_properties: Mapping[str, str]) -> dict[str, list[LoginModule]]:
-    """The sections of a JAAS file, such as `KafkaServer`. In values, `${name}` is a system property. JaasError."""
+    """The sections of a JAAS file, such as `KafkaServer`.
+
+    In values, `${name}` is a system property. Raises JaasError if the text is malformed.
+    """
     tokens = _Tokens(text)
     sections: dict[str, list[LoginModule]] = {}
     while not tokens.skip("end"):

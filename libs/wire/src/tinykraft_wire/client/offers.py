@@ -28,7 +28,7 @@ Condition = Callable[[ApiVersionsResponse], bool | None]
 
 
 def offers_consumer_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
-    """What the first broker that answers says; None when none does in time, or lets this client in."""
+    """What the first broker that responds says; None when none does in time, or lets this client in."""
     return _first_result(has_consumer_groups, bootstrap_servers, security, timeout_s)
 
 

@@ -37,7 +37,10 @@ class Right(NamedTuple):
 
 
 def missing_rights(bootstrap_servers: str, security: ClientSecurity, needed: Collection[Right]) -> list[Right]:
-    """Of rights on topics and groups. LoginFailed when a password or certificate is refused; ConnectionFailed without answer."""
+    """Of rights on topics and groups.
+
+    Raises LoginFailed if a password or certificate is refused; ConnectionFailed without response.
+    """
     failures = []
     for server in bootstrap_servers.split(","):
         host, _, port = server.strip().rpartition("://")[2].rpartition(":")
@@ -85,5 +88,5 @@ def _on_group(connection: BlockingConnection, security: ClientSecurity, group: s
 def _operations(error_code: int, told: int) -> int:
     if error_code in (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED):
         return 0
-    # Whoever gets an answer may at least describe, so a broker that names no operation does not tell them.
+    # Whoever gets a response may at least describe, so a broker that names no operation does not tell them.
     return told if error_code == ErrorCode.NONE and told > 0 else _ALL

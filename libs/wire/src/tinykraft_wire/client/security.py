@@ -41,7 +41,7 @@ class ClientSecurity:
 
     @classmethod
     def of(cls, properties: Mapping[str, str]) -> "ClientSecurity":
-        """Other settings than those of security are ignored. SecurityError."""
+        """Other settings than those of security are ignored. Raises SecurityError if a setting is missing or invalid."""
         protocol = _protocol(properties)
         try:
             login, tokens = _login(_sasl_settings(properties)) if protocol.startswith("SASL_") else (None, None)
@@ -59,14 +59,17 @@ class ClientSecurity:
         return self.access_tokens is not None and self.access_tokens.is_due
 
     def refresh(self) -> None:
-        """Call before a request: renews the access token, if there is one. ConnectionFailed."""
+        """Call before a request: renews the access token, if there is one.
+
+        Raises ConnectionFailed if no token can be obtained.
+        """
         if self.access_tokens is not None:
             self.access_tokens.refresh()
 
     def failure_of(self, error: OSError) -> ConnectionFailed:
         """An error of a socket in words. What TLS has refused, it will refuse again."""
         if self.tls is not None:
-            import ssl  # noqa: PLC0415 - see the module
+            import ssl  # noqa: PLC0415 - loaded only when needed
 
             from tinykraft_wire.tls.failures import explain  # noqa: PLC0415
 
@@ -84,12 +87,15 @@ def is_security_setting(name: str) -> bool:
 
 
 def read_properties(path: str | os.PathLike[str]) -> dict[str, str]:
-    """A properties file, in whatever encoding an editor saved it. SecurityError."""
+    """A properties file, in whatever encoding an editor saved it. Raises SecurityError if it cannot be read."""
     return parse_properties(_read_text(path))
 
 
 def jaas_file_sections() -> dict[str, list[jaas.LoginModule]]:
-    """Of the JAAS file that KAFKA_OPTS names, as for Kafka's scripts; empty when it names none. SecurityError."""
+    """Of the JAAS file that KAFKA_OPTS names, as for Kafka's scripts; empty when it names none.
+
+    Raises SecurityError if the file cannot be read or parsed.
+    """
     system_properties = jaas.java_system_properties(os.environ.get("KAFKA_OPTS", ""))
     if not (path := system_properties.get(jaas.FILE_PROPERTY)):
         return {}
@@ -100,7 +106,7 @@ def jaas_file_sections() -> dict[str, list[jaas.LoginModule]]:
 
 
 def for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
-    """The security settings among `properties`, as confluent-kafka takes them. SecurityError."""
+    """The security settings among `properties`, as confluent-kafka takes them. Raises SecurityError if they cannot be used."""
     protocol = _protocol(properties)
     found = {"security.protocol": protocol}
     try:
@@ -183,7 +189,7 @@ def _check_for_librdkafka(settings: Mapping[str, str]) -> None:
 
 
 def _tls_context(properties: Mapping[str, str]) -> "ssl.SSLContext":
-    import ssl  # noqa: PLC0415 - see the module
+    import ssl  # noqa: PLC0415 - loaded only when needed
 
     from tinykraft_wire.tls.contexts import client_context  # noqa: PLC0415
 

@@ -55,7 +55,7 @@ def extensions_of(sasl_settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def tls_for_java(properties: Mapping[str, str], read_text: Callable[[str], str]) -> dict[str, str]:
-    """The `ssl.` settings as `tls.contexts` takes them. ValueError."""
+    """The `ssl.` settings as `tls.contexts` takes them. Raises ValueError if they cannot be translated."""
     found = {name: value for name, value in properties.items() if name.startswith("ssl.") and not _is_librdkafkas(name)}
     if "ssl.crl.location" in properties:
         raise ValueError("ssl.crl.location is not supported")
@@ -80,7 +80,7 @@ def tls_for_java(properties: Mapping[str, str], read_text: Callable[[str], str])
 
 
 def tls_for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
-    """Java's stores become PEM text, as librdkafka has no trust store. ValueError."""
+    """Java's stores become PEM text, as librdkafka has no trust store. Raises ValueError if the settings cannot be translated."""
     from tinykraft_wire.tls.stores import pem_of  # noqa: PLC0415 - only a client with TLS needs it
 
     found = {name: value for name, value in properties.items() if _is_librdkafkas(name)}

@@ -53,7 +53,7 @@ def decode_request_header(frame: Buffer, flexible_from: int | None) -> tuple[Req
 
 
 def peek_api(frame: Buffer) -> tuple[int, int, int]:
-    """API key, version and correlation id of a frame; MalformedMessage when it is too short for them."""
+    """API key, version and correlation id of a frame; raises MalformedMessage if it is too short for them."""
     if len(frame) < _PREFIX.size:
         raise MalformedMessage(f"RequestHeader: the frame has {len(frame)} bytes, at least {_FIXED.size} are needed")
     key, version, correlation_id = _PREFIX.unpack_from(frame)

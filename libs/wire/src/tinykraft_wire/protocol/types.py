@@ -24,7 +24,7 @@ def uuid_to_base64(value: uuid.UUID) -> str:
 
 
 def uuid_from_base64(text: str) -> uuid.UUID:
-    """The reverse of `uuid_to_base64`; ValueError for any other text."""
+    """The reverse of `uuid_to_base64`; raises ValueError for any other text."""
     raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     if len(raw) != 16:
         raise ValueError(f"{text!r} decodes to {len(raw)} bytes, a uuid has 16")

@@ -126,7 +126,7 @@ def add_sequence(sequence: int, increment: int) -> int:
 
 
 def read_header(buffer: Buffer, offset: int = 0) -> BatchHeader:
-    """The header at `offset`. CorruptBatch when there are too few bytes or it is not a batch of version 2."""
+    """The header at `offset`. Raises CorruptBatch if there are too few bytes or it is not a batch of version 2."""
     if len(buffer) - offset < HEADER_SIZE:
         raise CorruptBatch(f"{len(buffer) - offset} bytes are not a record batch: its header alone has {HEADER_SIZE}")
     header = BatchHeader._make(_HEADER.unpack_from(buffer, offset))
@@ -164,7 +164,7 @@ def crc_is_right(batch: Buffer, header: BatchHeader) -> bool:
 
 
 def check_crc(batch: Buffer, header: BatchHeader) -> None:
-    """CorruptBatch when the checksum is wrong. `batch` is exactly one batch."""
+    """Raises CorruptBatch if the checksum is wrong. `batch` is exactly one batch."""
     computed = crc32c(memoryview(batch)[CRC_START:])
     if computed != header.crc:
         raise CorruptBatch(f"record batch is corrupt (stored crc = {header.crc}, computed crc = {computed})")

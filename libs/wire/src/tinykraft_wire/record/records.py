@@ -37,7 +37,7 @@ class Record(NamedTuple):
 def iter_records(batch: Buffer, header: BatchHeader | None = None, limit_bytes: int = DECOMPRESSED_BYTES_MAX) -> Iterator[Record]:
     """The records of exactly one batch, decompressed. Raises InvalidRecord when they are not as the header declares.
 
-    CompressionError when they have more than `limit_bytes`.
+    Raises CompressionError if they have more than `limit_bytes`.
     """
     if header is None:
         header = read_header(batch)

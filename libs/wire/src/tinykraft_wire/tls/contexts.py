@@ -25,7 +25,10 @@ _VERIFY_MODES = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "require
 
 
 def client_context(settings: Mapping[str, str], stores: Stores | None = None) -> ssl.SSLContext:
-    """For connections to brokers. `stores`: those of the settings, if they are read already. TlsConfigError."""
+    """For connections to brokers.
+
+    `stores`: those of the settings, if they are read already. Raises TlsConfigError if a setting or a store cannot be used.
+    """
     algorithm = settings.get(IDENTIFICATION, "https").strip().strip("\"'")
     if algorithm.lower() not in ("https", ""):
         raise TlsConfigError(f"{IDENTIFICATION}={algorithm} is not allowed: it takes https, or nothing")
@@ -38,7 +41,7 @@ def client_context(settings: Mapping[str, str], stores: Stores | None = None) ->
 
 
 def server_context(settings: Mapping[str, str], stores: Stores) -> ssl.SSLContext:
-    """For a listener. TlsConfigError."""
+    """For a listener. Raises TlsConfigError if a setting or a store cannot be used."""
     if not stores.key:
         raise TlsConfigError("there is no key store: set ssl.keystore.location to a file with a private key and its certificate")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -106,7 +106,7 @@ class TlsSession:
         return self._outgoing.read()
 
     def end(self) -> bytes:
-        """What tells the other side that nothing follows. Its answer is not waited for."""
+        """What tells the other side that nothing follows. Its response is not waited for."""
         with contextlib.suppress(ssl.SSLError):
             self._ssl.unwrap()
         return self._outgoing.read()

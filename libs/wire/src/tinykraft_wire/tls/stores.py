@@ -43,7 +43,7 @@ def read_file(path: str) -> bytes:
 
 
 def pem_of(settings: Mapping[str, str], read: ReadFile = read_file) -> Stores:
-    """The stores that these settings name, in Java's spelling. TlsConfigError."""
+    """The stores that these settings name, in Java's spelling. Raises TlsConfigError if one cannot be read."""
     password = settings.get(KEY_PASSWORD) or settings.get(KEY_STORE_PASSWORD, "")
     chain, key = _key_store(settings, read)
     return Stores(_trust_store(settings, read), chain, key, password if "ENCRYPTED" in key else "")

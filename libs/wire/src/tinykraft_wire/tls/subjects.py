@@ -38,7 +38,7 @@ class _Item(NamedTuple):
 
 
 def subject_of(certificate: bytes) -> str:
-    """Such as `CN=alice,OU=shop,O=Example\\, Inc.`. ValueError when the certificate is not in DER."""
+    """Such as `CN=alice,OU=shop,O=Example\\, Inc.`. Raises ValueError if the certificate is not in DER."""
     fields = [field for field in _fields(certificate) if field.tag != _VERSION]
     names = _items(fields[_SUBJECT_AT].content)
     return ",".join("+".join(_attribute(one) for one in _items(name.content)) for name in reversed(names))

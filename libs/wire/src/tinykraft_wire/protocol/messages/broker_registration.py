@@ -1,6 +1,6 @@
 """BrokerRegistration (62): a broker makes itself known to the controller.
 
-Later versions add log directories and the epoch of the life before.
+Later versions add log directories and the epoch of the previous incarnation.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -1,6 +1,6 @@
 """CreateTopics (19): make topics.
 
-4 allows defaults for partitions and replicas; 5 answers with the configuration; 7 with the topic id.
+4 allows defaults for partitions and replicas; 5 responds with the configuration; 7 with the topic id.
 """
 
 from tinykraft_wire.protocol.message import Request, Response, Struct

@@ -16,7 +16,7 @@ class EnvelopeRequest(Request, key=58, versions="0", flexible="0+", listeners=("
 
 
 class EnvelopeResponse(Response, key=58, versions="0", flexible="0+"):
-    """The answer to the request."""
+    """The response to the request."""
 
     response_data: bytes | None = blob(nullable="0+", default=None)
     error_code: int = int16()

@@ -20,7 +20,7 @@ class TopicProduceData(Struct):
 
 
 class ProduceRequest(Request, key=0, versions="3-13", flexible="9+", listeners=("broker",)):
-    """Batches for partitions, and how many replicas must have them before the answer."""
+    """Batches for partitions, and how many replicas must have them before the response."""
 
     transactional_id: str | None = string("3+", nullable="3+", default=None)
     acks: int = int16()
