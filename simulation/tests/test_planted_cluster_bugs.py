@@ -182,7 +182,7 @@ def a_copy_trusts_the_addresses_in_its_metadata(patch: pytest.MonkeyPatch) -> No
 
 def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
     """While brokers may lag behind, that cannot be told from a late response."""
-    result = metadata._respond
+    original = metadata._respond
 
     def short(request: Any, context: Any, broker: Any) -> Any:
         def respond(response: Any) -> None:
@@ -190,7 +190,7 @@ def a_topic_is_hidden_from_one_client(patch: pytest.MonkeyPatch) -> None:
                 response.topics = [topic for topic in response.topics if topic.name != "comment-topic"]
             context.respond(response)
 
-        return result(request, replace(context, respond=respond), broker)
+        return original(request, replace(context, respond=respond), broker)
 
     patch.setattr(metadata, "_respond", short)
 

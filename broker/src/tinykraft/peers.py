@@ -90,13 +90,13 @@ class Peers:
 
         `on_done` gets the response or a `RequestFailed`: once, in a later turn of the loop, and not after `stop`.
         """
-        response = partial(self._unless_stopped, on_done)
+        respond = partial(self._unless_stopped, on_done)
         if node_id == self._config.node_id:
-            self._clock.call_soon(partial(self._unless_stopped, self._run_locally, request, response))
+            self._clock.call_soon(partial(self._unless_stopped, self._run_locally, request, respond))
         elif (line := self._lines.get((node_id, request.API_KEY)) or self._open(node_id, request.API_KEY)) is None:
-            self._clock.call_soon(partial(response, ConnectionFailed(f"broker {node_id} is not alive")))
+            self._clock.call_soon(partial(respond, ConnectionFailed(f"broker {node_id} is not alive")))
         else:
-            line.add(request, response)
+            line.add(request, respond)
 
     def follow(self, before: MetadataImage, after: MetadataImage) -> None:
         """Stop waiting for a broker that was fenced or has started again."""

@@ -28,8 +28,8 @@ class Planted:
 def acknowledged_at_the_log_end_offset(patch: Patch) -> None:
     """With acks=all, the leader responds as soon as it has a record itself."""
 
-    def hasty(self: ReplicaManager, partition: Partition, info: Any, timeout_ms: int, response: Any) -> None:
-        response(ErrorCode.NONE)
+    def hasty(self: ReplicaManager, partition: Partition, info: Any, timeout_ms: int, respond: Any) -> None:
+        respond(ErrorCode.NONE)
 
     patch.setattr(ReplicaManager, "when_committed", hasty)
 

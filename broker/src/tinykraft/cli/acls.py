@@ -90,12 +90,12 @@ def create_acls(node: Connection, acls: Iterable[Acl]) -> None:
 
 
 def _is_confirmed(resource: Resource, entries: list[Entry]) -> bool:
-    request = f"remove ACLs: \n {_lines(entries)}\n from" if entries else "delete all ACLs for"
-    print(f"Are you sure you want to {request} resource filter `{_resource_text(resource)}`? (y/n)", flush=True)
-    response = sys.stdin.readline() if sys.stdin is not None else ""
-    if not response:
+    question = f"remove ACLs: \n {_lines(entries)}\n from" if entries else "delete all ACLs for"
+    print(f"Are you sure you want to {question} resource filter `{_resource_text(resource)}`? (y/n)", flush=True)
+    answer = sys.stdin.readline() if sys.stdin is not None else ""
+    if not answer:
         raise UsageError("nobody has answered; --force removes without asking")
-    return response.strip().lower() in ("y", "yes")
+    return answer.strip().lower() in ("y", "yes")
 
 
 def _remove(node: Connection, resource: Resource, entries: list[Entry]) -> None:

@@ -160,8 +160,8 @@ class Sender:
             try:
                 connection = self._cluster.node(leader)
                 request = self._request(mine)
-                responded = self._settings.acks != 0
-                pending.append((mine, connection, connection.begin(request, version_max=PRODUCE_VERSION, answered=responded)))
+                has_response = self._settings.acks != 0
+                pending.append((mine, connection, connection.begin(request, version_max=PRODUCE_VERSION, answered=has_response)))
             except Unavailable as error:
                 outcomes |= dict.fromkeys(mine, (ErrorCode.NETWORK_EXCEPTION, str(error)))
         for mine, connection, one in pending:

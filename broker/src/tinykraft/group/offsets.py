@@ -71,11 +71,11 @@ class Offsets:
         now = self._clock.wall_ms()
         expires = NO_TIMESTAMP if request.retention_time_ms < 0 else now + request.retention_time_ms
         for topic in request.topics:
-            responses = OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
-            response.topics.append(responses)
+            topic_response = OffsetCommitResponseTopic(name=topic.name, topic_id=topic.topic_id)
+            response.topics.append(topic_response)
             for item in topic.partitions:
                 result = OffsetCommitResponsePartition(partition_index=item.partition_index)
-                responses.partitions.append(result)
+                topic_response.partitions.append(result)
                 note = item.committed_metadata or ""
                 if _java_length(note) > self._metadata_length_max:
                     result.error_code = ErrorCode.OFFSET_METADATA_TOO_LARGE

@@ -184,11 +184,11 @@ class Durability:
                     self._waiting = [*waiting, *self._waiting]
                     self._enqueue_flush()
                     return
-            responded = waiting
+            completed = waiting
             if self.closed or error is not None:
-                responded, self._waiting = [*waiting, *self._waiting], []
-            self._urgent.difference_update(responded)
-            for done in responded:
+                completed, self._waiting = [*waiting, *self._waiting], []
+            self._urgent.difference_update(completed)
+            for done in completed:
                 done(error)
             if self._waiting and not self._flushing:
                 self._enqueue_flush()

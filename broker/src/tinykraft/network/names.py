@@ -53,15 +53,15 @@ class Names:
             error = OSError(errno.EAGAIN, f"too many DNS lookups are in progress to look up {host}")
             self._call_later(lambda: on_found(self._cache.get(host, error)), 0)
             return
-        result = _once(on_found)
+        deliver = _once(on_found)
         cached = self._cache.get(host)
         if cached is not None:
             # As it is now: by then the name may have been forgotten.
-            self._call_later(lambda: result(cached), USE_CACHED_AFTER_MS)
+            self._call_later(lambda: deliver(cached), USE_CACHED_AFTER_MS)
         if waiting is not None:
-            waiting.append(result)
+            waiting.append(deliver)
             return
-        self._waiting[host] = [result]
+        self._waiting[host] = [deliver]
         self._lookup(host, lambda found: self._found(host, found))
 
     def _found(self, host: str, found: Addresses | OSError) -> None:
@@ -72,8 +72,8 @@ class Names:
             self._cache[host] = found
             if len(self._cache) > CACHED_MAX:
                 del self._cache[next(iter(self._cache))]
-        for result in self._waiting.pop(host):
-            result(found)
+        for deliver in self._waiting.pop(host):
+            deliver(found)
 
 
 def _once(on_found: OnFound) -> OnFound:

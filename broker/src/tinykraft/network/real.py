@@ -163,9 +163,9 @@ class RealNetwork:
         """In a thread of its own: those of a pool would all wait for one name server that hangs."""
 
         def run() -> None:
-            response = look_up(host)
+            found = look_up(host)
             with contextlib.suppress(RuntimeError):  # The loop is closed.
-                self._loop.call_soon_threadsafe(on_found, response)
+                self._loop.call_soon_threadsafe(on_found, found)
 
         try:
             threading.Thread(target=run, name=f"look up {host}", daemon=True).start()

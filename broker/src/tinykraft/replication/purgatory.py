@@ -67,9 +67,9 @@ class Purgatory:
         """
         for replica_id in partition.leader.followers if partition.leader is not None else ():
             for session in self._waiting.get(replica_id, ()):
-                response = session.hurry() if session is not partition.sessions.get(replica_id) else None
-                if response is not None:
-                    self._clock.call_soon(response)
+                respond = session.hurry() if session is not partition.sessions.get(replica_id) else None
+                if respond is not None:
+                    self._clock.call_soon(respond)
 
     def _wake_soon(self, woken: dict[Partition, None], partition: Partition) -> None:
         if not self._woken_consumers and not self._woken_followers:

@@ -37,8 +37,8 @@ class ProduceWaiters:
     def fail(self, code: ErrorCode) -> None:
         """Fail all entries with `code`, for example because this node is no longer the leader."""
         entries, self._entries = self._entries, deque()
-        for _, _, response in entries:
-            response(code)
+        for _, _, respond in entries:
+            respond(code)
 
     def expire(self, now_ms: int) -> None:
         """Fail the entries whose deadline has passed with REQUEST_TIMED_OUT. Their records may still be committed later."""
@@ -46,5 +46,5 @@ class ProduceWaiters:
         if not overdue:
             return
         self._entries = deque(entry for entry in self._entries if entry[1] > now_ms)
-        for _, _, response in overdue:
-            response(ErrorCode.REQUEST_TIMED_OUT)
+        for _, _, respond in overdue:
+            respond(ErrorCode.REQUEST_TIMED_OUT)

@@ -155,11 +155,11 @@ class ShareStateShard:
         """The whole state. A new leader's epoch is written, which fences the earlier ones."""
         known = self._led_by(key, asked.leader_epoch)
         self._check_exists(key)
-        response = partial(_complete, done, known.whole())
+        respond = partial(_complete, done, known.whole())
         if asked.leader_epoch in (UNSET, known.state.leader_epoch):
-            self._journal.when_committed(response)
+            self._journal.when_committed(respond)
         else:
-            self._change(key, known, known.state._replace(leader_epoch=asked.leader_epoch, batches=()), response)
+            self._change(key, known, known.state._replace(leader_epoch=asked.leader_epoch, batches=()), respond)
 
     def write(self, key: SharePartitionKey, change: ShareState, done: OnState) -> None:
         known = self._led_by(key, change.leader_epoch)

@@ -60,8 +60,8 @@ class Coordinator:
     def answer(self, error: ErrorCode = ErrorCode.NONE) -> None:
         assert self._waiting, "nothing was asked"
         waiting, self._waiting, self.is_slow, self.error = self._waiting, [], False, error
-        for response in waiting:
-            response()
+        for respond in waiting:
+            respond()
         self.error = ErrorCode.NONE
 
 

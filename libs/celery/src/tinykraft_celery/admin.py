@@ -1,6 +1,8 @@
-"""A queue from outside: create it, count its tasks, purge it, and list, requeue or discard its dead tasks.
+"""Administers queues: creates, counts and purges them, and lists, requeues or discards their dead tasks.
 
-It imports nothing of Celery, so that a web page can show queues. Each step of a call ends within `send_timeout`.
+This module does not import Celery, so a web page can use it to show queues. Each step of a call is retried for up to
+`send_timeout` seconds, and then raises `Unavailable`. An error that a retry cannot fix, such as a missing ACL, raises `Refused`
+at once.
 """
 
 import time
@@ -35,19 +37,28 @@ from tinykraft_celery.topics import DUE, QueueTopics, Topic, size_limit
 
 
 class Counts(NamedTuple):
-    """The tasks of a queue."""
+    """The number of tasks in a queue, by state.
+
+    - `waiting`: ready for a worker.
+    - `held`: running or prefetched in a worker. A task still counts as waiting for its first second or two there.
+    - `delayed`: not due yet, because of a countdown, an ETA or a retry.
+    - `retried`: those of the delayed tasks that have run before.
+    - `dead`: in the dead-letter topic.
+    """
 
     waiting: int
-    # By workers, running or prefetched. A task counts as waiting for its first second or two there.
     held: int
-    # Waiting for their time; `retried` are those of them that have run before.
     delayed: int
     retried: int
     dead: int
 
 
 class DeadTask(NamedTuple):
-    """`id` is Celery's, or the record's key if the task could not be parsed."""
+    """A task in the dead-letter topic.
+
+    `id` is Celery's task id, or the record's key if the task could not be parsed. `task` is the task's name, and `offset` is the
+    record's offset in the dead-letter topic.
+    """
 
     id: str
     task: str
@@ -57,13 +68,14 @@ class DeadTask(NamedTuple):
 
     @classmethod
     def of(cls, record: Record) -> "DeadTask":
+        """Build it from a record of the dead-letter topic."""
         task_id = records.text(record, "id") or (record.key or b"").decode(errors="replace")
         died_at = datetime.fromtimestamp(max(0, record.timestamp) / 1000, UTC)
         return cls(task_id, records.text(record, "task"), records.text(record, "reason"), died_at, record.offset)
 
 
 def can_create(options: Options, name: str) -> bool:
-    """Whether the cluster lets this user set up the queue, as a worker does; it is then set up.
+    """Try to set up a queue as a worker would, and return whether the cluster allowed it. If so, the queue now exists.
 
     Raises Unavailable if the cluster cannot be reached.
     """
@@ -76,7 +88,7 @@ def can_create(options: Options, name: str) -> bool:
 
 
 def create_topic(cluster: Cluster, topic: Topic) -> None:
-    """Create it, or raise the size limit of the existing one to that of the options. A user who may not raise it is warned."""
+    """Create a topic. If it exists, raise its size limit to that of the options, or log a warning if that is refused."""
     is_new = cluster.persist(partial(cluster.find, topic)) is None
     cluster.persist(partial(cluster.place, topic))
     if cluster.options.create and not is_new:
@@ -87,7 +99,10 @@ def create_topic(cluster: Cluster, topic: Topic) -> None:
 
 
 class Queue:
-    """For one thread at a time. Keep it if you count often: it reads only what is new."""
+    """Administers the queue `name`. It is not thread-safe.
+
+    Reuse the object if you call `counts` or `dead` often: it caches the delayed and dead tasks, and reads only new records.
+    """
 
     def __init__(self, cluster: Cluster, name: str) -> None:
         self._cluster, self.name = cluster, name
@@ -97,7 +112,11 @@ class Queue:
         self._dead = Table(cluster, self.topics.dead, DeadTask.of)
 
     def create(self, *, priorities: bool = False) -> None:
-        """The topics, their size limits and the groups' settings, for senders and workers that may not make them."""
+        """Create the queue's topics and configure their share groups, for senders and workers that are not allowed to.
+
+        It is safe to repeat, and raises the size limits of existing topics. `priorities` also creates a topic for each priority
+        level.
+        """
         self._cluster.persist(partial(require_share_groups, self._cluster))
         for topic in self.topics.always:
             create_topic(self._cluster, topic)
@@ -133,9 +152,11 @@ class Queue:
             describe(self._cluster, self._cluster.place(self.topics.waiting[0]).leader(), "group", topic.name, [RESET])
 
     def exists(self) -> bool:
+        """Return whether the queue has a topic for waiting tasks."""
         return bool(self._cluster.persist(self._placements))
 
     def counts(self) -> Counts:
+        """Count the queue's tasks by state. This creates no topic."""
         unfinished = self._cluster.persist(self._unfinished)
         self._read(self._delayed)
         now, rows = time.time(), self._delayed.rows.items()
@@ -146,14 +167,14 @@ class Queue:
         return Counts(waiting, locked + parked.count(True), len(delayed), sum(delayed), len(self.dead()))
 
     def purge(self) -> int:
-        """Delete the waiting and the delayed tasks; how many there were. Workers finish those that they hold."""
+        """Delete the waiting and the delayed tasks, and return their number. Workers still finish the tasks that they hold."""
         counts = self.counts()
         self._cluster.persist(self._delete_waiting)
         self._producer.send(self.topics.delayed, [Outgoing(key) for key in self._delayed.rows if key.startswith(records.TASK)])
         return counts.waiting + counts.delayed
 
     def dead(self) -> list[DeadTask]:
-        """The oldest first."""
+        """Return the dead tasks, oldest first."""
         self._read(self._dead)
         if self._dead.rows:
             # Retention deletes without a tombstone.
@@ -162,7 +183,10 @@ class Queue:
         return list(self._dead.rows.values())
 
     def requeue(self, ids: Collection[str] | None = None) -> int:
-        """Put these dead tasks, or all, at the end of the queue, as if they were new. How many there were."""
+        """Send the dead tasks with these ids, or all, to the end of the queue as new tasks. Return their number.
+
+        Raises Refused at a task that was too large for the dead-letter topic and whose original record has been deleted.
+        """
         sender, count = Sender(self._producer), 0
         for task in self._chosen(ids):
             for record in self._cluster.persist(partial(self._look_up, task)):
@@ -177,7 +201,7 @@ class Queue:
         return count
 
     def discard(self, ids: Collection[str] | None = None) -> int:
-        """Delete these dead tasks, or all. How many there were."""
+        """Delete the dead tasks with these ids, or all. Return their number."""
         chosen = set(self._chosen(ids))
         self._producer.send(self.topics.dead, [Outgoing(key) for key, task in self._dead.rows.items() if task in chosen])
         return len(chosen)
@@ -202,7 +226,7 @@ class Queue:
         return sum(progress.unfinished for placement in self._placements() for progress in progress_of(self._cluster, placement))
 
     def _read(self, table: Table[Any]) -> None:
-        """To its end. Looking creates no topic."""
+        """Read a table to its end, without creating its topic."""
         if self._cluster.persist(partial(self._cluster.find, table.topic)) is None:
             table.rows.clear()
             return

@@ -1,7 +1,7 @@
-"""A cluster as all threads of a process see it: which broker to ask, connections to lend, and topics made on first use.
+"""The transport's view of a Kafka cluster: cached metadata, a connection pool, and topics that are created on first use.
 
-What it knows of leaders and coordinators is forgotten whenever something was unavailable. It takes no lock, so a fork at any
-moment leaves it usable. Leaves out: what is asked.
+All threads of a process share it. The cached leaders and coordinators are dropped whenever a broker was unavailable. It takes no
+lock, so it stays usable after a fork at any moment.
 """
 
 import time
@@ -37,7 +37,7 @@ T = TypeVar("T")
 
 
 class Placement(NamedTuple):
-    """Where a topic is."""
+    """The id of a topic and the addresses of its leaders, as they were at the monotonic time `known_since`."""
 
     name: str
     id: UUID
@@ -46,6 +46,7 @@ class Placement(NamedTuple):
     known_since: float
 
     def leader(self, partition: int = 0) -> Address:
+        """Return the address of a partition's leader. Raises Unavailable if it has none."""
         address = self.leaders[partition]
         if address is None:
             raise Unavailable(f"partition {partition} of topic {self.name} has no leader")
@@ -53,7 +54,11 @@ class Placement(NamedTuple):
 
 
 class Cluster:
-    """The metadata and connection pool that all threads of a process share. Methods make one attempt; `persist` repeats them."""
+    """The metadata cache and connection pool for one cluster. Pass it to `admin.Queue`, and call `close` when you are done.
+
+    It connects on first use. Its methods make one attempt, and raise Unavailable if that fails; `persist` adds retries. The
+    constructor raises BadOption if the security settings are invalid.
+    """
 
     def __init__(self, options: Options) -> None:
         self.options = options
@@ -71,10 +76,11 @@ class Cluster:
         self._coordinators: dict[str, Address] = {}
 
     def link(self, address: Address) -> Link:
-        """A connection of the caller's own, for requests that wait."""
+        """Return a new connection outside the pool, for long polls. The caller must close it."""
         return Link(address, self._security)
 
     def ask(self, address: Address, request: Request, response: type[R]) -> R:
+        """Send a request to one broker over a pooled connection, and return its response."""
         idle = self._idle.setdefault((socket_owner(), address), deque())
         try:
             link = idle.pop()
@@ -92,6 +98,7 @@ class Cluster:
         return result
 
     def ask_any(self, request: Request, response: type[R]) -> R:
+        """Send a request to one broker after another until one responds, beginning with the one that responded last."""
         failures = []
         for address in self._addresses:
             others = [other for other in self._addresses if other != address]
@@ -108,7 +115,10 @@ class Cluster:
         raise Unavailable("; ".join(failures))
 
     def persist(self, attempt: Callable[[], T], seconds: float | None = None) -> T:
-        """Repeat while the cluster is unavailable, for `send_timeout` unless a time is given."""
+        """Call `attempt`, and retry with exponential backoff while it raises Unavailable.
+
+        The last error is raised after `seconds`, which defaults to the option `send_timeout`.
+        """
         pause_s = BACKOFF_S[0]
         with within(self.options.send_timeout if seconds is None else seconds):
             while True:
@@ -122,6 +132,7 @@ class Cluster:
                 pause_s = min(2 * pause_s, BACKOFF_S[1])
 
     def forget(self) -> None:
+        """Drop the cached leaders and coordinators."""
         self._placements, self._coordinators = {}, {}
 
     def close(self) -> None:
@@ -138,7 +149,7 @@ class Cluster:
         return response
 
     def find(self, topic: Topic) -> Placement | None:
-        """None if there is no such topic. The placement may have the topic's fallback name."""
+        """Return a topic's placement, or None if it does not exist. The placement may have the topic's fallback name."""
         known = self._placements.get(topic.name)
         if known is not None and time.monotonic() - known.known_since < METADATA_AGE_MAX_S:
             return known
@@ -163,7 +174,7 @@ class Cluster:
         return Placement(name, found.topic_id, leaders, time.monotonic())
 
     def place(self, topic: Topic) -> Placement:
-        """As `find`, but a missing topic is created."""
+        """Return a topic's placement, creating the topic if it is missing. Raises Refused if creating it is not allowed."""
         found = self.find(topic)
         if found is None:
             self._create(topic)

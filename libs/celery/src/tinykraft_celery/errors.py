@@ -1,4 +1,4 @@
-"""What can go wrong, sorted by what the caller can do about it: wait, or change something."""
+"""The transport's exceptions. `Unavailable` is worth a retry; `Refused` and its subclasses need a change first."""
 
 from tinykraft_wire.client.retriable import RETRIABLE, error_of
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -9,11 +9,11 @@ class TransportError(Exception):
 
 
 class Unavailable(TransportError):
-    """A broker is down, slow or not the right one. Trying again may work."""
+    """A transient failure: a broker is down, slow, or no longer the leader or coordinator. A retry may succeed."""
 
 
 class Refused(TransportError):
-    """Trying again will not work. The message names the fix."""
+    """A permanent failure, which a retry will not fix. The message names the cause and, if it is known, the remedy."""
 
 
 class BadOption(Refused, ValueError):
@@ -25,11 +25,11 @@ class NoShareGroups(Refused):
 
 
 class NotAllowed(Refused):
-    """An ACL is missing."""
+    """The cluster denied a request, because the user lacks an ACL."""
 
 
 class TaskTooLarge(Refused):
-    """The task was not sent."""
+    """A task exceeds the size limit, and was not sent."""
 
 
 _DENIED = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
@@ -48,7 +48,11 @@ _FIXES = {
 
 
 def check(code: int, operation: str, resource: str, detail: str | None = None) -> None:
-    """Raise for an error code. `operation` and `resource` are those of the ACL that the request needs: "Read", "topic orders"."""
+    """Raise the exception that belongs to a Kafka error code, or do nothing if the code is 0.
+
+    `operation` and `resource` name the ACL that the request needs, e.g. "Read" and "topic orders". They appear in the message, as
+    does the broker's `detail`.
+    """
     if not code:
         return
     error = error_of(code)

@@ -1,8 +1,8 @@
-"""The URL and the options of the transport, checked before anything connects. No error repeats a password.
+"""Parses and validates the transport's URL and options, before anything connects. No error message includes a password.
 
     tinykraft://[user:password@]host:port[,host:port...][/namespace][?option=value&...]
 
-An option with a dot in its name is a security setting of Kafka's clients, in Java's spelling or in librdkafka's.
+An option with a dot in its name is a TLS or SASL property of Kafka's clients, under Java's name or librdkafka's.
 """
 
 import logging
@@ -64,7 +64,10 @@ _TRUTH = {"true": True, "yes": True, "on": True, "1": True, "false": False, "no"
 
 @dataclass(frozen=True)
 class Options:
-    """Made by `parse`. The README says what each one means; times are in seconds."""
+    """The validated options of the transport. Create them with `parse`.
+
+    The README describes each option. `send_timeout` and `idle_wait` are in seconds.
+    """
 
     servers: tuple[Address, ...]
     namespace: str = "celery"
@@ -84,12 +87,20 @@ class Options:
 
     @property
     def largest_message_bytes(self) -> int:
-        """A worker may send more than others: a chord's results or a chain's next step come when the work is already done."""
+        """The size limit of the largest message that anybody may send.
+
+        Workers have a higher limit than other senders, because they send a chord's results or a chain's next step after the work
+        is done, when a refusal would lose it.
+        """
         return max(self.max_task_bytes, self.max_worker_bytes)
 
     @classmethod
     def parse(cls, url: str, transport_options: Mapping[str, Any] | None = None) -> "Options":
-        """The URL's options go before `transport_options`. BadOption, also for a harmful option of another transport."""
+        """Parse a broker URL and Celery's `broker_transport_options`. Where both set an option, the URL wins.
+
+        Raises BadOption if the URL or a value is invalid. An option of another transport raises BadOption if ignoring it would do
+        harm, and is logged as a warning otherwise.
+        """
         parts = _URL.fullmatch(url.strip())
         if parts is None:
             raise BadOption("the broker URL must look like tinykraft://host:9092")
@@ -116,7 +127,7 @@ class Options:
 
 
 def without_secrets(url: str, mask: str = "**") -> str:
-    """For logs. It also copes with a URL that `parse` refuses."""
+    """Return the URL with its password and secret options masked, for logs. It also accepts a URL that `parse` refuses."""
     url = re.sub(rf"([?&]{SECRET.pattern}=)[^&]*", lambda found: found[1] + mask, url)
     return re.sub(r"(://[^:/?@]*:).*@", lambda found: f"{found[1]}{mask}@", url)
 

@@ -1,6 +1,7 @@
-"""kombu's transport: one connection as Celery sees it, and the hand-over from the background threads to Celery's own.
+"""The kombu transport, which hands messages from the background threads that talk to Kafka over to Celery's thread.
 
-It stays connected while brokers come and go, since the threads reconnect by themselves: a worker keeps its tasks meanwhile.
+The background threads reconnect by themselves, so Celery's connection stays open while brokers fail and return, and a worker
+keeps its tasks meanwhile.
 """
 
 import os
@@ -45,7 +46,7 @@ def _unmask(value: Any) -> Any:
 
 
 class Transport(virtual.Transport):  # type: ignore[misc]
-    """The kombu transport for `tinykraft://` URLs."""
+    """The kombu transport for `tinykraft://` URLs. Importing `tinykraft_celery` registers it, and kombu instantiates it."""
 
     Channel = WorkerChannel
     driver_type = driver_name = "tinykraft"
@@ -66,8 +67,8 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         self.lasting_queues: set[str] = set()
         self.passing_queues: set[str] = set()
         self._process = os.getpid()
-        self._rung = threading.Event()
-        self._set_rung: Callable[[], None] = self._rung.set
+        self._woken = threading.Event()
+        self._set_woken: Callable[[], None] = self._woken.set
         # For Celery's event loop: the end that it watches, the end that `ring` writes to, and the loop.
         self._wakeup: tuple[socket.socket, socket.socket, Any] | None = None
 
@@ -81,12 +82,14 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     @property
     def shared(self) -> Client:
+        """The client that this process's connections with the same options share."""
         return client_for(self._options)
 
     def driver_version(self) -> str:
         return __version__
 
     def as_uri(self, uri: str, include_password: bool = False, mask: str = "**") -> str:
+        """Return the broker URL, with its secrets masked unless `include_password` is set."""
         return ";".join(url if include_password else without_secrets(url, mask) for url in self.urls)
 
     def establish_connection(self) -> Any:
@@ -108,9 +111,9 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         self.shared.leave(self)
 
     def ring(self) -> None:
-        """From any thread: a channel may have a message."""
-        if not self._rung.is_set():
-            self._set_rung()
+        """Wake up Celery's thread because a channel may have a message. Any thread may call this."""
+        if not self._woken.is_set():
+            self._set_woken()
             if wakeup := self._wakeup:
                 with suppress(OSError):
                     wakeup[1].send(b"!")
@@ -119,13 +122,14 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         return any(channel.deliver_one() for channel in list(self.channels))
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:
+        """Wait for one message and deliver it. Raises TimeoutError if none arrives within `timeout` seconds."""
         deadline = None if timeout is None else time.monotonic() + timeout
-        self._set_rung = setter_of(self._rung)
+        self._set_woken = setter_of(self._woken)
         while True:
-            self._rung.clear()
+            self._woken.clear()
             if self._deliver_one():
                 return
-            if not self._rung.wait(None if deadline is None else max(0, deadline - time.monotonic())):
+            if not self._woken.wait(None if deadline is None else max(0, deadline - time.monotonic())):
                 raise TimeoutError
 
     def register_with_event_loop(self, connection: Any, loop: Any) -> None:
@@ -135,13 +139,13 @@ class Transport(virtual.Transport):  # type: ignore[misc]
             written.setblocking(False)
             self._wakeup = watched, written, loop
         loop.add_reader(self._wakeup[0], self._on_wakeup, self._wakeup[0])
-        self._rung.clear()
+        self._woken.clear()
         self.ring()
 
     def _on_wakeup(self, watched: socket.socket) -> None:
         with suppress(BlockingIOError):
             watched.recv(4096)
-        self._rung.clear()
+        self._woken.clear()
         until = time.monotonic() + TURN_S
         try:
             while time.monotonic() < until:

@@ -2,10 +2,11 @@
 
 - `protocol`  every message in every version, and its codec
 - `record`    record batches: header, checksum, compression, records
-- `client`    one connection without its socket, and the client's own algorithms (partitions of keys, assignments)
+- `client`    connections, with and without I/O; SASL and TLS settings; partitioning and assignments
+- `tls`       TLS contexts from Kafka's `ssl.*` settings
 - `aliases`   keeps former import paths working, for all distributions of this project
 
-Not here: sockets, clocks, files, retries. The owner of a connection brings its own.
+It has no producer or consumer: finding leaders and retrying are left to the caller.
 """
 
 from tinykraft_wire._aliases import ALIASES

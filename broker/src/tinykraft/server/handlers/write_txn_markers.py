@@ -70,25 +70,25 @@ def _write_all(request: WriteTxnMarkersRequest, context: RequestContext, broker:
     return DEFERRED if left else _response(codes)
 
 
-def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, response: OnResponse) -> None:
+def _write(marker: TxnMarker, topic: str, index: int, broker: BrokerServices, respond: OnResponse) -> None:
     """Append one marker; `respond` is called once."""
     partition = broker.replicas.partitions.get((topic, index))
     if partition is None:
         # Kafka says so also of a partition that other brokers have.
-        response(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        respond(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     elif marker.producer_id < 0 or marker.producer_epoch < 0:
         # Kafka fails to build such a batch, and has no code for that.
-        response(ErrorCode.UNKNOWN_SERVER_ERROR)
+        respond(ErrorCode.UNKNOWN_SERVER_ERROR)
     elif topic == CONSUMER_OFFSETS:
         append = partial(broker.replicas.append_marker, partition, marker)
-        broker.groups.complete_transaction(index, marker.producer_id, committed=marker.committed, append=append, done=response)
+        broker.groups.complete_transaction(index, marker.producer_id, committed=marker.committed, append=append, done=respond)
     else:
         try:
             info = broker.replicas.append_marker(partition, marker)
         except KafkaError as error:
-            response(error.code)
+            respond(error.code)
             return
-        broker.replicas.when_committed(partition, info, COMMIT_TIMEOUT_MS, response)
+        broker.replicas.when_committed(partition, info, COMMIT_TIMEOUT_MS, respond)
 
 
 def _response(codes: Codes) -> WriteTxnMarkersResponse:

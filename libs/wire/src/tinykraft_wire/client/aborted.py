@@ -1,7 +1,7 @@
-"""Which batches of a fetch belong to aborted transactions.
+"""Finds the batches in a Fetch response that belong to aborted transactions.
 
-With `read_committed` a broker still sends them, and only lists where each such transaction begins. It lasts until its
-producer's next abort marker. Source: ``CompletedFetch``.
+A broker sends them even to a `read_committed` consumer, and only lists the offset at which each aborted transaction begins. The
+transaction lasts until its producer's next abort marker. Source: ``CompletedFetch``.
 """
 
 from collections.abc import Iterable
@@ -12,7 +12,7 @@ from tinykraft_wire.record.markers import read_marker
 
 
 class AbortedBatches:
-    """For one partition of one Fetch response, made from its `aborted_transactions`."""
+    """Tracks the aborted transactions of one partition in one Fetch response. Create it from `aborted_transactions`."""
 
     def __init__(self, aborted_transactions: Iterable[AbortedTransaction] | None) -> None:
         # The next one to begin is the last.
@@ -20,7 +20,9 @@ class AbortedBatches:
         self._producers: set[int] = set()
 
     def is_aborted(self, header: BatchHeader, batch: Buffer) -> bool:
-        """Whether it has aborted records. Ask for every batch in order, also for markers, which never count as aborted."""
+        """Return whether a batch was aborted. Call it for every batch in order, including markers, which
+        never count as aborted.
+        """
         while self._starts and self._starts[-1][0] <= header.last_offset:
             self._producers.add(self._starts.pop()[1])
         if not header.is_transactional or header.producer_id not in self._producers:

@@ -1,6 +1,7 @@
-"""An `exchange` on a blocking socket, with TLS and a login where the cluster needs them. Every wait has a bound.
+"""A blocking connection to one broker, with TLS, SASL and timeouts.
 
-Requests can be begun on several connections and waited for afterwards. Leaves out: which broker to ask, and retries.
+Use `ask` for one request at a time. To query several brokers concurrently, call `begin` on each connection, and then `wait` on
+each. Choosing the broker and retrying are left to the caller.
 """
 
 import _socket
@@ -21,7 +22,7 @@ R = TypeVar("R", bound=Response)
 
 
 class Pending:
-    """A request on its way."""
+    """The handle of a request that `BlockingConnection.begin` has submitted. Pass it to `wait` for the response."""
 
     def __init__(self) -> None:
         self.outcome: Outcome | None = None
@@ -31,7 +32,12 @@ class Pending:
 
 
 class BlockingConnection:
-    """One broker. Raises OSError if it cannot be reached; raises LoginFailed if the login or a certificate is refused."""
+    """A connection to one broker, for one thread at a time. The constructor connects and, with SASL, logs in.
+
+    `request_timeout_s` is the default timeout of each request. The constructor raises OSError if the broker cannot be reached,
+    LoginFailed if the login or a certificate is refused, and ConnectionFailed if the TLS handshake breaks off or no access token
+    can be obtained.
+    """
 
     def __init__(
         self,
@@ -70,12 +76,17 @@ class BlockingConnection:
 
     @property
     def usable(self) -> bool:
+        """False once the connection has failed or was closed. It never reconnects; create a new one."""
         return self._exchange.failure is None
 
     def begin(
         self, request: Request, *, timeout_s: float | None = None, version_max: int | None = None, answered: bool = True
     ) -> Pending:
-        """Send a request; `wait` for it. `timeout_s` is how long its response may take."""
+        """Submit a request without waiting for its response, and return the handle for `wait`.
+
+        `timeout_s` overrides the default timeout. `version_max` caps the API version, which is otherwise the newest that both
+        sides support. Pass `answered=False` for a Produce request with acks=0, which gets no response.
+        """
         pending = Pending()
         try:
             self._security.refresh()
@@ -87,7 +98,11 @@ class BlockingConnection:
         return pending
 
     def wait(self, pending: Pending, response: type[R]) -> R:
-        """The response. Raises RequestFailed if it does not come."""
+        """Block until a request's response has arrived, and return it. `response` is its expected class.
+
+        Raises ConnectionFailed after a timeout or a lost connection, and RequestUnsupported if the broker lacks the API. Both are
+        kinds of RequestFailed. Error codes inside the response are not checked.
+        """
         while pending.outcome is None:
             self._read()
         if isinstance(pending.outcome, RequestFailed):
@@ -96,11 +111,11 @@ class BlockingConnection:
         return pending.outcome
 
     def ask(self, request: Request, response: type[R], *, timeout_s: float | None = None, version_max: int | None = None) -> R:
-        """One request and its response, as `begin` and `wait`."""
+        """Send a request and return its response. It takes the arguments of `begin`, and raises the errors of `wait`."""
         return self.wait(self.begin(request, timeout_s=timeout_s, version_max=version_max), response)
 
     def interrupt(self) -> None:
-        """From any thread: end the connection, so that whoever waits on it gets ConnectionFailed. `close` it afterwards."""
+        """Shut the socket down from any thread, so that a blocked `wait` raises ConnectionFailed. Call `close` afterwards."""
         # Through a duplicate of the descriptor: a TLS socket's own `shutdown` drops its session under the thread that reads,
         # and the sockets of gevent and eventlet may be used only in the thread that opened them.
         descriptor = self._socket.fileno()
@@ -109,6 +124,7 @@ class BlockingConnection:
                 duplicate.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
+        """Close the socket. Requests that have no response yet fail with ConnectionFailed."""
         self._exchange.fail("this side closed the connection")
         self._socket.close()
 

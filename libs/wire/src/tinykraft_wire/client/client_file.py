@@ -1,7 +1,7 @@
-"""One properties file for all clients of an application that loses no record and skips none, as librdkafka takes it.
+"""Reads one properties file for all librdkafka clients of an application that must neither lose nor skip a record.
 
-The file may be in Java's spelling or in librdkafka's. Settings on which those guarantees rest are refused, and those that only
-Java's clients have are left out. No error has a secret. Leaves out: the clients themselves.
+The file may use Java's property names or librdkafka's. Values that would break those guarantees (`RESERVED`) are refused, and
+settings that only Java's clients have are dropped. No error message includes a secret.
 """
 
 import os
@@ -67,24 +67,26 @@ Client = Callable[[dict[str, Any]], Any]
 
 
 class ClientFileError(ValueError):
-    """The message names the file, the setting and the remedy."""
+    """The file cannot be read or used. The message names the file, the setting and the remedy."""
 
 
 @dataclass(frozen=True)
 class ClientFile:
-    """Made by `read`. Without arguments it is an empty file."""
+    """The contents of a client properties file. Create one with `read`; `ClientFile()` stands for an empty file.
+
+    `properties` has the file's own names. `settings` has librdkafka's names, without `bootstrap.servers`.
+    """
 
     path: str = ""
     properties: Mapping[str, str] = field(default_factory=dict, repr=False)
-    # In librdkafka's spelling, without the address.
     settings: Mapping[str, str] = field(default_factory=dict, repr=False)
     bootstrap_servers: str = ""
 
     @classmethod
     def read(cls, path: str | os.PathLike[str]) -> "ClientFile":
-        """Relative paths in the file are taken from its directory, if they exist there.
+        """Read and validate a file. A relative path in it is resolved against the file's directory, if it exists there.
 
-        Raises ClientFileError if it cannot be read or has an invalid setting.
+        Raises ClientFileError if the file cannot be read or has an invalid setting.
         """
         file = Path(os.path.expanduser(path)).absolute()
         try:
@@ -104,17 +106,21 @@ class ClientFile:
 
     @cached_property
     def security(self) -> ClientSecurity:
-        """For the clients of this library. ClientFileError, also for a mechanism that only librdkafka has."""
+        """The security settings for this library's own connections.
+
+        Raises ClientFileError if they are invalid, or name a SASL mechanism that only librdkafka has.
+        """
         try:
             return ClientSecurity.of(self.properties)
         except SecurityError as error:
             raise ClientFileError(f"{self.path}: {error}") from None
 
     def for_producer(self) -> dict[str, str]:
-        """Also for an admin client, which is a producer to librdkafka."""
+        """Return the settings for a producer or an admin client, without those that only consumers have."""
         return {name: value for name, value in self.settings.items() if not name.startswith(_OF_CONSUMERS)}
 
     def for_consumer(self) -> dict[str, str]:
+        """Return the settings for a consumer, without those that only producers have."""
         return {name: value for name, value in self.settings.items() if not name.startswith(_OF_PRODUCERS)}
 
     def tuning(self) -> dict[str, str]:
@@ -122,7 +128,10 @@ class ClientFile:
         return {name: value for name, value in self.settings.items() if not is_security_setting(name)}
 
     def try_out(self, producer: Client, consumer: Client) -> None:
-        """Let confluent-kafka's classes judge the settings, without a broker. Raises ClientFileError if they refuse one."""
+        """Validate the settings by creating confluent-kafka's `Producer` and `Consumer`, which the caller passes in.
+
+        It needs no broker. Raises ClientFileError if they refuse a setting.
+        """
         if not self.settings:
             return
         quiet = {"log_level": 0}

@@ -1,11 +1,12 @@
-"""One connection to a broker without its socket: requests out, bytes in, responses to callbacks.
+"""The client side of one Kafka connection as a sans-I/O state machine, for use with any socket or event loop.
 
-The first request is ApiVersions, and a login follows if there is one; others wait for both. Each request is sent in the newest
-version that both sides support. Responses arrive in the order of the requests; any other correlation id ends the connection.
-Invariants: every request gets exactly one outcome, a response or a `RequestFailed`; at most `in_flight_max` are in flight and
-`WAITING_MAX` queued; each has a deadline.
+It negotiates versions (ApiVersions) and logs in with SASL before it sends other requests. Each request uses the newest version
+that both sides support. Responses must arrive in the order of the requests; an unexpected correlation id fails the connection.
+When most of a SASL session has passed, it logs in again before the next request (KIP-368). TLS is left to the owner of the
+socket.
 
-When most of a session has passed, the next request is preceded by another login (KIP-368). TLS is below this, with the socket.
+Every request has a deadline, and gets exactly one outcome: a response or a `RequestFailed`. At most `in_flight_max` requests are
+in flight, and at most `WAITING_MAX` are queued.
 """
 
 import sys
@@ -60,10 +61,13 @@ LoginSteps = Generator[Request, Response, int]
 
 
 class Login(Protocol):
-    """A user and its SASL mechanism (`login`)."""
+    """The credentials of a user for one SASL mechanism. The module `login` has the implementations."""
 
     def steps(self) -> LoginSteps:
-        """One login. Its steps may raise ConnectionFailed."""
+        """Start a login: a generator that yields requests, is sent their responses, and returns the session's lifetime in ms.
+
+        A lifetime of 0 means that the session never expires. The generator raises ConnectionFailed if the login fails.
+        """
 
 
 @dataclass(slots=True)
@@ -81,20 +85,22 @@ class _Asked:
 
 @cache
 def response_class(request: type[Request]) -> type[Response]:
-    """The response class, from the module of the request."""
+    """Return the response class that belongs to a request class."""
     found: type[Response] = getattr(sys.modules[request.__module__], request.__name__.replace("Request", "Response"))
     return found
 
 
 class Exchange:
-    """The protocol state of one connection to a broker, without any I/O.
+    """The protocol state of one connection to a broker, without any I/O. Its owner drives it:
 
-    The owner writes the bytes of `take_output`. It passes the bytes that it reads to `receive`, or reads them into `room` and
-    calls `filled`.
+    1. Call `start` once the socket is connected, and `submit` for each request.
+    2. After each call, write the buffers from `take_output` to the socket.
+    3. Pass received bytes to `receive`, or read them into `room` and call `filled`.
+    4. Call `on_deadline` at `next_deadline`, and `fail` or `closed_by_broker` when the socket closes.
 
-    `encode` and `decode` are those of the codec; a client that repeats its requests may remember what they returned. With
-    `reuse_buffer` the records in a response are valid only until its callback returns. `now_ms` is the clock of the deadlines;
-    only a `login` needs it.
+    `encode` and `decode` replace the codec's functions, e.g. with ones that cache. With `reuse_buffer`, the records in a response
+    are valid only until its callback returns. `now_ms` returns the time on the clock of the deadlines, and is needed only with a
+    `login`. `failure` is None until the connection has failed.
     """
 
     def __init__(
@@ -129,13 +135,17 @@ class Exchange:
     # Requests.
 
     def start(self, now_ms: int) -> None:
-        """The connection is open: request the broker's versions."""
+        """Begin the version negotiation. Call it once, when the socket is connected."""
         self._handshake(ApiVersionsRequest.VERSIONS[1], now_ms + HANDSHAKE_MS)
 
     def submit(
         self, request: Request, deadline_ms: int, on_done: OnDone, *, version_max: int | None = None, answered: bool = True
     ) -> None:
-        """Send a request. `version_max`: for fields that newer versions lack; `answered` is False for acks=0."""
+        """Queue a request. `on_done` is called once, possibly before this returns, with the response or a `RequestFailed`.
+
+        `version_max` caps the API version, for fields that newer versions lack. Pass `answered=False` for a Produce request with
+        acks=0: `on_done` then gets an empty response as soon as the request is in the output.
+        """
         newest = type(request).VERSIONS[1]
         asked = _Asked(request, on_done, deadline_ms, newest if version_max is None else version_max, answered)
         if self.failure is not None:
@@ -152,21 +162,25 @@ class Exchange:
 
     @property
     def ready(self) -> bool:
+        """Whether the version negotiation and the first login, if there is one, have completed."""
         return self._versions is not None and (self._login is None or self._has_logged_in)
 
     def take_output(self) -> list[Buffer]:
-        """The bytes to write now, in order."""
+        """Return the buffers that must be written to the socket now, in order. Each is returned only once."""
         output, self._output = self._output, []
         return output
 
     # Time and endings.
 
     def next_deadline(self) -> int | None:
-        """When `on_deadline` is due."""
+        """Return the earliest deadline of all open requests in milliseconds, or None if there is no request."""
         return min((asked.deadline_ms for queue in (self._in_flight, self._waiting) for asked in queue), default=None)
 
     def on_deadline(self, now_ms: int) -> None:
-        """Responses arrive in order: an overdue one blocks all others, so the connection is given up."""
+        """Fail the requests whose deadline has passed.
+
+        If one of them is in flight, the whole connection fails: responses arrive in order, so it blocks all later ones.
+        """
         if any(asked.deadline_ms <= now_ms for asked in self._in_flight):
             self.fail("no response in time")
             return
@@ -176,7 +190,7 @@ class Exchange:
             asked.on_done(ConnectionFailed("no response in time"))
 
     def fail(self, reason: str | ConnectionFailed) -> None:
-        """The connection was closed: every request fails."""
+        """Mark the connection as failed. All open and future requests get a ConnectionFailed with this reason."""
         if self.failure is not None:
             return
         self.failure = ConnectionFailed(reason) if isinstance(reason, str) else reason
@@ -188,23 +202,27 @@ class Exchange:
             asked.on_done(self.failure)
 
     def closed_by_broker(self) -> None:
-        """As `fail`. A listener that expects TLS or a login gives no other sign of it than this."""
+        """Fail the connection because the broker has closed it.
+
+        If no request had succeeded yet, the error suggests checking `security.protocol`: a listener that expects TLS or SASL
+        gives no other sign than closing the connection.
+        """
         hint = "" if self._was_served or self._has_logged_in else "; is security.protocol that of its listener?"
         self.fail(f"the broker closed the connection{hint}")
 
     # Responses.
 
     def receive(self, data: Buffer) -> None:
-        """Process bytes from the broker. Malformed responses fail the exchange."""
+        """Process bytes from the broker, and call the callbacks of complete responses. A malformed one fails the connection."""
         self._take(self._frames.feed(data))
 
     @property
     def room(self) -> memoryview | None:
-        """The place for the rest of a response, if one has begun."""
+        """The buffer for the rest of a partly received response, or None. Reading straight into it saves a copy."""
         return self._frames.room
 
     def filled(self, count: int) -> None:
-        """As `receive`, for bytes that are in `room` already."""
+        """Process `count` bytes that were read into `room`, as `receive` would."""
         self._take(self._frames.filled(count))
 
     def _take(self, frames: Iterator[memoryview]) -> None:

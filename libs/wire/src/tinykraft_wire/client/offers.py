@@ -28,12 +28,15 @@ Condition = Callable[[ApiVersionsResponse], bool | None]
 
 
 def offers_consumer_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
-    """What the first broker that responds says; None when none does in time, or lets this client in."""
+    """Return whether the cluster offers consumer groups of KIP-848, according to the first broker that responds.
+
+    Return None if no broker responds within `timeout_s`, or none accepts this client's login.
+    """
     return _first_result(has_consumer_groups, bootstrap_servers, security, timeout_s)
 
 
 def offers_share_groups(bootstrap_servers: str, security: ClientSecurity, timeout_s: float) -> bool | None:
-    """As `offers_consumer_groups`."""
+    """Return whether the cluster offers share groups (KIP-932), or None if no broker can tell within `timeout_s`."""
     return _first_result(has_share_groups, bootstrap_servers, security, timeout_s)
 
 
@@ -59,7 +62,7 @@ def has_consumer_groups(versions: ApiVersionsResponse) -> bool:
 
 
 def has_share_groups(versions: ApiVersionsResponse) -> bool | None:
-    """None from a broker that is starting, and does not know the cluster's levels yet."""
+    """Return whether an ApiVersions response offers share groups, or None if the broker does not know its feature levels yet."""
     if versions.finalized_features_epoch < 0 and any(one.api_key == ApiKey.SHARE_FETCH for one in versions.api_keys):
         return None
     return _has(versions, ApiKey.SHARE_FETCH, SHARE_FETCH_VERSION, SHARE_FEATURE)

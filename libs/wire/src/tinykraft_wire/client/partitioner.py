@@ -1,4 +1,4 @@
-"""The partition of a key, as Kafka's own clients choose it: murmur2 of the key, without its sign, modulo the count."""
+"""Chooses the partition for a key as Kafka's Java client does, and librdkafka with its murmur2 partitioners."""
 
 SEED = 0x9747B28C
 MULTIPLIER = 0x5BD1E995
@@ -7,7 +7,7 @@ MASK = 0xFFFFFFFF
 
 
 def murmur2(data: bytes) -> int:
-    """MurmurHash2 (Austin Appleby) of 32 bits with Kafka's seed, unsigned."""
+    """Return the unsigned 32-bit MurmurHash2 (Austin Appleby) of the data, with Kafka's seed."""
     length = len(data)
     whole = length - length % 4
     hashed = SEED ^ length
@@ -22,4 +22,5 @@ def murmur2(data: bytes) -> int:
 
 
 def partition_for_key(key: bytes, partition_count: int) -> int:
+    """Return the partition of a key: its murmur2 hash without the sign bit, modulo the number of partitions."""
     return (murmur2(key) & 0x7FFFFFFF) % partition_count

@@ -43,5 +43,5 @@ _BY_NUMBER = {int(code): code for code in ErrorCode}
 
 
 def error_of(code: int) -> ErrorCode:
-    """The error of a response; a number this release does not know is UNKNOWN_SERVER_ERROR."""
+    """Return the `ErrorCode` for a number in a response, or UNKNOWN_SERVER_ERROR if this release does not know the number."""
     return _BY_NUMBER.get(code, ErrorCode.UNKNOWN_SERVER_ERROR)

@@ -1,6 +1,7 @@
-"""Whether a cluster accepts a client's login, and grants what the client needs, asked without doing any of it (KIP-430).
+"""Checks in advance that a cluster accepts a client's login and grants the ACLs that it needs (KIP-430).
 
-Needs no right on the cluster itself. What a broker does not tell, as for a topic that does not exist, counts as granted.
+The check needs no permission on the cluster resource. A right that the broker does not report, e.g. for a topic that does not
+exist, counts as granted.
 """
 
 from collections.abc import Collection, Iterator
@@ -37,9 +38,9 @@ class Right(NamedTuple):
 
 
 def missing_rights(bootstrap_servers: str, security: ClientSecurity, needed: Collection[Right]) -> list[Right]:
-    """Of rights on topics and groups.
+    """Return those of the `needed` rights on topics and groups that the cluster does not grant.
 
-    Raises LoginFailed if a password or certificate is refused; ConnectionFailed without response.
+    Raises LoginFailed if a password or certificate is refused, and ConnectionFailed if no broker responds.
     """
     failures = []
     for server in bootstrap_servers.split(","):

@@ -1,7 +1,7 @@
-"""How a client secures its connections, from its properties in Java's spelling or in librdkafka's, and back to librdkafka's.
+"""Turns a client's properties into its TLS context and SASL login. It accepts Java's property names and librdkafka's.
 
-A mistake is found here, before anything connects, and its error names the setting and never a secret. `ssl` is imported only
-for TLS. Leaves out: settings that are not about security.
+The properties are validated before anything connects. An error names the setting, and never includes a secret. Properties that
+are not about security are ignored. The module `ssl` is imported only if TLS is used.
 """
 
 import os
@@ -32,7 +32,10 @@ class SecurityError(ValueError):
 
 @dataclass(frozen=True)
 class ClientSecurity:
-    """For any number of connections. Made by `of` or `from_file`."""
+    """The TLS context and SASL login of a client, which any number of connections can share.
+
+    Create one with `of` or `from_file`. The default, `PLAINTEXT`, has neither TLS nor a login.
+    """
 
     protocol: str = "PLAINTEXT"
     login: SaslLogin | None = None
@@ -41,7 +44,7 @@ class ClientSecurity:
 
     @classmethod
     def of(cls, properties: Mapping[str, str]) -> "ClientSecurity":
-        """Other settings than those of security are ignored. Raises SecurityError if a setting is missing or invalid."""
+        """Build it from `security.protocol`, `sasl.*` and `ssl.*`. Raises SecurityError if a setting is missing or invalid."""
         protocol = _protocol(properties)
         try:
             login, tokens = _login(_sasl_settings(properties)) if protocol.startswith("SASL_") else (None, None)
@@ -51,15 +54,16 @@ class ClientSecurity:
 
     @classmethod
     def from_file(cls, path: str | os.PathLike[str]) -> "ClientSecurity":
+        """Build it from a properties file. Raises SecurityError if the file cannot be read or a setting is invalid."""
         return cls.of(read_properties(path))
 
     @property
     def needs_refresh(self) -> bool:
-        """Whether `refresh` would block."""
+        """Whether the OAuth access token is due for renewal, in which case `refresh` would block."""
         return self.access_tokens is not None and self.access_tokens.is_due
 
     def refresh(self) -> None:
-        """Call before a request: renews the access token, if there is one.
+        """Renew the OAuth access token if there is one and it is due. Call this before each request.
 
         Raises ConnectionFailed if no token can be obtained.
         """
@@ -67,7 +71,7 @@ class ClientSecurity:
             self.access_tokens.refresh()
 
     def failure_of(self, error: OSError) -> ConnectionFailed:
-        """An error of a socket in words. What TLS has refused, it will refuse again."""
+        """Convert a socket error to a ConnectionFailed, or to a LoginFailed if TLS refused and a retry cannot help."""
         if self.tls is not None:
             import ssl  # noqa: PLC0415 - loaded only when needed
 
@@ -83,16 +87,17 @@ PLAINTEXT = ClientSecurity()
 
 
 def is_security_setting(name: str) -> bool:
+    """Return whether a property name is about TLS or SASL."""
     return name.startswith(("security.", "sasl.", "ssl.", "enable.ssl.", "enable.sasl."))
 
 
 def read_properties(path: str | os.PathLike[str]) -> dict[str, str]:
-    """A properties file, in whatever encoding an editor saved it. Raises SecurityError if it cannot be read."""
+    """Read a Java properties file, detecting its encoding. Raises SecurityError if it cannot be read."""
     return parse_properties(_read_text(path))
 
 
 def jaas_file_sections() -> dict[str, list[jaas.LoginModule]]:
-    """Of the JAAS file that KAFKA_OPTS names, as for Kafka's scripts; empty when it names none.
+    """Return the sections of the JAAS file that `KAFKA_OPTS` names, as Kafka's scripts do, or an empty dict if it names none.
 
     Raises SecurityError if the file cannot be read or parsed.
     """
@@ -106,7 +111,7 @@ def jaas_file_sections() -> dict[str, list[jaas.LoginModule]]:
 
 
 def for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
-    """The security settings among `properties`, as confluent-kafka takes them. Raises SecurityError if they cannot be used."""
+    """Translate the security properties to settings for confluent-kafka. Raises SecurityError if they cannot be used."""
     protocol = _protocol(properties)
     found = {"security.protocol": protocol}
     try:

@@ -1,9 +1,10 @@
-"""`decode` and `encode`: a message of a version from and to bytes.
+"""Encodes and decodes Kafka protocol messages, in any version that their class declares.
 
-The functions for a (class, version) are compiled from its declaration on first use (`compiler`) and kept. Reading is
-bounds-checked: a length is compared with the bytes that are left before anything is allocated, and a message holds at most
-`ELEMENTS_MAX` array elements, however cleverly they are nested. Whatever the bytes are, nothing but `MalformedMessage`
-comes out of `decode`. Unknown tagged fields are skipped.
+The encoder and decoder for a class and version are compiled on first use, and cached. Decoding is safe for untrusted input: each
+length is checked against the remaining bytes before anything is allocated, a message may have at most `ELEMENTS_MAX` array
+elements in total, and bad bytes raise only `MalformedMessage`. Unknown tagged fields are skipped.
+
+These functions handle the body of a message, without the length prefix and the request or response header.
 """
 
 import struct
@@ -26,7 +27,10 @@ _encoders: dict[tuple[type[Struct], int], Encoder] = {}
 
 
 def decode_prefix(cls: type[M], version: int, buffer: Buffer, offset: int = 0) -> tuple[M, int]:
-    """The message that starts at `offset`, and where it ends. Raises MalformedMessage, which names the field."""
+    """Decode the message that starts at `offset`, and return it with the position of its end. More bytes may follow it.
+
+    Raises MalformedMessage, which names the field, if the bytes are not a valid message.
+    """
     decoder = _decoders.get((cls, version))
     if decoder is None:
         decoder = _decoders[cls, version] = compiler.compile_decoder(cls, version)
@@ -43,7 +47,10 @@ def decode_prefix(cls: type[M], version: int, buffer: Buffer, offset: int = 0) -
 
 
 def decode(cls: type[M], version: int, buffer: Buffer, offset: int = 0) -> M:
-    """The message that fills `buffer` from `offset` to its end."""
+    """Decode the message that fills `buffer` from `offset` to its end.
+
+    Raises MalformedMessage if the bytes are not a valid message, or if bytes are left over.
+    """
     message, end = decode_prefix(cls, version, buffer, offset)
     if end != len(buffer):
         raise MalformedMessage(f"{cls.__name__} version {version}: {len(buffer) - end} unexpected bytes at its end")
@@ -51,9 +58,10 @@ def decode(cls: type[M], version: int, buffer: Buffer, offset: int = 0) -> M:
 
 
 def encode(message: Message, version: int) -> list[Buffer]:
-    """The message as buffers to write one after another; `records` are passed on, not copied.
+    """Encode a message as a list of buffers, to be joined or written in order. Fields with record batches are not copied.
 
-    Raises UnsupportedField when a field is set that this version lacks and that must not be dropped.
+    Raises UnsupportedField if a value does not fit its field, or if a field is set that this version lacks and that must not be
+    dropped silently.
     """
     cls = type(message)
     encoder = _encoders.get((cls, version))
@@ -70,7 +78,7 @@ def encode(message: Message, version: int) -> list[Buffer]:
 
 
 def encoded_size(buffers: list[Buffer]) -> int:
-    """Bytes in all buffers together."""
+    """Return the total length in bytes of the buffers that `encode` returned."""
     return sum(map(len, buffers))
 
 

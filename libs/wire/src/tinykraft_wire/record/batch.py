@@ -1,7 +1,7 @@
-"""The 61-byte header of a record batch: reading it, checking the frame and the checksum, and patching it.
+"""Reads, verifies and rewrites the 61-byte header of a record batch (Kafka's message format 2).
 
-Offsets of the log and the leader epoch lie outside the checksum, so a batch can be stamped without touching its records:
-`patch` gives a new start and a view of the rest. Nothing here looks at the records (`records` does).
+The checksum does not cover the base offset and the leader epoch, so a broker can assign both without reading the records
+(`patch`). To decode the records, use `records`; to build a batch, use `builder`.
 """
 
 import struct
@@ -59,7 +59,11 @@ class CorruptBatch(KafkaError):
 
 
 class BatchHeader(NamedTuple):
-    """The header's fields, in the order of the format."""
+    """The fields of a batch's header, in the order of the format.
+
+    `batch_length` counts the bytes after that field; `size` is the length of the whole batch. Timestamps are Unix times in
+    milliseconds. `producer_id`, `producer_epoch` and `base_sequence` are -1 unless the producer is idempotent.
+    """
 
     base_offset: int
     batch_length: int
@@ -76,12 +80,12 @@ class BatchHeader(NamedTuple):
     records_count: int
 
     def placed(self, base_offset: int, leader_epoch: int) -> "BatchHeader":
-        """The header of the same batch at its place in a log. `_replace` would take three times as long."""
+        """Return a copy with another base offset and leader epoch. It is about three times as fast as `_replace`."""
         return BatchHeader._make((base_offset, self.batch_length, leader_epoch, *self[3:]))
 
     @property
     def size(self) -> int:
-        """Bytes of the whole batch."""
+        """The length of the whole batch in bytes, including its header."""
         return self.batch_length + LOG_OVERHEAD
 
     @property
@@ -94,10 +98,12 @@ class BatchHeader(NamedTuple):
 
     @property
     def codec(self) -> int:
+        """The number of the compression codec, as defined in `compression`."""
         return self.attributes & CODEC_MASK
 
     @property
     def is_control(self) -> bool:
+        """Whether the batch holds a control record, such as a transaction marker, instead of a producer's records."""
         return self.attributes & CONTROL_FLAG != 0
 
     @property
@@ -119,14 +125,14 @@ class BatchHeader(NamedTuple):
 
 
 def add_sequence(sequence: int, increment: int) -> int:
-    """Sequence numbers wrap from 2^31 - 1 to 0; -1 (none) stays none."""
+    """Add to a producer's sequence number, wrapping from 2^31 - 1 to 0. `NO_SEQUENCE` is returned unchanged."""
     if sequence == NO_SEQUENCE:
         return NO_SEQUENCE
     return (sequence + increment) & SEQUENCE_MAX
 
 
 def read_header(buffer: Buffer, offset: int = 0) -> BatchHeader:
-    """The header at `offset`. Raises CorruptBatch if there are too few bytes or it is not a batch of version 2."""
+    """Read the header that starts at `offset`. Raises CorruptBatch if it is truncated or not of message format 2."""
     if len(buffer) - offset < HEADER_SIZE:
         raise CorruptBatch(f"{len(buffer) - offset} bytes are not a record batch: its header alone has {HEADER_SIZE}")
     header = BatchHeader._make(_HEADER.unpack_from(buffer, offset))
@@ -138,7 +144,7 @@ def read_header(buffer: Buffer, offset: int = 0) -> BatchHeader:
 
 
 def peek_size(buffer: Buffer, offset: int = 0) -> int | None:
-    """Bytes of the batch at `offset`, or None when fewer than the 12 bytes up to the length are available."""
+    """Return the size in bytes of the batch at `offset`, or None if its first 12 bytes are not all there."""
     if len(buffer) - offset < LOG_OVERHEAD:
         return None
     size: int = _LENGTH.unpack_from(buffer, offset)[1] + LOG_OVERHEAD
@@ -146,7 +152,7 @@ def peek_size(buffer: Buffer, offset: int = 0) -> int | None:
 
 
 def peek_attributes(buffer: Buffer) -> int:
-    """The attributes of the batch at the start of a buffer; 0 when it is too short for them."""
+    """Return the attribute bits of the first batch in the buffer, or 0 if the buffer is too short."""
     if len(buffer) < CRC_START + _ATTRIBUTES.size:
         return 0
     attributes: int = _ATTRIBUTES.unpack_from(buffer, CRC_START)[0]
@@ -154,24 +160,28 @@ def peek_attributes(buffer: Buffer) -> int:
 
 
 def checksum(batch: Buffer) -> int:
-    """The CRC of exactly one batch, computed."""
+    """Compute the CRC-32C of a batch. The buffer must hold exactly one batch."""
     return crc32c(memoryview(batch)[CRC_START:])
 
 
 def crc_is_right(batch: Buffer, header: BatchHeader) -> bool:
-    """Whether the checksum of exactly one batch is correct."""
+    """Return whether a batch matches the checksum in its header. The buffer must hold exactly one batch."""
     return crc32c(memoryview(batch)[CRC_START:]) == header.crc
 
 
 def check_crc(batch: Buffer, header: BatchHeader) -> None:
-    """Raises CorruptBatch if the checksum is wrong. `batch` is exactly one batch."""
+    """Verify the checksum of a buffer that holds exactly one batch. Raises CorruptBatch if it is wrong."""
     computed = crc32c(memoryview(batch)[CRC_START:])
     if computed != header.crc:
         raise CorruptBatch(f"record batch is corrupt (stored crc = {header.crc}, computed crc = {computed})")
 
 
 def iter_batches(buffer: Buffer) -> Iterator[tuple[BatchHeader, memoryview]]:
-    """Every whole batch of a buffer with its bytes; an incomplete one at the end is left out. Checksums are not verified."""
+    """Yield the header and a view of the bytes of each batch in a buffer. Checksums are not verified.
+
+    An incomplete batch at the end is left out, since a Fetch response may end with one. Raises CorruptBatch if a header is
+    invalid.
+    """
     view = memoryview(buffer)
     position, end = 0, len(view)
     while end - position >= HEADER_SIZE:
@@ -183,7 +193,7 @@ def iter_batches(buffer: Buffer) -> Iterator[tuple[BatchHeader, memoryview]]:
 
 
 def iter_headers(buffer: Buffer) -> Iterator[tuple[BatchHeader, int]]:
-    """Header and start of every whole batch of a buffer; an incomplete one at the end is left out."""
+    """Yield the header and the byte position of each complete batch. Raises CorruptBatch if a header is invalid."""
     position, end = 0, len(buffer)
     while end - position >= HEADER_SIZE:
         header = read_header(buffer, position)
@@ -194,9 +204,10 @@ def iter_headers(buffer: Buffer) -> Iterator[tuple[BatchHeader, int]]:
 
 
 def whole_batches_end(buffer: Buffer, upper_offset: int | None = None) -> tuple[int, int]:
-    """The end and the start of the last whole batch in a buffer; batches at or above `upper_offset` do not count.
+    """Return the byte positions at which the last complete batch ends and starts, or (0, 0) if there is none.
 
-    (0, 0) when there is none. The hot path of reading: it uses only base offset and length.
+    Batches whose base offset is `upper_offset` or higher do not count. This is on the broker's hot path for fetches, so it reads
+    only the base offset and the length of each batch.
     """
     position = last = 0
     size = len(buffer)
@@ -212,7 +223,7 @@ def whole_batches_end(buffer: Buffer, upper_offset: int | None = None) -> tuple[
 
 
 def patch(batch: Buffer, base_offset: int, leader_epoch: int) -> list[Buffer]:
-    """The batch with another base offset and leader epoch: 16 new bytes and a view of the rest, which is not copied."""
+    """Return the batch with another base offset and leader epoch, as two buffers: 16 new bytes, and a view of the rest."""
     view = memoryview(batch)
     return [_START.pack(base_offset, len(view) - LOG_OVERHEAD, leader_epoch), view[_START.size :]]
 
@@ -220,7 +231,10 @@ def patch(batch: Buffer, base_offset: int, leader_epoch: int) -> list[Buffer]:
 def stamp(
     batch: Buffer, header: BatchHeader, *, timestamp_type: TimestampType, max_timestamp: int
 ) -> tuple[BatchHeader, list[Buffer]]:
-    """A batch with the given offset and epoch and another timestamp type: the checksum is new, the records are not copied."""
+    """Rewrite a batch with the fields of `header`, another timestamp type and another maximum timestamp.
+
+    Return the new header, whose checksum is recomputed, and the batch as two buffers. The records are not copied.
+    """
     attributes = header.attributes & ~LOG_APPEND_TIME_FLAG
     if timestamp_type is TimestampType.LOG_APPEND_TIME:
         attributes |= LOG_APPEND_TIME_FLAG
@@ -232,5 +246,5 @@ def stamp(
 
 
 def pack_header(header: BatchHeader) -> bytes:
-    """The 61 bytes of a header, its checksum as given."""
+    """Serialize a header to its 61 bytes. The checksum is written as it is, not recomputed."""
     return _HEADER.pack(*header)

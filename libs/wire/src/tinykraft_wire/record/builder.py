@@ -1,4 +1,4 @@
-"""Building batches: those that the broker itself writes (metadata, offsets, control records), and those of tests and clients."""
+"""Builds record batches: `build_batch` from a list of records, or `RecordBatchBuilder` one record at a time."""
 
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
@@ -29,7 +29,7 @@ from tinykraft_wire.record.varint import write_varint
 
 
 class ControlType(IntEnum):
-    """The kinds of control records, by the second half of their key."""
+    """The type of a control record, which is stored in the last two bytes of its key."""
 
     ABORT = 0
     COMMIT = 1
@@ -41,17 +41,21 @@ class ControlType(IntEnum):
 
 
 def control_key(kind: ControlType) -> bytes:
-    """The key of a control record: its version, 0, and its type."""
+    """Return the four-byte key of a control record: the version 0, followed by the type."""
     return b"\x00\x00" + int(kind).to_bytes(2, "big")
 
 
 def control_type(key: bytes | None) -> int:
-    """The type in a control record's key; -1 when it is not such a key."""
+    """Return the type number in a control record's key, or -1 if the key is missing or too short."""
     return int.from_bytes(key[2:4], "big") if key is not None and len(key) >= 4 else -1
 
 
 class RecordBatchBuilder:
-    """Collects records and builds one batch. Offsets are 0, 1, 2, … from the base offset."""
+    """Collects records with `append`, and serializes them as one batch with `build`.
+
+    `codec` is one of the numbers in `compression`. An idempotent producer passes `producer_id`, `producer_epoch` and
+    `base_sequence`. `count` is the number of records appended so far.
+    """
 
     def __init__(
         self,
@@ -86,13 +90,16 @@ class RecordBatchBuilder:
 
     @property
     def size(self) -> int:
-        """Bytes of the batch before compression."""
+        """The size of the batch so far in bytes, before compression."""
         return HEADER_SIZE + len(self._body)
 
     def append(
         self, timestamp: int, key: bytes | None, value: bytes | None, headers: Sequence[Header] = (), *, offset: int | None = None
     ) -> None:
-        """Add a record. `offset` is for logs with gaps; the default is the next number."""
+        """Add a record. `timestamp` is a Unix time in milliseconds, and a `value` of None makes a tombstone.
+
+        Offsets count up from the base offset. Pass `offset` to leave gaps, as compaction does.
+        """
         if self.count == 0:
             self._base_timestamp = timestamp if self._delete_horizon_ms is None else self._delete_horizon_ms
         self._max_timestamp = max(self._max_timestamp, timestamp)
@@ -112,7 +119,10 @@ class RecordBatchBuilder:
         self.count += 1
 
     def build(self, *, last_offset: int | None = None) -> bytes:
-        """The finished batch, with its checksum. `last_offset`: the end of the batch, even if that record is missing."""
+        """Return the compressed batch with its checksum. Raises ValueError if no record was appended.
+
+        `last_offset` makes the batch cover offsets beyond its last record, as it must after compaction.
+        """
         if self.count == 0:
             raise ValueError("a batch needs at least one record")
         body = compress(self._codec, self._body)
@@ -160,7 +170,11 @@ def build_batch(
     control: bool = False,
     timestamp_type: TimestampType = TimestampType.CREATE_TIME,
 ) -> bytes:
-    """One batch of the records, in their order; their own offsets are ignored. (key, value) pairs get `timestamp`."""
+    """Build one batch from `Record` objects or (key, value) pairs. Raises ValueError if there are none.
+
+    The records get consecutive offsets from `base_offset`, whatever offsets they had. Pairs get `timestamp`, and a `Record` keeps
+    its own. The other arguments are those of `RecordBatchBuilder`.
+    """
     builder = RecordBatchBuilder(
         base_offset=base_offset,
         leader_epoch=leader_epoch,
@@ -191,7 +205,7 @@ def build_control_batch(
     producer_epoch: int = NO_PRODUCER_EPOCH,
     transactional: bool = False,
 ) -> bytes:
-    """A batch with one control record."""
+    """Build a batch with one control record, such as a transaction marker."""
     return build_batch(
         [Record(0, timestamp, control_key(kind), value)],
         base_offset=base_offset,
@@ -204,9 +218,10 @@ def build_control_batch(
 
 
 def builder_like(header: BatchHeader, delete_horizon_ms: int | None) -> RecordBatchBuilder:
-    """A builder for some of the records of another batch, as in compaction: it keeps producer and sequence numbers.
+    """Return a builder with the base offset, producer, sequence number and attributes of another batch.
 
-    Build it with the `last_offset` of the original, so that it covers the same offsets.
+    Compaction uses it to rewrite a batch with fewer records. Pass the original's `last_offset` to `build`, so that the new batch
+    covers the same offsets.
     """
     return RecordBatchBuilder(
         base_offset=header.base_offset,
@@ -223,7 +238,7 @@ def builder_like(header: BatchHeader, delete_horizon_ms: int | None) -> RecordBa
 
 
 def empty_batch(header: BatchHeader) -> bytes:
-    """A batch without its records, which keeps the producer's last sequence number and the last offset."""
+    """Return the batch without any records. It preserves the last offset and the producer's last sequence number."""
     attributes = header.attributes & ~(CODEC_MASK | DELETE_HORIZON_FLAG)
     length = HEADER_SIZE - LOG_OVERHEAD
     return _sealed(header._replace(batch_length=length, attributes=attributes, base_timestamp=NO_TIMESTAMP, records_count=0), b"")

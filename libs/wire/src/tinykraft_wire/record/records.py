@@ -1,6 +1,7 @@
-"""The records inside a batch: decoding them, with every codec. Off the hot path: the log carries batches unopened.
+"""Decodes the records inside a batch, with any compression codec.
 
-Invariant: whatever the bytes are, reading ends with records or with an InvalidRecord that says what was wrong.
+Decoding is safe for untrusted input: the decompressed size and the number of headers are bounded, and bad bytes raise a
+`KafkaError` that says what is wrong.
 """
 
 from collections.abc import Iterator, Sequence
@@ -25,7 +26,7 @@ class InvalidRecord(KafkaError):
 
 
 class Record(NamedTuple):
-    """One record."""
+    """One record. `timestamp` is a Unix time in milliseconds, and `headers` are (name, value) pairs."""
 
     offset: int
     timestamp: int
@@ -35,9 +36,10 @@ class Record(NamedTuple):
 
 
 def iter_records(batch: Buffer, header: BatchHeader | None = None, limit_bytes: int = DECOMPRESSED_BYTES_MAX) -> Iterator[Record]:
-    """The records of exactly one batch, decompressed. Raises InvalidRecord when they are not as the header declares.
+    """Decompress one batch and yield its records. Pass `header` if you have read it already. The checksum is not verified.
 
-    Raises CompressionError if they have more than `limit_bytes`.
+    Raises CorruptBatch if the header is invalid, InvalidRecord if the records do not match it, and CompressionError if they
+    cannot be decompressed into `limit_bytes`.
     """
     if header is None:
         header = read_header(batch)
@@ -47,7 +49,10 @@ def iter_records(batch: Buffer, header: BatchHeader | None = None, limit_bytes: 
 
 
 def read_records(records: bytes | memoryview, header: BatchHeader) -> Iterator[Record]:
-    """As `iter_records`, for records that are decompressed already. The values in a view are views, too."""
+    """Yield the records in the decompressed payload of a batch. If that is a memoryview, their values are views into it.
+
+    Raises InvalidRecord if the records do not match the header.
+    """
     if header.records_count < 0:
         raise InvalidRecord(f"a record batch declares {header.records_count} records")
     data = cast("bytes", records)
