@@ -28,8 +28,8 @@ def perf_tools(broker: Broker, topic: str, total_bytes: int) -> Figures:
     produced = _run("ProducerPerformance", *common, "--record-size", str(RECORD_BYTES), "--throughput", "-1", *settings)
     figures = parse_produced(produced, count)
     # By default it gives up after 10 s, in which the first group may not have formed.
-    patience = ["--timeout", str(int(TIMEOUT_SECONDS / 2 * 1000))]
-    figures |= parse_consumed(_run("ConsumerPerformance", *common, *patience), count)
+    timeout = ["--timeout", str(int(TIMEOUT_SECONDS / 2 * 1000))]
+    figures |= parse_consumed(_run("ConsumerPerformance", *common, *timeout), count)
     delete_topic(broker, topic)
     return figures
 

@@ -3,7 +3,7 @@
 from collections import Counter
 
 import pytest
-from simulation.groups.clusters import CONSUMER_GROUPS, KINDS, SHARE_GROUPS
+from simulation.groups.kinds import CONSUMER_GROUPS, KINDS, SHARE_GROUPS
 from simulation.scenario import run
 
 from .seeds import seeds

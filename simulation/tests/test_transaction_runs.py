@@ -5,7 +5,7 @@ from itertools import product
 
 import pytest
 from simulation.scenario import run
-from simulation.transactions.clusters import COMMITS_MIN, KINDS
+from simulation.transactions.kinds import COMMITS_MIN, KINDS
 
 from .seeds import seeds
 

@@ -20,8 +20,8 @@ def write(user: ClientSettings, topic: str, value: bytes = b"", partitions: int 
     def delivered(error: KafkaError | None, _: object) -> None:
         outcomes.append("WRITTEN" if error is None else error.name())
 
-    patience = {"message.timeout.ms": int(TIMEOUT_SECONDS * 1000), "log_level": 0, "error_cb": failed}
-    producer = Producer(user.confluent_kafka | patience)
+    timeouts = {"message.timeout.ms": int(TIMEOUT_SECONDS * 1000), "log_level": 0, "error_cb": failed}
+    producer = Producer(user.confluent_kafka | timeouts)
     for partition in range(partitions):
         producer.produce(topic, value, partition=partition, on_delivery=delivered)
     while len(outcomes) < partitions:

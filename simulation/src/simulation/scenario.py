@@ -9,11 +9,9 @@ from uuid import UUID
 
 from simulation import alone, cluster, compacted, faults
 from simulation.admin import Admin, Observer
-from simulation.alone import Alone
-from simulation.cluster import Cluster
 from simulation.compacted import CompactedTopic
 from simulation.consumer import Consumer
-from simulation.groups import clusters as group_clusters
+from simulation.groups import kinds as group_kinds
 from simulation.groups.consumer_team import ConsumerTeam
 from simulation.groups.member_faults import MemberFaults
 from simulation.groups.share_team import ShareTeam
@@ -22,18 +20,19 @@ from simulation.producer import Pace, Producer
 from simulation.replicas import COMPACTED
 from simulation.script import Script
 from simulation.trace import replay_command
-from simulation.transactions import clusters as transaction_clusters
+from simulation.transactions import kinds as transaction_kinds
 from simulation.transactions.application import Application
 from simulation.transactions.worker_faults import WorkerFaults
+from simulation.under_test import cluster_of
 from simulation.world import Simulation
 
 CHECK_EVERY_MS = 200
 # The longest network delay: within a building, between two towns, between countries.
 DELAYS_MS = (2, 20, 60)
 # Faults by the kind of a run.
-KINDS = alone.KINDS | cluster.KINDS | transaction_clusters.KINDS | group_clusters.KINDS
+KINDS = alone.KINDS | cluster.KINDS | transaction_kinds.KINDS | group_kinds.KINDS
 # Kinds whose clients take the place of the usual producers and groups.
-SPECIAL = transaction_clusters.KINDS.keys() | group_clusters.KINDS.keys()
+SPECIAL = transaction_kinds.KINDS.keys() | group_kinds.KINDS.keys()
 PIPELINED = frozenset({"pipelined", "cluster-pipelined"})
 GROUPS = {"mail": ("article-topic", "comment-topic"), "search": ("article-topic",)}
 
@@ -62,15 +61,6 @@ class Outcome:
     beyond_budget: bool = False
 
 
-def _cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
-    if kind in transaction_clusters.KINDS:
-        return transaction_clusters.cluster_of(simulation, kind)
-    if kind in group_clusters.KINDS:
-        return group_clusters.cluster_of(simulation, kind)
-    settings = compacted.SETTINGS if kind in compacted.KINDS else None
-    return Cluster(simulation, kind, settings) if kind in cluster.KINDS else Alone(simulation, kind)
-
-
 class Scenario:
     """One simulation run: clients under faults from a seed, then a time without faults, then the final checks."""
 
@@ -84,13 +74,13 @@ class Scenario:
         self.seed = seed
         self.kind = kind
         self.simulation = Simulation(f"{kind} {seed}")
-        self.under_test = _cluster_of(self.simulation, kind)
+        self.under_test = cluster_of(self.simulation, kind)
         self.hosts = self.under_test.hosts
         self.oracle = self.under_test.oracle
         self._rng = self.simulation.rng("scenario")
         self.simulation.wires.delay_ms_max = self._rng.choice(self.delays_ms)
         if kind in SPECIAL:
-            self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, transaction_clusters.DELAY_MS_MAX)
+            self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, transaction_kinds.DELAY_MS_MAX)
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
         self.compacted: CompactedTopic | None = None
@@ -99,12 +89,12 @@ class Scenario:
         self.admin = Admin(self.simulation, self.oracle, "admin", self.under_test.brokers)
         self.observer = Observer(self.simulation, self.oracle, "observer", self.under_test.brokers, list(self.groups))
         self.admin_is_done = False
-        self.plan = self.under_test.plan(random_faults=self.random_faults and kind not in group_clusters.KINDS)
+        self.plan = self.under_test.plan(random_faults=self.random_faults and kind not in group_kinds.KINDS)
         self.under_test.start()
-        self.application = Application(self.admin, self.hosts) if kind in transaction_clusters.KINDS else None
+        self.application = Application(self.admin, self.hosts) if kind in transaction_kinds.KINDS else None
         self.team: ConsumerTeam | ShareTeam | None = None
-        if kind in group_clusters.KINDS:
-            self.team = (ShareTeam if kind.startswith(group_clusters.SHARE_GROUPS) else ConsumerTeam)(self.admin, self.hosts)
+        if kind in group_kinds.KINDS:
+            self.team = (ShareTeam if kind.startswith(group_kinds.SHARE_GROUPS) else ConsumerTeam)(self.admin, self.hosts)
             self.admin.spawn(self._set_up_team(self.team))
         else:
             self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
@@ -239,7 +229,7 @@ class Scenario:
 
     def _has_enough(self) -> bool:
         if self.application is not None:
-            return self.application.history.occurred["transaction committed"] >= transaction_clusters.COMMITS_MIN
+            return self.application.history.occurred["transaction committed"] >= transaction_kinds.COMMITS_MIN
         if self.team is not None:
             return self.admin_is_done and self.team.has_enough
         return self.acknowledged >= self.under_test.acknowledged_min

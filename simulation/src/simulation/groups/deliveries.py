@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
-from simulation.groups.clusters import DELIVERY_LIMIT, LOCK_MS
+from simulation.groups.kinds import DELIVERY_LIMIT, LOCK_MS
 from simulation.groups.process import REQUEST_TIMEOUT_MS
 from simulation.oracle import broken
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from simulation.faults import FaultPlan
-from simulation.groups.clusters import SESSION_MS
+from simulation.groups.kinds import SESSION_MS
 from simulation.groups.process import Process
 from simulation.groups.team import Team
 

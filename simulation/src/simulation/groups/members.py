@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest
 
 from simulation.consumer import Consumer, Rejoin, Timeouts
 from simulation.disk_view import Key
-from simulation.groups.clusters import HEARTBEAT_MS, SESSION_MS
+from simulation.groups.kinds import HEARTBEAT_MS, SESSION_MS
 from simulation.groups.ownership import Belief, Ownership
 from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, STATIC_LEAVE_EPOCH, Process
 from simulation.oracle import broken

@@ -11,8 +11,8 @@ from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 from tinykraft_wire.protocol.messages.share_fetch import ShareAcquireMode
 from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 
-from simulation.groups.clusters import LOCK_MS, SESSION_MS
 from simulation.groups.deliveries import Hold
+from simulation.groups.kinds import LOCK_MS, SESSION_MS
 from simulation.groups.process import JOIN_EPOCH, LEAVE_EPOCH, STANDING_MS, Process
 from simulation.groups.share_session import GROUP, JOBS, Office, ShareSession
 from simulation.oracle import broken

@@ -31,8 +31,8 @@ from tinykraft_wire.protocol.messages.share_fetch import (
 from tinykraft_wire.record.batch import check_crc, iter_batches
 from tinykraft_wire.record.records import Record, iter_records
 
-from simulation.groups.clusters import LOCK_MS
 from simulation.groups.deliveries import Deliveries, Fetch, Hold
+from simulation.groups.kinds import LOCK_MS
 from simulation.groups.process import Process
 from simulation.oracle import broken
 from simulation.script import RETRY_MS, CheckedClient, Script

@@ -2,8 +2,8 @@
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
-from simulation.groups.clusters import HEARTBEAT_MS, LOCK_MS
 from simulation.groups.deliveries import SERVED_WITHIN_MS
+from simulation.groups.kinds import HEARTBEAT_MS, LOCK_MS
 from simulation.groups.members import TIMEOUTS
 from simulation.groups.team import PLACES
 from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedShareGroup

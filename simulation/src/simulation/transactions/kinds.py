@@ -1,9 +1,6 @@
-"""The brokers of runs with transactions: their kinds and settings. These runs are short, and dense with faults."""
+"""The kinds of runs with transactions, and their broker settings. These runs are short, and dense with faults."""
 
 from simulation import alone, cluster
-from simulation.alone import Alone
-from simulation.cluster import Cluster
-from simulation.world import Simulation
 
 SETTINGS = {
     "transaction.state.log.num.partitions": str(cluster.OFFSETS_PARTITIONS),
@@ -36,31 +33,3 @@ FIVE_FAULTS_UNTIL_MS = 30_000
 DELAY_MS_MAX = 8
 # A run whose faults have left it with fewer committed transactions goes on.
 COMMITS_MIN = 12
-
-
-class TransactionsCluster(Cluster):
-    """Three or five brokers."""
-
-    kinds = CLUSTER_KINDS
-    faults_until_ms = FAULTS_UNTIL_MS
-    run_ms = 0
-
-    def __init__(self, simulation: Simulation, kind: str) -> None:
-        super().__init__(simulation, kind, SETTINGS | KIND_SETTINGS.get(kind, {}))
-        if kind.endswith(cluster.FIVE):
-            self.faults_until_ms = FIVE_FAULTS_UNTIL_MS
-
-
-class TransactionsAlone(Alone):
-    """One broker. It fsyncs every record: otherwise a power cut takes another part of a transaction from each log."""
-
-    kinds = ALONE_KINDS
-    faults_until_ms = FAULTS_UNTIL_MS
-
-    def __init__(self, simulation: Simulation, kind: str) -> None:
-        super().__init__(simulation, kind, SETTINGS | FLUSHED)
-        self.oracle.new_leaders_catch_up = True
-
-
-def cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
-    return TransactionsCluster(simulation, kind) if kind in CLUSTER_KINDS else TransactionsAlone(simulation, kind)

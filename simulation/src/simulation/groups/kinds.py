@@ -1,10 +1,6 @@
-"""The brokers of runs with consumer groups and share groups: their kinds and settings. The runs are short and dense."""
+"""The kinds of runs with consumer groups and share groups, and their broker settings. The runs are short and dense."""
 
 from simulation import alone, cluster
-from simulation.alone import Alone
-from simulation.cluster import Cluster
-from simulation.transactions.clusters import FLUSHED
-from simulation.world import Simulation
 
 SESSION_MS, HEARTBEAT_MS = 2000, 400
 LOCK_MS, DELIVERY_LIMIT = 1200, 4
@@ -36,29 +32,3 @@ CLUSTER_KINDS = {
 ALONE_KINDS = {f"{groups}-alone": alone.KINDS["everything"] for groups in (CONSUMER_GROUPS, SHARE_GROUPS)}
 KINDS = CLUSTER_KINDS | ALONE_KINDS
 FAULTS_UNTIL_MS = 8000
-
-
-class GroupsCluster(Cluster):
-    """Three brokers."""
-
-    kinds = CLUSTER_KINDS
-    faults_until_ms = FAULTS_UNTIL_MS
-    run_ms = 0
-
-    def __init__(self, simulation: Simulation, kind: str) -> None:
-        super().__init__(simulation, kind, SETTINGS | (FLUSHED if kind.endswith("-flushed") else {}))
-
-
-class GroupsAlone(Alone):
-    """One broker. It fsyncs every record: otherwise a power cut takes back what its coordinators have answered."""
-
-    kinds = ALONE_KINDS
-    faults_until_ms = FAULTS_UNTIL_MS
-
-    def __init__(self, simulation: Simulation, kind: str) -> None:
-        super().__init__(simulation, kind, SETTINGS | FLUSHED)
-        self.oracle.new_leaders_catch_up = True
-
-
-def cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
-    return GroupsCluster(simulation, kind) if kind in CLUSTER_KINDS else GroupsAlone(simulation, kind)

@@ -1,0 +1,59 @@
+"""Builds the cluster under test for a kind of run: one broker, or three or five, with the settings that the kind needs."""
+
+from simulation import cluster, compacted
+from simulation.alone import Alone
+from simulation.cluster import Cluster
+from simulation.groups import kinds as groups
+from simulation.transactions import kinds as transactions
+from simulation.transactions.kinds import FLUSHED
+from simulation.world import Simulation
+
+
+class TransactionsCluster(Cluster):
+    """Three or five brokers for a run with transactions."""
+
+    kinds, faults_until_ms, run_ms = transactions.CLUSTER_KINDS, transactions.FAULTS_UNTIL_MS, 0
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, transactions.SETTINGS | transactions.KIND_SETTINGS.get(kind, {}))
+        if kind.endswith(cluster.FIVE):
+            self.faults_until_ms = transactions.FIVE_FAULTS_UNTIL_MS
+
+
+class GroupsCluster(Cluster):
+    """Three brokers for a run with a consumer group or a share group."""
+
+    kinds, faults_until_ms, run_ms = groups.CLUSTER_KINDS, groups.FAULTS_UNTIL_MS, 0
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, groups.SETTINGS | (FLUSHED if kind.endswith("-flushed") else {}))
+
+
+class _FlushedAlone(Alone):
+    """One broker that fsyncs every record. Otherwise a power cut would undo what its coordinators have acknowledged."""
+
+    _settings: dict[str, str]
+
+    def __init__(self, simulation: Simulation, kind: str) -> None:
+        super().__init__(simulation, kind, self._settings | FLUSHED)
+        self.oracle.new_leaders_catch_up = True
+
+
+class TransactionsAlone(_FlushedAlone):
+    """One broker for a run with transactions."""
+
+    kinds, faults_until_ms, _settings = transactions.ALONE_KINDS, transactions.FAULTS_UNTIL_MS, transactions.SETTINGS
+
+
+class GroupsAlone(_FlushedAlone):
+    """One broker for a run with a consumer group or a share group."""
+
+    kinds, faults_until_ms, _settings = groups.ALONE_KINDS, groups.FAULTS_UNTIL_MS, groups.SETTINGS
+
+
+def cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
+    for special in (TransactionsCluster, TransactionsAlone, GroupsCluster, GroupsAlone):
+        if kind in special.kinds:
+            return special(simulation, kind)
+    settings = compacted.SETTINGS if kind in compacted.KINDS else None
+    return Cluster(simulation, kind, settings) if kind in cluster.KINDS else Alone(simulation, kind)
