@@ -144,7 +144,7 @@ def perform(command: Command, stage: object) -> list[str]:
 
 
 def run_scenario(path: Path, stage: object, *, rewrite: bool = False) -> None:
-    """Play a file; AssertionError with the difference when it leaves another trace. `rewrite`: make that the file."""
+    """Play a file; raises AssertionError with the difference if it leaves another trace. `rewrite`: make that the file."""
     text = path.read_text(encoding="utf-8")
     played = play(parse(text), stage)
     if rewrite:

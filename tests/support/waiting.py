@@ -8,7 +8,7 @@ POLL_SECONDS = 0.02
 
 
 def wait_until(condition: Callable[[], object], what: str, timeout_seconds: float = TIMEOUT_SECONDS) -> None:
-    """Return as soon as `condition()` is true; AssertionError names `what` was waited for."""
+    """Return as soon as `condition()` is true; raises AssertionError, which names `what`, after the timeout."""
     deadline = time.monotonic() + timeout_seconds
     while not condition():
         assert time.monotonic() < deadline, f"not within {timeout_seconds:g} s: {what}"

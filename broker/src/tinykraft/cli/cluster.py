@@ -157,7 +157,10 @@ class Cluster:
         return with_retries(find, retriable, CREATION_S)
 
     def leaders(self, name: str, *, create: bool = False) -> dict[int, int]:
-        """Partition -> leader, for every partition of a topic; waits while one has no leader. KafkaError as `topic`."""
+        """Partition -> leader, for every partition of a topic; waits while one has no leader.
+
+        Raises KafkaError as `topic` does.
+        """
 
         def find() -> dict[int, int]:
             found = {one.partition_index: one.leader_id for one in self.topic(name, create=create).partitions}

@@ -120,7 +120,7 @@ def _entity(options: argparse.Namespace) -> Entity:
 
 
 def parse_added(text: str) -> dict[str, str]:
-    """`k1=v1,k2=[v2,v3]`. UsageError, which does not repeat the text: it may have a password."""
+    """`k1=v1,k2=[v2,v3]`. Raises UsageError if it is malformed, and does not repeat the text: it may have a password."""
     found, position = {}, 0
     while text[position:].strip():
         pair = _ADDED.match(text, position)

@@ -1,4 +1,7 @@
-"""`--feature` and `--release-version`, as `tinykraft features` and `tinykraft format` read them. UsageError in Kafka's words."""
+"""`--feature` and `--release-version`, as `tinykraft features` and `tinykraft format` read them.
+
+Raises UsageError, in Kafka's words, if they are invalid.
+"""
 
 import re
 from collections.abc import Iterable

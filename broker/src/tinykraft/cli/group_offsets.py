@@ -81,7 +81,7 @@ def commit(
     member_id: str = "",
     group_instance_id: str | None = None,
 ) -> None:
-    """Commit; without a member only to a group that has none. KafkaError names the partition that was refused."""
+    """Commit; without a member only to a group that has none. Raises KafkaError that names the partition that was refused."""
     topics: dict[str, list[OffsetCommitRequestPartition]] = {}
     for (topic, index), offset in sorted(offsets.items()):
         part = OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata="")

@@ -85,7 +85,7 @@ def list_all_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterabl
 
 
 def describe_group(cluster: Cluster, group_id: str) -> Group:
-    """KafkaError GROUP_ID_NOT_FOUND when there is no group of consumers with this id."""
+    """Raises KafkaError(GROUP_ID_NOT_FOUND) if there is no group of consumers with this id."""
     # Each API knows one type, and the group may be converted between two requests.
     for describe in (_consumer_group, _classic_group, _consumer_group):
         try:

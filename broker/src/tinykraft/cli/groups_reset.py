@@ -78,7 +78,7 @@ def _from_current(cluster: Cluster, offsets: Plan, wanted: list[TopicPartition],
 
 
 def _partitions(cluster: Cluster, options: argparse.Namespace) -> list[TopicPartition]:
-    """The partitions of --topic. KafkaError names one that does not exist."""
+    """The partitions of --topic. Raises KafkaError that names one that does not exist."""
     wanted = []
     for text in options.topic:
         topic, indexes = partitions_of(text)
@@ -141,7 +141,7 @@ def duration_ms(text: str) -> int:
 
 
 def read_plan(file: str, groups: list[str]) -> dict[str, Plan]:
-    """A file of --export: `topic,partition,offset`, or with the group before it. UsageError names the line."""
+    """A file of --export: `topic,partition,offset`, or with the group before it. Raises UsageError for a malformed line."""
     plans: dict[str, Plan] = {}
     for number, written in enumerate(csv.reader(io.StringIO(read_text(file), newline=None)), 1):
         row = [cell.strip(BLANKS) for cell in written]

@@ -65,7 +65,7 @@ class LineReader:
         self._number = 0
 
     def parse(self, line: bytes) -> ParsedLine:
-        """One line, without its end. BadLine names its number."""
+        """One line, without its end. Raises BadLine, with its number, if it cannot be parsed."""
         self._number += 1
         headers, rest = None, line
         if self._parse_headers:

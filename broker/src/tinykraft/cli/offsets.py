@@ -24,7 +24,10 @@ TopicPartition = tuple[str, int]
 def list_offsets(
     cluster: Cluster, partitions: Iterable[TopicPartition], timestamp: int, isolation_level: int = READ_UNCOMMITTED
 ) -> dict[TopicPartition, int]:
-    """-1 where no record is that new. KafkaError names the topic or partition that is not there; waits for leaders."""
+    """-1 where no record is that new.
+
+    Raises KafkaError that names the topic or partition that is not there; waits for leaders.
+    """
     wanted = sorted(set(partitions))
 
     def ask() -> dict[TopicPartition, int]:
@@ -36,7 +39,10 @@ def list_offsets(
 
 
 def by_leader(partitions: Iterable[TopicPartition], leaders: Mapping[str, Mapping[int, int]]) -> dict[int, dict[str, list[int]]]:
-    """Leader -> topic -> partitions. KafkaError names a partition that its topic does not have, or that has no leader."""
+    """Leader -> topic -> partitions.
+
+    Raises KafkaError that names a partition that its topic does not have, or that has no leader.
+    """
     found: dict[int, dict[str, list[int]]] = {}
     for topic, index in partitions:
         leader = leaders[topic].get(index)

@@ -144,7 +144,7 @@ def _end(number: int, frame: FrameType | None) -> None:
 def client_settings(
     file: str | None, pairs: list[str], known: Collection[str] = (), option: str = "--command-property"
 ) -> dict[str, str]:
-    """The settings of a client; those of options win. UsageError names an option that is not supported.
+    """The settings of a client; those of options win. Raises UsageError that names an option that is not supported.
 
     One file serves many clients, so what this one does not use of it is only mentioned.
     """

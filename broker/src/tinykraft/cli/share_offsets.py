@@ -24,7 +24,7 @@ class ShareOffset(NamedTuple):
 
 
 def describe_share_group(cluster: Cluster, group_id: str) -> Group:
-    """KafkaError GROUP_ID_NOT_FOUND when there is no share group with this id."""
+    """Raises KafkaError(GROUP_ID_NOT_FOUND) if there is no share group with this id."""
 
     def ask() -> Group:
         request = ShareGroupDescribeRequest(group_ids=[group_id])
@@ -41,7 +41,7 @@ def describe_share_group(cluster: Cluster, group_id: str) -> Group:
 
 
 def share_offsets(cluster: Cluster, group_id: str) -> dict[TopicPartition, ShareOffset]:
-    """Every partition that the group has a state for. KafkaError names one that cannot be asked about."""
+    """Every partition that the group has a state for. Raises KafkaError that names one that cannot be asked about."""
     asked = describe.DescribeShareGroupOffsetsRequestGroup(group_id=group_id, topics=None)
 
     def ask() -> dict[TopicPartition, ShareOffset]:
@@ -59,7 +59,7 @@ def share_offsets(cluster: Cluster, group_id: str) -> dict[TopicPartition, Share
 
 
 def alter_offsets(cluster: Cluster, group_id: str, offsets: Mapping[TopicPartition, int]) -> None:
-    """KafkaError names the partition that was refused."""
+    """Raises KafkaError that names the partition that was refused."""
     topics: dict[str, alter.AlterShareGroupOffsetsRequestTopic] = {}
     for (name, index), offset in sorted(offsets.items()):
         partitions = topics.setdefault(name, alter.AlterShareGroupOffsetsRequestTopic(topic_name=name)).partitions

@@ -32,7 +32,7 @@ log = logging.getLogger("tinykraft.config")
 
 
 def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
-    """ConfigError names what is wrong, and the file when it cannot be read."""
+    """Raises ConfigError that names what is wrong, and the file when it cannot be read."""
     try:
         text = None if file is None else read_text(file)
     except UsageError as error:

@@ -104,7 +104,7 @@ class BrokerConfig:
     replica_fetch_backoff_ms: int
 
     def __init__(self, settings: Mapping[str, str]) -> None:
-        """`settings`: names to texts. ConfigError names the first invalid one."""
+        """`settings`: names to texts. Raises ConfigError that names the first invalid one."""
         self._done_without = {name: text for name, text in settings.items() if can_do_without(name, text)}
         # Without roles it is the file of a broker under ZooKeeper, which must not become a cluster of its own.
         self._ignored = sorted(filter(is_ignored_by_kafka, settings)) if "process.roles" in settings else []

@@ -567,7 +567,7 @@ TOPIC_SETTINGS |= {setting.name: setting for setting in TOPIC_ONLY}
 
 
 def find(name: str) -> Setting:
-    """The broker setting of that name; ConfigError names the nearest one."""
+    """The broker setting of that name; raises ConfigError with the nearest name if there is none."""
     setting = BY_NAME.get(name)
     if name in LATER or name in THROTTLES:
         raise ConfigError(f"{name} is a setting of Apache Kafka that is not supported yet; leave it out to do without")
@@ -577,7 +577,7 @@ def find(name: str) -> Setting:
 
 
 def find_topic(name: str) -> Setting:
-    """The setting behind a topic-level name; ConfigError names the nearest one."""
+    """The setting behind a topic-level name; raises ConfigError with the nearest name if there is none."""
     setting = TOPIC_SETTINGS.get(name)
     if setting is None:
         raise ConfigError(f"Unknown topic config name: {name}{nearest(name, [key for key in TOPIC_SETTINGS if key])}")
@@ -585,7 +585,7 @@ def find_topic(name: str) -> Setting:
 
 
 def parse_topic(name: str, text: str) -> Any:
-    """The typed value of a topic setting; ConfigError names the topic-level key."""
+    """The typed value of a topic setting; raises ConfigError, under the topic-level key, if it is invalid."""
     setting = find_topic(name)
     try:
         return setting.parse_change(text)

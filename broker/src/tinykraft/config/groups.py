@@ -49,14 +49,16 @@ GROUP_SETTINGS = {
 
 
 def find_group(name: str) -> Setting:
-    """The setting of groups with that name, without the broker's upper bound; ConfigError names the nearest one."""
+    """The setting of groups with that name, without the broker's upper bound; raises ConfigError with the nearest name if there
+    is none.
+    """
     if name not in GROUP_SETTINGS:
         raise ConfigError(f"Unknown group config name: {name}{nearest(name, list(GROUP_SETTINGS))}")
     return replace(GROUP_SETTINGS[name], name=name, high=None)
 
 
 def parse_group(name: str, text: str) -> Any:
-    """The typed value of a group's setting; ConfigError says what is allowed."""
+    """The typed value of a group's setting; raises ConfigError, which says what is allowed, if it is invalid."""
     value = find_group(name).parse(text)
     if name == OFFSET_RESET and value not in ("earliest", "latest") and _duration_ms(value) is None:
         raise ConfigError(f"{name}={value} is not allowed: it takes earliest, latest or by_duration:PnDTnHnMn.nS")

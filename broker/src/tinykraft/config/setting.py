@@ -60,7 +60,7 @@ class Setting:
     when_negative: int | None = None
 
     def parse(self, text: str) -> Any:
-        """The typed value; ConfigError says what is allowed."""
+        """The typed value; raises ConfigError, which says what is allowed, if it is invalid."""
         text = text.strip().lower() if self.any_case else text.strip()
         if self.type == "password":
             return self._password(text)

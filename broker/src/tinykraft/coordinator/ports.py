@@ -54,7 +54,10 @@ class CoordinatorLog(Protocol):
     def leader_epoch(self, partition: int) -> int: ...
 
     def append(self, partition: int, epoch: int, batch: bytes, guard: VerificationGuard | None = None) -> int:
-        """Append as the leader of `epoch`; the offset of the first record. KafkaError, with nothing written."""
+        """Append as the leader of `epoch`; the offset of the first record.
+
+        Raises KafkaError, with nothing written, if that fails.
+        """
 
     def uncommitted(self, partition: int) -> range:
         """The offsets from the high watermark to the end of the log."""

@@ -60,7 +60,10 @@ class CoordinatorRuntime(Generic[M]):
     # Finding.
 
     def leader_of(self, key: str) -> int:
-        """The node that coordinates a key; KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none. Creates the topic."""
+        """The node that coordinates a key; raises KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none.
+
+        Creates the topic.
+        """
         count = self.topic.partition_count()
         if count == 0:
             self.topic.ensure_topic()
@@ -71,7 +74,7 @@ class CoordinatorRuntime(Generic[M]):
         return leader
 
     def find(self, key: str) -> M:
-        """The machine that keeps a key. KafkaError: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS."""
+        """The machine that keeps a key. Raises KafkaError if this node is not its coordinator, or is still loading."""
         count = self.topic.partition_count()
         return self.machine_at(partition_of(key, count) if count else -1)
 

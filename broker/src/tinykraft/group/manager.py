@@ -236,7 +236,7 @@ class GroupManager:
         self.runtime.topic.ensure_topic()
 
     def leader_of(self, group_id: str) -> int:
-        """The node that coordinates a group; KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none."""
+        """The node that coordinates a group; raises KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none."""
         return self.runtime.leader_of(group_id)
 
     def _find(self, group_id: str, *, empty_allowed: bool = False) -> Coordinator:

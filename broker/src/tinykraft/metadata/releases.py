@@ -41,7 +41,10 @@ DEPENDENCIES = {(ELR_FEATURE, 1): ELR_RECORDS_SINCE}
 
 
 def level_of_release(text: str) -> int:
-    """The metadata version of `4.1-IV0`, or the last one of `4.1` or `4.1.2`. ValueError lists the names."""
+    """The metadata version of `4.1-IV0`, or the last one of `4.1` or `4.1.2`.
+
+    Raises ValueError, which lists the names, for any other.
+    """
     wanted = ".".join(text.split(".")[:2])
     found = [level for level, name in RELEASES.items() if wanted in (name, name.partition("-")[0])]
     if not found:

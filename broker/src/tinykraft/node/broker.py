@@ -128,7 +128,7 @@ class Broker:
     # Starting.
 
     def start(self, on_ready: Callable[[], None]) -> None:
-        """Begin to start; `on_ready` is called when clients are served. OSError, DirectoryError say what hinders it."""
+        """Begin to start; `on_ready` is called when clients are served. Raises OSError or DirectoryError if it cannot start."""
         self._on_ready = on_ready
         config = self.config
         self.logs.claim()

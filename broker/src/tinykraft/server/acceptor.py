@@ -70,7 +70,7 @@ class Acceptor:
             listener.reconfigure(config)
 
     def listen(self) -> None:
-        """Bind every listener. OSError names the address that is taken."""
+        """Bind every listener. Raises OSError that names the address that is taken."""
         for endpoint in self.config.listeners:
             self.listeners[endpoint.name] = self.network.listen(
                 endpoint.host, endpoint.port, partial(self._protocol, endpoint.name)

@@ -43,11 +43,14 @@ class ShareCoordinator:
         self._repeat(config.value("share.coordinator.state.topic.prune.interval.ms"), ShareStateShard.trim)
 
     def leader_of(self, key: SharePartitionKey) -> int:
-        """The node that coordinates a key; KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none. Creates the topic."""
+        """The node that coordinates a key; raises KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none.
+
+        Creates the topic.
+        """
         return self.runtime.leader_of(str(key))
 
     def leader_of_text(self, text: str) -> int:
-        """As `leader_of`, for the key of a FindCoordinator request. KafkaError(INVALID_REQUEST) when it is none."""
+        """As `leader_of`, for the key of a FindCoordinator request. Raises KafkaError(INVALID_REQUEST) if it is none."""
         try:
             group_id, topic_id, partition = text.rsplit(":", 2)
             key = SharePartitionKey(group_id, uuid_from_base64(topic_id), int(partition))
@@ -58,7 +61,10 @@ class ShareCoordinator:
         return self.leader_of(key)
 
     def run(self, api_key: int, key: SharePartitionKey, given: ShareState, done: OnState) -> None:
-        """Do what an API of the share coordinator asks for one key. KafkaError, or `done` is called once, perhaps at once."""
+        """Do what an API of the share coordinator asks for one key.
+
+        Either it raises KafkaError, or `done` is called once, perhaps at once.
+        """
         shard = self.runtime.find(str(key))
         if key.partition < 0:
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"partition {key.partition} is negative")

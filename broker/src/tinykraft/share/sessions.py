@@ -92,7 +92,7 @@ class ShareSessions:
     def update(
         self, session: ShareSession, named: Mapping[SharePartitionKey, object], forgotten: Iterable[SharePartitionKey]
     ) -> None:
-        """KafkaError, with nothing changed, when that would be too many partitions."""
+        """Raises KafkaError, with nothing changed, if that would be too many partitions."""
         partitions, before = session.partitions, len(session.partitions)
         added = [key for key in named if key not in partitions]
         if before + len(added) > PARTITIONS_MAX:

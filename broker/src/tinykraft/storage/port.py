@@ -148,7 +148,7 @@ class Storage(Protocol):
         """Make the names in it durable, blocking. Raises FsyncError if the disk reports an error."""
 
     def fsync_all(self, paths: Sequence[str]) -> None:
-        """Make many files and directories durable, blocking, several at a time. FsyncError names one that failed."""
+        """Make many files and directories durable, blocking, several at a time. Raises FsyncError that names one that failed."""
 
     def space(self, path: str) -> tuple[int, int]:
         """Total and available bytes of the volume that holds `path`."""

@@ -39,11 +39,14 @@ class TransactionCoordinator:
         self._changes = 0
 
     def leader_of(self, transactional_id: str) -> int:
-        """The node that coordinates an id; KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none. Creates the topic."""
+        """The node that coordinates an id; raises KafkaError(COORDINATOR_NOT_AVAILABLE) while there is none.
+
+        Creates the topic.
+        """
         return self.runtime.leader_of(transactional_id)
 
     def find(self, transactional_id: str) -> "TransactionShard":
-        """KafkaError: INVALID_REQUEST for the empty id, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS."""
+        """Raises KafkaError if the id is empty, or if this node is not its coordinator or is still loading."""
         if not transactional_id:
             raise KafkaError(ErrorCode.INVALID_REQUEST)
         return self.runtime.find(transactional_id)

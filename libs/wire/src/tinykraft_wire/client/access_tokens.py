@@ -87,7 +87,7 @@ class AccessTokens:
     def refresh(self) -> None:
         """Get a token if one is due.
 
-        Raises LoginFailed if it is refused; ConnectionFailed without a response or a valid token.
+        Raises LoginFailed if it is refused, and ConnectionFailed without a response or a valid token.
         """
         if not self.is_due:
             return

@@ -45,7 +45,7 @@ def subject_of(certificate: bytes) -> str:
 
 
 def alternative_names_of(certificate: bytes) -> frozenset[bytes]:
-    """Host names and addresses, encoded: only for comparing. ValueError as above."""
+    """Host names and addresses, encoded: only for comparing. Raises ValueError if the certificate is malformed."""
     for field in _fields(certificate):
         for extension in _items(_items(field.content)[0].content) if field.tag == _EXTENSIONS else ():
             identifier, *_, value = _items(extension.content)
