@@ -23,5 +23,5 @@ def test_another_name_is_the_usual_error():
 def test_describing_a_projection_needs_no_settings_and_no_kafka_client():
     program = """import sys, servicekit.inbox, servicekit.outbox
 from servicekit.consuming import Change, DocumentProjection
-print(sorted({"celery", "confluent_kafka", "django.db.models"} & sys.modules.keys()))"""
+print(sorted({"celery", "confluent_kafka", "servicekit.outbox.models"} & sys.modules.keys()))"""
     assert subprocess.check_output([sys.executable, "-c", program], env={}, text=True) == "[]\n"

@@ -111,7 +111,7 @@ class Logged:
         return version
 
     def note_deletion(self, deletion: NewEvent) -> bool:
-        """The database has no such row. Returns whether that is news to the log."""
+        """The database has no such row. Returns whether the log does not know that yet."""
         fact = self._fact_of(deletion)
         self.is_gone = fact.part in self.parts and self.parts[fact.part].digest != fact.digest
         return self.is_gone
