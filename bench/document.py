@@ -1,4 +1,8 @@
-"""docs/benchmarks.md: an introduction, and a section for each kind of run. A run replaces its own section only."""
+"""Writes the results into the docs. A run replaces only its own section.
+
+docs/benchmark-details.md has every row with its spread. docs/benchmarks.md has the same sections with short tables, which
+are derived from the full ones; its text is written by hand.
+"""
 
 import os
 import platform
@@ -7,7 +11,10 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-PATH = Path(__file__).resolve().parents[1] / "docs" / "benchmarks.md"
+from table import LONGEST_WAIT
+
+PATH = Path(__file__).resolve().parents[1] / "docs" / "benchmark-details.md"
+SUMMARY_PATH = PATH.with_name("benchmarks.md")
 SEPARATELY = "Measured separately: "
 
 
@@ -43,8 +50,27 @@ def update_rows(title: str, rows: Sequence[Sequence[str]], runs: Mapping[str, st
 
 
 def write_section(title: str, *paragraphs: str) -> None:
-    """Replace the section with this title, or add it at the end."""
+    """Replace the section with this title, or add it at the end. Then replace its table in the summary."""
     introduction, *sections = PATH.read_text("utf-8").split("\n## ")
     by_title = {section.partition("\n")[0]: section.strip("\n") for section in sections}
     by_title[title] = "\n\n".join([title, *paragraphs])
     PATH.write_text("\n\n## ".join([introduction.strip("\n"), *by_title.values()]) + "\n", "utf-8")
+    before, heading, after = SUMMARY_PATH.read_text("utf-8").partition(f"\n## {title}\n")
+    short = summary(next(paragraph for paragraph in paragraphs if paragraph.startswith("|")))
+    SUMMARY_PATH.write_text(before + heading + re.sub(r"(?m)(^\|.*\n)+", lambda _: short + "\n", after, count=1), "utf-8")
+
+
+def summary(full: str) -> str:
+    """Shorten a table to the rows that have a goal or have failed, without their spread. Of the longest waits, keep the worst."""
+    header, _, *rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in full.splitlines()]
+    waits = [row for row in rows if row[0].startswith(LONGEST_WAIT) and row[-1]]
+    worst = max(waits, key=lambda row: float(row[1].split()[0].replace(",", "")), default=None)
+    columns = [number for number, name in enumerate(header[:-2]) if name != "spread"]
+    short = []
+    for row in rows:
+        if row[-1] and (row not in waits or row is worst):
+            name, *values = (row[number] for number in columns)
+            goal = row[-2].removeprefix("must ").removeprefix("be ").replace("<= ", "≤").replace(">= ", "≥").replace(" x", "×")
+            verdict = "" if row[-1] == "holds" else f" **{row[-1].lower()}**"
+            short.append([name, *(re.sub(r" \(.*?\)", "", value) for value in values), goal + verdict])
+    return table([*(header[number] for number in columns), "goal"], short, numbers=len(columns) - 1)

@@ -29,7 +29,7 @@ from redis import Redis
 from rich.console import Console
 from rich.table import Table
 from running_board import EmbeddedBoard, embedded_board
-from table import Figures
+from table import Figures, rounded
 
 TITLE = "Pages"
 HEADER = ("metric", "measured", "spread", "bound", "verdict")
@@ -197,14 +197,14 @@ def rows(rounds: list[Figures], bounds: dict[str, float]) -> list[tuple[str, ...
     for name in names:
         values = [figures[name] for figures in rounds if name in figures]
         value, bound = statistics.median(values), bounds.get(name)
-        spread = f"{min(values):.2f} to {max(values):.2f}" if len(values) > 1 else "-"
+        spread = f"{rounded(min(values))} to {rounded(max(values))}" if len(values) > 1 else "-"
         verdict = ("", "") if bound is None else (f"must be <= {bound:g}", "holds" if value <= bound else "MISSED")
-        made.append((name, f"{value:.2f}", spread, *verdict))
+        made.append((name, rounded(value), spread, *verdict))
     return made
 
 
 def report(title: str, explanation: str, made: list[tuple[str, ...]], *, write: bool) -> None:
-    """Print the rows, and write them as a section of docs/benchmarks.md."""
+    """Print the rows, and write them as a section of the benchmark pages in docs/."""
     console, table = Console(highlight=False), Table(*HEADER, box=None)
     for row in made:
         table.add_row(*row)
@@ -232,7 +232,7 @@ def main(argv: list[str]) -> int:
     parser.add_argument(
         "--posts", type=int, nargs=2, default=upkeep.SIZES, metavar="N", help="the two sizes for upkeep (default %(default)s)"
     )
-    parser.add_argument("--no-write", action="store_true", help="do not write docs/benchmarks.md")
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
     options = parser.parse_args(argv)
     if not 0 < options.posts[0] < options.posts[1]:
         parser.error("argument --posts: a smaller and a larger number above 0 are needed")

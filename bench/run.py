@@ -49,8 +49,8 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, default=8.0, help="of single records per round and side (default 8)")
     parser.add_argument("--warm-up", type=int, default=2000, help="megabytes produced on each side first (default 2000)")
     parser.add_argument("--ours-only", action="store_true", help="without Apache Kafka: no ratios, nothing is written")
-    parser.add_argument("--update", action="store_true", help="with --only: replace these rows in docs/benchmarks.md")
-    parser.add_argument("--no-write", action="store_true", help="do not write docs/benchmarks.md")
+    parser.add_argument("--update", action="store_true", help="with --only: replace these rows in the docs")
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
     options = parser.parse_args()
     lacking = [name for name in options.only if options.brokers not in MEASUREMENTS[name].brokers]
     if lacking:

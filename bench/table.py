@@ -157,12 +157,19 @@ def ratios(mine: Sequence[float], other: Sequence[float]) -> list[float]:
     return ratios([statistics.median(mine)], [statistics.median(other)])
 
 
+def rounded(value: float) -> str:
+    """Format a result with three significant digits and at most two decimals. A whole number gets no decimals."""
+    short = float(f"{value:.3g}")
+    decimals = 0 if abs(short) >= 100 or float(value).is_integer() else 1 if abs(short) >= 10 else 2
+    return f"{short if abs(short) >= 100 else value:,.{decimals}f}"
+
+
 def spread(values: Sequence[float], *, worst: bool = False) -> str:
     """The median, with the quartiles in brackets when there are several values; `worst` adds the greatest."""
     if len(values) == 1:
-        return f"{values[0]:.2f}"
+        return rounded(values[0])
     low, middle, high = statistics.quantiles(values, n=4, method="inclusive")
-    return f"{middle:.2f} ({low:.2f} to {high:.2f})" + (f", worst {max(values):.2f}" if worst else "")
+    return f"{rounded(middle)} ({rounded(low)} to {rounded(high)})" + (f", worst {rounded(max(values))}" if worst else "")
 
 
 def verdict(name: str, value: float, ratio: float | None, brokers: int) -> tuple[str, str]:

@@ -1,7 +1,7 @@
 """Medians, quartiles and ratios, and what a table says about a measurement that failed."""
 
 import pytest
-from table import FAILED, HEADER, MISSED, OURS, REASON_LENGTH, THEIRS, Outcome, ratios, reason, rows, spread, verdict
+from table import FAILED, HEADER, MISSED, OURS, REASON_LENGTH, THEIRS, Outcome, ratios, reason, rounded, rows, spread, verdict
 
 KILLED = "leader killed, s without acknowledgement"
 
@@ -11,10 +11,15 @@ def outcome(name: str, *values: float, failures: tuple[str, ...] = ()) -> Outcom
 
 
 def test_a_spread_is_the_median_with_the_quartiles() -> None:
-    assert spread([5, 1, 4, 2, 3]) == "3.00 (2.00 to 4.00)"
+    assert spread([5, 1, 4, 2, 3]) == "3 (2 to 4)"
     assert spread([1, 2]) == "1.50 (1.25 to 1.75)"
-    assert spread([7]) == "7.00"
-    assert spread([1, 1, 9], worst=True) == "1.00 (1.00 to 5.00), worst 9.00"
+    assert spread([7]) == "7"
+    assert spread([1, 1, 9], worst=True) == "1 (1 to 5), worst 9"
+
+
+def test_a_result_has_three_significant_digits() -> None:
+    values = (205604.69, 311.34, 99.96, 37.86, 22.0, 1.257, 0.994, 0.004, -12.26, float("inf"))
+    assert " ".join(map(rounded, values)) == "206,000 311 100 37.9 22 1.26 0.99 0.00 -12.3 inf"
 
 
 def test_rounds_are_compared_one_by_one() -> None:
@@ -37,9 +42,9 @@ def test_a_row_has_both_sides_and_their_ratio() -> None:
     assert len(row) == len(HEADER)
     assert row == (
         name,
-        "305.00 (302.50 to 307.50)",
-        "152.50 (151.25 to 153.75)",
-        "2.00 (2.00 to 2.00)",
+        "305 (302 to 308)",
+        "152 (151 to 154)",
+        "2 (2 to 2)",
         "must >= 1.5 x",
         "holds",
     )
@@ -61,9 +66,9 @@ def test_the_worst_kill_counts() -> None:
 @pytest.mark.parametrize(
     ("ours", "theirs", "cells", "times"),
     [
-        (outcome("x", failures=("no",)), outcome("x", 2), ("failed", "2.00"), ("1 of 1 failed", "-")),
-        (outcome("x", 1), outcome("x", failures=("no", "no")), ("1.00", "failed"), ("-", "2 of 2 failed")),
-        (outcome("x", 1, failures=("no",)), outcome("x", 2), ("1.00", "2.00"), ("1 of 2 failed", "-")),
+        (outcome("x", failures=("no",)), outcome("x", 2), ("failed", "2"), ("1 of 1 failed", "-")),
+        (outcome("x", 1), outcome("x", failures=("no", "no")), ("1", "failed"), ("-", "2 of 2 failed")),
+        (outcome("x", 1, failures=("no",)), outcome("x", 2), ("1", "2"), ("1 of 2 failed", "-")),
     ],
 )
 def test_a_failure_on_one_side_leaves_the_other(
@@ -85,8 +90,8 @@ def test_what_failed_on_both_sides_has_a_row_too() -> None:
 def test_our_side_alone_has_no_ratio_and_only_its_own_bounds() -> None:
     results = {"all": {OURS: Outcome([{"memory idle, MB": 70, "produce 1 kB, MB/s": 100}])}}
     assert rows(results, 1) == [
-        ("memory idle, MB", "70.00", "-", "-", "must be <= 60", MISSED),
-        ("produce 1 kB, MB/s", "100.00", "-", "-", "", ""),
+        ("memory idle, MB", "70", "-", "-", "must be <= 60", MISSED),
+        ("produce 1 kB, MB/s", "100", "-", "-", "", ""),
     ]
 
 
