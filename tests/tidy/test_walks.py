@@ -12,13 +12,14 @@ ROOT = Path(__file__).resolve().parents[2]
 REFERENCE = re.compile(r"`([\w./-]+\.py):([\w.]+)`")
 MEMBERS = ("libs/celery", "libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "cli", "playground")
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
-PAGES = ("ARCHITECTURE.md", "docs/broker.md", "docs/board.md")
+SERVICES = ("services/article/src", "services/read-view/src")
+PAGES = ("ARCHITECTURE.md", "docs/broker.md", "docs/board.md", "docs/tours/event.md")
 WALKS = {page: REFERENCE.findall((ROOT / page).read_text(encoding="utf-8")) for page in PAGES}
 REFERENCES = sorted({*chain(*WALKS.values()), *(tuple(drill.code.split(":")) for drill in DRILLS.values())})
 
 
 def find(path: str) -> Path | None:
-    candidates = [ROOT / root / path for root in SOURCE_ROOTS]
+    candidates = [ROOT / root / path for root in (*SOURCE_ROOTS, *SERVICES)]
     return next((candidate for candidate in candidates if candidate.is_file()), None)
 
 
