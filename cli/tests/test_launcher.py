@@ -218,6 +218,21 @@ def test_a_change_of_what_is_needed_installs_again(checkout: Checkout, changed: 
 
 
 @pytest.mark.full
+def test_only_the_site_installs_what_it_needs(checkout: Checkout) -> None:
+    (checkout.root / "docs").mkdir()
+    (checkout.root / "docs" / "requirements.txt").write_text("mkdocs")
+    checkout.run("up")
+    checkout.run("test")
+    assert "docs/requirements.txt" not in checkout.calls_path.read_text()
+    assert checkout.run("docs", "--build")[1] == f"runs -m board_cli docs --build data {checkout.root}/data\n"
+    assert checkout.calls_path.read_text().endswith(f"-r {checkout.root}/docs/requirements.txt\n")
+    checkout.calls()
+    for command in ("docs", "up", "test"):
+        assert checkout.run(command)[0] == 0
+    assert checkout.calls() == []
+
+
+@pytest.mark.full
 def test_tests_need_more_and_their_list_counts(checkout: Checkout) -> None:
     checkout.run("status")
     checkout.calls()

@@ -128,6 +128,7 @@ def build_parser() -> argparse.ArgumentParser:
         ("bench", "Compare the broker with Apache Kafka, or measure `pages` or `console`; --help shows the options."),
         ("check", "Lint, types, layers."),
         ("pictures", "Take a picture of every page of the running board."),
+        ("docs", "Serve the manual as a site on this machine; --build writes it to dist/docs."),
         ("page", "Build the page that has three brokers in it: no server, no installation; --open shows it."),
     ):
         commands.add_parser(name, help=help_text + needs, description=help_text, add_help=name == "check")
@@ -194,6 +195,7 @@ SCRIPTS = {
     "bench": "bench/run.py",
     "simulate": "simulation/simulate.py",
     "pictures": "tools/pictures.py",
+    "docs": "tools/docs.py",
     "page": "playground/build.py",
 }
 

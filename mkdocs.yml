@@ -1,0 +1,132 @@
+# The documentation site: `./board docs`. Paths of pages are relative to the repository, not to docs/ (tools/docs_hooks.py).
+site_name: board
+site_description: A message board of Django services on Kafka-compatible brokers written in Python
+site_dir: dist/docs
+use_directory_urls: false # so that the built pages also open from the disk; only search needs a web server
+hooks: [tools/docs_hooks.py]
+watch: [README.md, ARCHITECTURE.md, CONTRIBUTING.md]
+
+theme:
+  name: material
+  font: false # the fonts would come from another host
+  features: [navigation.tabs, navigation.footer, content.code.copy, search.highlight]
+  palette:
+    - { media: "(prefers-color-scheme: light)", scheme: default }
+    - { media: "(prefers-color-scheme: dark)", scheme: slate }
+extra_css: [wide.css] # written by the hooks
+
+validation:
+  links: { not_found: warn, anchors: warn, absolute_links: warn, unrecognized_links: warn }
+
+markdown_extensions:
+  - md_in_html
+  - sane_lists
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
+      slugify: !!python/object/apply:pymdownx.slugs.slugify { kwds: { case: lower } } # the anchors that a Git host makes
+
+plugins:
+  - search
+  - mkdocstrings:
+      handlers:
+        python:
+          paths: [broker/src, libs/celery/src, libs/cluster/src, libs/events/src, libs/servicekit/src, libs/wire/src]
+          options:
+            allow_inspection: false # the source is read, never imported
+            docstring_style: null
+            filters: ["!^_", "!^log$"]
+            members_order: source
+            merge_init_into_class: true
+            show_if_no_docstring: true
+            show_root_heading: true
+            show_signature_annotations: true
+            show_source: false
+            show_symbol_type_heading: true
+
+not_in_nav: |
+  /docs/adr/0*.md
+
+nav:
+  - Home:
+      - Overview: README.md
+      - All pages: docs/README.md
+      - 한국어: README.ko.md
+  - Tutorials:
+      - docs/getting-started.md
+      - Lessons on Kafka: docs/learn/README.md
+      - Examples: docs/examples.md
+      - Tour of the broker: docs/tours/broker.md
+      - Tour of an event: docs/tours/event.md
+      - 한국어:
+          - docs/getting-started.ko.md
+          - docs/learn/README.ko.md
+          - docs/examples.ko.md
+  - How-to guides:
+      - Operate:
+          - Run a board: docs/operating.md
+          - Upgrade: docs/upgrading.md
+          - Upgrade a program from 0.1.0: docs/upgrading-from-0.1.md
+          - Secure a cluster: docs/security.md
+          - Migrate to Apache Kafka: docs/migration.md
+      - Use the libraries:
+          - Test against Kafka: docs/testing.md
+          - Publish events: docs/outbox.md
+          - Handle events: docs/inbox.md
+          - Run Celery on Kafka: libs/celery/README.md
+      - Change the board:
+          - Add a field: docs/add-a-field.md
+          - Add a consumer: docs/add-a-consumer.md
+          - Contribute: CONTRIBUTING.md
+  - Reference:
+      - Commands: docs/commands.md
+      - What works: docs/what-works.md
+      - The broker:
+          - Commands and settings: broker/README.md
+          - Groups: docs/groups.md
+          - Transactions: docs/transactions.md
+          - Metrics: docs/metrics.md
+      - The services:
+          - web: services/web/README.md
+          - article: services/article/README.md
+          - comment: services/comment/README.md
+          - read-view: services/read-view/README.md
+          - popular: services/popular/README.md
+          - search: services/search/README.md
+          - notification: services/notification/README.md
+          - Pictures: docs/pictures.md
+      - Python APIs:
+          - Overview: docs/api/README.md
+          - servicekit.outbox: docs/api/outbox.md
+          - servicekit.inbox: docs/api/inbox.md
+          - servicekit.consuming: docs/api/consuming.md
+          - servicekit.envelope: docs/api/envelope.md
+          - board_events: docs/api/events.md
+          - tinykraft.testing: docs/api/testing.md
+          - tinykraft_wire: docs/api/wire.md
+          - tinykraft_cluster: docs/api/cluster.md
+          - tinykraft_celery: docs/api/celery.md
+      - Packages:
+          - servicekit: libs/servicekit/README.md
+          - events: libs/events/README.md
+          - wire: libs/wire/README.md
+          - cluster: libs/cluster/README.md
+          - lessons: libs/lessons/README.md
+          - cli: cli/README.md
+          - simulation: simulation/README.md
+          - playground: playground/README.md
+          - bench: bench/README.md
+      - Benchmarks:
+          - Summary: docs/benchmarks.md
+          - In detail: docs/benchmark-details.md
+      - Glossary: GLOSSARY.md
+      - Changelog: CHANGELOG.md
+  - Explanations:
+      - docs/overview.md
+      - Architecture: ARCHITECTURE.md
+      - Inside the broker: docs/broker.md
+      - Inside the board: docs/board.md
+      - Reliability: docs/reliability.md
+      - Decisions: docs/adr/README.md
