@@ -11,6 +11,7 @@ import pytest
 import requests
 from photos import photo
 from running_board import EmbeddedBoard
+from tinykraft import __version__
 from wheels import ROOT, TIMEOUT_S, build, copy_sources, install, must, pip, run
 
 pytestmark = pytest.mark.timeout(3 * TIMEOUT_S)
@@ -70,7 +71,8 @@ def use(board: InstalledBoard) -> None:
 
 def test_the_wheel_of_the_root_is_a_whole_board(python: Path, tmp_path: Path) -> None:
     use(InstalledBoard(tmp_path, python.with_name("board")))
-    assert must(tmp_path, python.with_name("tinykraft"), "--version") == "0.1.0\n"
+    for program in ("board", "tinykraft", "tinykraft-celery"):
+        assert must(tmp_path, python.with_name(program), "--version") == f"{__version__}\n"
     assert "test needs a checkout" in run(tmp_path, python.with_name("board"), "test").stderr
 
 

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from tinykraft import __version__
 from wheels import TIMEOUT_S, build, install, must, pip, run
 
 PROJECT = {
@@ -46,7 +47,7 @@ def project(tmp_path: Path) -> Path:
 
 def test_a_project_with_a_package_broker_runs_a_cluster(python: Path, project: Path) -> None:
     assert "2 passed" in must(project, python, "-m", "pytest")
-    assert must(project, python.with_name("tinykraft"), "--version").strip() == "0.1.0"
+    assert must(project, python.with_name("tinykraft"), "--version").strip() == __version__
 
 
 def test_a_broken_installation_keeps_no_session_from_starting(python: Path, project: Path) -> None:

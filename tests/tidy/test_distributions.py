@@ -2,6 +2,8 @@
 
 import runpy
 import shutil
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 from typing import Any
@@ -58,6 +60,20 @@ def test_the_root_has_the_packages_requirements_and_programs_of_the_members() ->
     for table in ("scripts", "entry-points"):
         theirs = {name: value for member in members for name, value in manifest(member)["project"].get(table, {}).items()}
         assert manifest(ROOT)["project"][table] == theirs
+
+
+def test_distributions_and_docs_have_one_version() -> None:
+    (version,) = {manifest(project)["project"]["version"] for project in (ROOT, *MEMBERS)}
+    assert f"\n## {version}\n" in (ROOT / "CHANGELOG.md").read_text("utf-8")
+    assert f"\n| {version} | " in (ROOT / "docs/upgrading.md").read_text("utf-8")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("program", manifest(ROOT)["project"]["scripts"])
+def test_each_program_prints_that_version(program: str) -> None:
+    command = [Path(sys.executable).with_name(program), "--version"]
+    printed = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
+    assert printed == manifest(ROOT)["project"]["version"] + "\n"
 
 
 def test_servicekit_carries_the_transport_and_needs_celery_only_with_its_extra() -> None:

@@ -14,6 +14,7 @@ from pathlib import Path
 from board_lessons.drills import DRILLS
 from board_lessons.text import LANGUAGES
 
+from board_cli import __version__
 from board_cli.deployment.containers import require_offered
 from board_cli.deployment.layout import (
     BROKER_PORT_OFFSET,
@@ -78,6 +79,7 @@ def build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog=PROGRAM, description="Runs a message board of Django services on its own Kafka brokers."
     )
+    parser.add_argument("--version", action="version", version=__version__)
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
     def add(name: str, help_text: str, *, data: bool = True) -> argparse.ArgumentParser:

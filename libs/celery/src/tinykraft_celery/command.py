@@ -5,6 +5,8 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from tinykraft_wire import __version__
+
 from tinykraft_celery.admin import Counts, Queue, create_topic
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import Refused, TransportError
@@ -19,6 +21,7 @@ CELERY_EXCHANGES = ("celery.pidbox", "reply.celery.pidbox", "celeryev", "")
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="tinykraft-celery", description="Looks after the queues of Celery on Kafka.")
+    parser.add_argument("--version", action="version", version=__version__)
     parser.add_argument("url", help="Celery's broker URL, such as tinykraft://localhost:9092")
     commands = parser.add_subparsers(dest="command", required=True)
     create = commands.add_parser("create", help="make topics and group settings, and raise size limits")
