@@ -18,7 +18,7 @@ public class ShareRates {
 
     // Members get their partitions with their second or third heartbeat. All groups wait for that together, off the clock.
     static final long JOIN_MS = 11_000;
-    static final long PATIENCE_MS = 120_000;
+    static final long TIMEOUT_MS = 120_000;
 
     public static void main(String[] args) throws Exception {
         List<Group> groups = Arrays.stream(args).skip(2).map(words -> join(args[0], args[1], words.split(":"))).toList();
@@ -56,7 +56,7 @@ public class ShareRates {
 
     /** When this member's last acknowledgement was confirmed. */
     static long read(Group group, KafkaShareConsumer<byte[], byte[]> member) {
-        long deadline = System.currentTimeMillis() + PATIENCE_MS;
+        long deadline = System.currentTimeMillis() + TIMEOUT_MS;
         while (group.read().get() < group.records()) {
             if (System.currentTimeMillis() > deadline) {
                 throw new IllegalStateException(group.name() + " got only " + group.read() + " records");

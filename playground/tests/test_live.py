@@ -98,7 +98,7 @@ def test_a_record_that_is_sent_to_a_dead_leader_arrives(live: Live) -> None:
 @pytest.fixture
 def brief(monkeypatch: pytest.MonkeyPatch) -> Live:
     """Records are kept for 20 seconds, and some commits; there are more of both than usual."""
-    monkeypatch.setattr("playground.live.KEPT", {"segment.ms": "10000", "retention.ms": "20000"})
+    monkeypatch.setattr("playground.live.RETENTION", {"segment.ms": "10000", "retention.ms": "20000"})
     monkeypatch.setattr("playground.live.PACE", PACE._replace(pause_ms_max=1000))
     monkeypatch.setattr("simulation.oracle.COMMITS_RETAINED", COMMITS_RETAINED)
     live = Live()
