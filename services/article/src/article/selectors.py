@@ -46,7 +46,7 @@ def may_read(article: Article, reader: Caller | None) -> bool:
 
 def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
     """Those of them that there are, hidden or not, with only what decides about access."""
-    sql = f"SELECT id, writer_id, hidden_reason, locked FROM article WHERE id IN ({places(article_ids)})"
+    sql = f"SELECT id, writer_id, hidden_reason, locked FROM article WHERE id IN ({places(article_ids)})"  # noqa: S608 - only %s placeholders
     return list(Article.objects.raw(sql, list(article_ids)))
 
 
@@ -74,7 +74,7 @@ def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
 def article_cursors(*, every: int, limit: int) -> list[int]:
     """Ids with `every` articles between each and the one before. Counted from the oldest, so that new articles move none."""
     sql = f"""SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM {Article._meta.db_table}) numbered
-        WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""
+        WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""  # noqa: S608 - a model's table
     return [article_id for (article_id,) in rows(sql, every, every, limit)]
 
 

@@ -25,7 +25,7 @@ def key_of(kind: str, subject_id: int | str) -> str:
 
 def where(model: type[M], condition: str, *values: object) -> list[M]:
     """The rows of a condition in SQL. For what each event looks up: building a query costs the ORM four times as much."""
-    return list(model._default_manager.raw(f'SELECT * FROM "{model._meta.db_table}" WHERE {condition}', values))
+    return list(model._default_manager.raw(f'SELECT * FROM "{model._meta.db_table}" WHERE {condition}', values))  # noqa: S608 - callers pass a literal condition
 
 
 class Beginning(models.Model):

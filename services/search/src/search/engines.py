@@ -93,14 +93,14 @@ class Fts5(Engine):
         run(f"""CREATE VIRTUAL TABLE {self._name} USING fts5(terms, content='', columnsize=0, tokenize="{tokenize}")""")
 
     def add(self, number: int, terms: Terms) -> None:
-        run(f"INSERT INTO {self._name} (rowid, terms) VALUES (%s, %s)", [number, " ".join(terms)])
+        run(f"INSERT INTO {self._name} (rowid, terms) VALUES (%s, %s)", [number, " ".join(terms)])  # noqa: S608 - fixed names
 
     def remove(self, number: int, terms: Terms) -> None:
-        run(f"INSERT INTO {self._name} ({self._name}, rowid, terms) VALUES ('delete', %s, %s)", [number, " ".join(terms)])
+        run(f"INSERT INTO {self._name} ({self._name}, rowid, terms) VALUES ('delete', %s, %s)", [number, " ".join(terms)])  # noqa: S608 - fixed names
 
     def _select(self, match: Match) -> tuple[str, list[Any]]:
         query = f"({self._all(match.phrases)}) NOT ({self._all(match.without)})" if match.without else self._all(match.phrases)
-        statement = f"SELECT rowid FROM {self._name} WHERE {self._name} MATCH %s AND rowid BETWEEN %s AND %s"
+        statement = f"SELECT rowid FROM {self._name} WHERE {self._name} MATCH %s AND rowid BETWEEN %s AND %s"  # noqa: S608 - fixed names
         return statement, [query, match.lowest, match.highest]
 
     @staticmethod
@@ -132,15 +132,15 @@ class Fts5(Engine):
         """Whether there was anything to do."""
         with self.writing():
             ((before,),) = run("SELECT total_changes()")
-            run(f"INSERT INTO {self._name} ({self._name}, rank) VALUES ('merge', %s)", [pages])
+            run(f"INSERT INTO {self._name} ({self._name}, rank) VALUES ('merge', %s)", [pages])  # noqa: S608 - fixed names
             return bool(run("SELECT total_changes()")[0][0] - before >= 2)
 
     def shrink(self) -> None:
         """Every freed page is overwritten. Rows up to 10 describe the index, and dropping it needs them."""
-        some = f"SELECT id FROM {self._name}_data WHERE id > 10 LIMIT {STEP_PAGES}"
+        some = f"SELECT id FROM {self._name}_data WHERE id > 10 LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names
         while run(some):
             with self.writing():
-                run(f"DELETE FROM {self._name}_data WHERE id IN ({some})")
+                run(f"DELETE FROM {self._name}_data WHERE id IN ({some})")  # noqa: S608 - fixed names
 
 
 class Gin(Engine):
@@ -156,17 +156,17 @@ class Gin(Engine):
 
     def add(self, number: int, terms: Terms) -> None:
         lexemes, line = "array_to_tsvector(string_to_array(%s, ' '))", " ".join(terms)
-        run(f"INSERT INTO {self._name} VALUES (%s, {lexemes}, %s)", [number, line, f" {line} "])
+        run(f"INSERT INTO {self._name} VALUES (%s, {lexemes}, %s)", [number, line, f" {line} "])  # noqa: S608 - fixed names
 
     def remove(self, number: int, terms: Terms) -> None:
-        run(f"DELETE FROM {self._name} WHERE number = %s", [number])
+        run(f"DELETE FROM {self._name} WHERE number = %s", [number])  # noqa: S608 - fixed names
 
     def _select(self, match: Match) -> tuple[str, list[Any]]:
         condition, values = self._all(match.phrases)
         if match.without:
             unwanted, more = self._all(match.without)
             condition, values = f"{condition} AND NOT ({unwanted})", values + more
-        statement = f"SELECT number FROM {self._name} WHERE number BETWEEN %s AND %s AND {condition}"
+        statement = f"SELECT number FROM {self._name} WHERE number BETWEEN %s AND %s AND {condition}"  # noqa: S608 - a fixed table; values are parameters
         return statement, [match.lowest, match.highest, *values]
 
     @staticmethod

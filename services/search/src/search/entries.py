@@ -83,7 +83,7 @@ class Entries:
         self._table, self._engine = generation.entries, generation.engine
 
     def _where(self, condition: str, values: Sequence[int]) -> list[Entry]:
-        return [Entry(*row) for row in run(f"SELECT {_COLUMNS} FROM {self._table} WHERE {condition}", values)]
+        return [Entry(*row) for row in run(f"SELECT {_COLUMNS} FROM {self._table} WHERE {condition}", values)]  # noqa: S608 - a fixed table; values are parameters
 
     def get(self, article_id: int, comment_id: int) -> Entry:
         """One of version 0 when nothing is known."""
@@ -95,7 +95,7 @@ class Entries:
 
     def board_of(self, article_id: int) -> tuple[int | None, bool]:
         """The `board_id` and `is_deleted` of an article, without reading its text."""
-        found = run(f"SELECT board_id, is_deleted FROM {self._table} WHERE article_id = %s AND comment_id = 0", [article_id])
+        found = run(f"SELECT board_id, is_deleted FROM {self._table} WHERE article_id = %s AND comment_id = 0", [article_id])  # noqa: S608 - fixed names
         return found[0] if found else (None, False)
 
     def at(self, places: Sequence[int]) -> list[Entry]:
@@ -110,18 +110,18 @@ class Entries:
     def beginnings(self, places: Sequence[int], length: int) -> list[tuple[int, str, str]]:
         """The place, the title and the beginning of the text of each, in any order."""
         columns = f"place, coalesce(title, ''), coalesce(substr(content, 1, {length:d}), '')"
-        return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({plain_sql.places(places)})", places)
+        return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({plain_sql.places(places)})", places)  # noqa: S608 - fixed names and a number
 
     def headings(self, article_ids: Sequence[int]) -> dict[int, tuple[str, int]]:
         """The title and the writer of those that everybody may read."""
         condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({plain_sql.places(article_ids)})"
-        found = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)
+        found = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
         return {article_id: (title, writer_id) for article_id, title, writer_id in found}
 
     def new_place(self, created_at: str) -> int:
         place, size = first_place(datetime.fromisoformat(created_at)), 1 << SEQUENCE_BITS
         while True:
-            ((taken,),) = run(f"SELECT max(place) FROM {self._table} WHERE place BETWEEN %s AND %s", [place, place + size - 1])
+            ((taken,),) = run(f"SELECT max(place) FROM {self._table} WHERE place BETWEEN %s AND %s", [place, place + size - 1])  # noqa: S608 - fixed names
             if taken != place + size - 1:
                 return place if taken is None else int(taken) + 1
             place += size
@@ -130,7 +130,7 @@ class Entries:
         """A republish states everything again, and leaves the terms as they are."""
         if before == after:
             return
-        insert = f"INSERT INTO {self._table} ({_COLUMNS}) VALUES ({plain_sql.places(after)})"
+        insert = f"INSERT INTO {self._table} ({_COLUMNS}) VALUES ({plain_sql.places(after)})"  # noqa: S608 - fixed names
         run(f"{insert} ON CONFLICT (article_id, comment_id) DO UPDATE SET {_REPLACED}", after)
         if before._replace(version=after.version) == after:
             return

@@ -72,13 +72,13 @@ class IndexPositions:
     def _rows(self) -> list[dict[str, Any]]:
         """Read the positions with whichever columns the table has, because they depend on its shape."""
         with connection.cursor() as cursor:
-            cursor.execute(f"SELECT * FROM {self._table}")
+            cursor.execute(f"SELECT * FROM {self._table}")  # noqa: S608 - fixed names
             names = [column[0] for column in cursor.description]
             return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
     def with_ids(self, partitions: Sequence[Partition]) -> dict[Partition, tuple[int, str]]:
         with guarded():
-            rows = run(f"SELECT topic, number, next_offset, topic_id FROM {self._table}")
+            rows = run(f"SELECT topic, number, next_offset, topic_id FROM {self._table}")  # noqa: S608 - fixed names
         return {(topic, number): (offset, topic_id) for topic, number, offset, topic_id in rows if (topic, number) in partitions}
 
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
@@ -89,7 +89,7 @@ class IndexPositions:
         wanted = list(partitions)
         with self.writing():
             for partition in wanted:
-                run(f"INSERT INTO {self._table} (topic, number) VALUES (%s, %s) ON CONFLICT DO NOTHING", partition)
+                run(f"INSERT INTO {self._table} (topic, number) VALUES (%s, %s) ON CONFLICT DO NOTHING", partition)  # noqa: S608 - fixed names
             return {partition: offset for partition, (offset, _) in self.with_ids(wanted).items()}
 
     def take(self, step: Step) -> None:
@@ -99,7 +99,7 @@ class IndexPositions:
 
     def _set(self, partition: Partition, expected: int, changes: str, *values: object) -> bool:
         """Whether the position was the expected one; nothing changes otherwise."""
-        statement = f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s RETURNING 1"
+        statement = f"UPDATE {self._table} SET {changes} WHERE topic = %s AND number = %s AND next_offset = %s RETURNING 1"  # noqa: S608 - callers pass literal SQL
         return bool(run(statement, [*values, *partition, expected]))
 
     def skip(self, step: Step) -> None:

@@ -65,7 +65,7 @@ class Generation:
         self.engine.create()
         for topic in TOPICS:
             for number in range(PARTITIONS):
-                run(f"INSERT INTO {self.positions} (topic, number) VALUES (%s, %s)", [topic, number])
+                run(f"INSERT INTO {self.positions} (topic, number) VALUES (%s, %s)", [topic, number])  # noqa: S608 - fixed names
 
     def drop(self) -> None:
         for table in self._tables:
@@ -79,10 +79,10 @@ class Generation:
         """Drop one that nobody reads, if it exists, in transactions that are short."""
         if self.entries not in connection.introspection.table_names():
             return
-        some = f"SELECT article_id, comment_id FROM {self.entries} LIMIT {STEP_PAGES}"
+        some = f"SELECT article_id, comment_id FROM {self.entries} LIMIT {STEP_PAGES}"  # noqa: S608 - fixed names
         while connection.vendor == "sqlite" and run(some):
             with self.engine.writing():
-                run(f"DELETE FROM {self.entries} WHERE (article_id, comment_id) IN ({some})")
+                run(f"DELETE FROM {self.entries} WHERE (article_id, comment_id) IN ({some})")  # noqa: S608 - fixed names
         self.engine.shrink()
         with self.engine.writing():
             self.drop()

@@ -169,5 +169,5 @@ def _insert(model: type[Model], columns: list[str], rows: list[list[Any]]) -> in
     ]
     names, places = ", ".join(map(quote, columns)), ", ".join(["%s"] * len(columns))
     with database.cursor() as cursor:
-        cursor.executemany(f"INSERT INTO {quote(model._meta.db_table)} ({names}) VALUES ({places})", values)
+        cursor.executemany(f"INSERT INTO {quote(model._meta.db_table)} ({names}) VALUES ({places})", values)  # noqa: S608 - quoted names of a model's table and columns
     return len(rows)

@@ -49,7 +49,7 @@ def forget_expired() -> None:
 
 def announce() -> None:
     """DatabaseError, RedisError."""
-    revocations.announce(dict(plain_sql.rows(f"SELECT user_id, generation FROM {Revocation._meta.db_table}")))
+    revocations.announce(dict(plain_sql.rows(f"SELECT user_id, generation FROM {Revocation._meta.db_table}")))  # noqa: S608 - a model's table
 
 
 def _announce_at_once() -> None:

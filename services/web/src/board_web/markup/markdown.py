@@ -44,9 +44,9 @@ def render(text: str, *, top_heading: int = 2) -> SafeString:
     """Safe HTML; `top_heading` is the level of its highest headings."""
     text = direction.CONTROLS.sub("", _LINE_END.sub("\n", text.removeprefix("\N{BYTE ORDER MARK}")))
     try:
-        return mark_safe(_formatted(text, top_heading))
+        return mark_safe(_formatted(text, top_heading))  # noqa: S308 - cleaned by nh3
     except TooExpensive:
-        return mark_safe(f'<p class="plain-text" dir="auto">{escape(text, quote=False)}</p>')
+        return mark_safe(f'<p class="plain-text" dir="auto">{escape(text, quote=False)}</p>')  # noqa: S308 - escaped
 
 
 def _formatted(text: str, top_heading: int) -> str:

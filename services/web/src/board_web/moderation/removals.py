@@ -31,7 +31,7 @@ ROUND_SECONDS = 1.0
 # The worker leaves the first turn to the request.
 HEAD_START = timedelta(seconds=3)
 INTERVAL_SECONDS = 2.0
-_ANY_UNFINISHED = f"SELECT 1 FROM {Removal._meta.db_table} WHERE clean_at IS NULL OR clean_at < watch_until LIMIT 1"
+_ANY_UNFINISHED = f"SELECT 1 FROM {Removal._meta.db_table} WHERE clean_at IS NULL OR clean_at < watch_until LIMIT 1"  # noqa: S608 - a model's table
 
 
 def start(person: User, *, by: User, reason: str) -> bool:

@@ -25,7 +25,7 @@ def add_views(articles: list[dict[str, Any]], reader: User | None = None) -> Non
 def _with_visits(ids: set[int], user_id: int) -> tuple[dict[int, int], dict[int, Seen]]:
     waiting, among = visits.waiting(user_id, ids), f"article_id IN ({places(ids)})"
     found = rows(
-        f"SELECT article_id, view_count, NULL FROM article_views WHERE {among} UNION ALL "
+        f"SELECT article_id, view_count, NULL FROM article_views WHERE {among} UNION ALL "  # noqa: S608 - only %s placeholders
         f"SELECT article_id, comment_count, until FROM visit WHERE user_id = %s AND {among}",
         *(*ids, user_id, *ids),
     )

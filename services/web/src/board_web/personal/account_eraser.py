@@ -46,7 +46,7 @@ class AccountEraser:
     def run(self, stop: threading.Event) -> None:
         while not stop.is_set():
             try:
-                if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):
+                if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):  # noqa: S608 - a model's table
                     self.erase_due(stop)
             except (DatabaseError, InterfaceError) as error:
                 log.warning("failed to read or write the departures, will retry: %s", error)

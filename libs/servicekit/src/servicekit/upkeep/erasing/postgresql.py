@@ -35,7 +35,7 @@ def scrub() -> list[str]:
         _ask(f"ANALYZE {table}")
     for table, column, kind in columns:
         # ANALYZE keeps the statistics of an empty table. Setting a column's type drops them, also when it is the same type.
-        if not _ask(f"SELECT 1 FROM {table} LIMIT 1"):
+        if not _ask(f"SELECT 1 FROM {table} LIMIT 1"):  # noqa: S608 - PostgreSQL has quoted the name (regclass)
             _run_locked(f"ALTER TABLE {table} ALTER COLUMN {column} TYPE {kind}")
     # A rewrite copies the dead tuples that any open transaction can still see.
     now = _ask("SELECT pg_current_xact_id()::text")[0][0]

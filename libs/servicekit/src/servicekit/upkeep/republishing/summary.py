@@ -22,7 +22,7 @@ _SAY = f"""
         digest = CASE WHEN excluded.version > version OR excluded.digest = digest THEN excluded.digest ELSE '{CONFLICT}' END,
         version = excluded.version, keep = excluded.keep
     WHERE excluded.version >= version
-"""
+"""  # noqa: S608 - CONFLICT is a constant
 _COUNT = """
     INSERT INTO first VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
         day = excluded.day, time = excluded.time, version = excluded.version, number = excluded.number

@@ -50,7 +50,7 @@ def cluster_map(context: template.Context, look: Snapshot, topics: Collection[st
     return {
         "request": request,
         "map": drawn,
-        "rows": mark_safe("".join(_row(row, language) for row in drawn.rows)),
+        "rows": mark_safe("".join(_row(row, language) for row in drawn.rows)),  # noqa: S308 - _row escapes the topic
         "listed": listed(drawn.folded),
         "is_current": look.is_current,
         "name": f"map{sum(name.startswith('map') for name in noted(request))}",

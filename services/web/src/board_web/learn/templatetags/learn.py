@@ -38,4 +38,4 @@ def cleaned_up(outcome: dict[str, Any]) -> list[str]:
 @register.filter
 def path(text: str) -> SafeString:
     """A path that may continue on the next line after each of its parts."""
-    return mark_safe(escape(text).replace("/", "/<wbr>").replace(":", ":<wbr>"))
+    return mark_safe(escape(text).replace("/", "/<wbr>").replace(":", ":<wbr>"))  # noqa: S308 - escaped first

@@ -80,7 +80,7 @@ def article_rows(items: list[dict[str, Any]], with_boards: bool) -> SafeString:
         )
         for item in items
     ]
-    return mark_safe("".join(rows))
+    return mark_safe("".join(rows))  # noqa: S308 - rendered templates
 
 
 @register.simple_tag
@@ -111,7 +111,7 @@ def _thread(
         if deleted == "1":
             yield get_template("pages/_deleted.html").render()
 
-    return mark_safe("".join(pieces()))
+    return mark_safe("".join(pieces()))  # noqa: S308 - rendered templates and literal tags
 
 
 @register.simple_tag
@@ -249,7 +249,7 @@ def number(value: int) -> str:
 @stringfilter
 def dir_attribute(text: str) -> SafeString:
     """For the element around people's text, where that may have another direction than the page."""
-    return mark_safe(' dir="auto"' if direction.RIGHT_TO_LEFT.search(text) else "")
+    return mark_safe(' dir="auto"' if direction.RIGHT_TO_LEFT.search(text) else "")  # noqa: S308 - one of two literals
 
 
 @register.filter
