@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from reading_suite import Feed, bootstrap_servers, client, origins, publish, store, valkey_server
+from reading_suite import Feed, bootstrap_servers, client, owners, publish, store, valkey_server
 from service_suite import prepare
 
-__all__ = ["bootstrap_servers", "client", "origins", "publish", "store", "valkey_server"]
+__all__ = ["bootstrap_servers", "client", "owners", "publish", "store", "valkey_server"]
 
 prepare("popular.settings")
 

@@ -1,20 +1,20 @@
-"""The read-view service in this process, on a real Valkey, with origins that answer as a test wants."""
+"""The read-view service in this process, on a real Valkey, with owners that answer as a test wants."""
 
 import importlib
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from reading_suite import Feed, bootstrap_servers, client, origins, publish, store, valkey_server
+from reading_suite import Feed, bootstrap_servers, client, owners, publish, store, valkey_server
 from service_suite import prepare
 
-__all__ = ["bootstrap_servers", "client", "origins", "publish", "store", "valkey_server"]
+__all__ = ["bootstrap_servers", "client", "owners", "publish", "store", "valkey_server"]
 
 prepare("read_view.settings")
 
 
 @pytest.fixture
-def no_origin(settings: Any) -> None:
+def no_owner(settings: Any) -> None:
     """Nobody listens where the services should be."""
     settings.ARTICLE_URL = settings.COMMENT_URL = "http://127.0.0.1:1"
 
@@ -23,10 +23,10 @@ def no_origin(settings: Any) -> None:
 def _fresh_store(client: Any) -> Iterator[None]:
     """The store that the selectors hold is that of this test's settings."""
     selectors = importlib.import_module("read_view.selectors")
-    for held in (selectors._store, selectors._origins):
+    for held in (selectors._store, selectors._owners):
         held.cache_clear()
     yield
-    for held in (selectors._store, selectors._origins):
+    for held in (selectors._store, selectors._owners):
         held.cache_clear()
 
 

@@ -11,7 +11,7 @@ from board_events.catalog import CATALOG
 from board_events.topics import PARTITIONS, TOPICS
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from origins import Origins
+from fake_owners import FakeOwners
 from peers.valkey import ValkeyServer, valkey
 from redis import Redis
 from servicekit.consuming.dead_letters import dead_letter_topic
@@ -47,9 +47,9 @@ def store(client: Redis, settings: Any) -> ProjectionStore:
 
 
 @pytest.fixture
-def origins(settings: Any) -> Iterator[Origins]:
+def owners(settings: Any) -> Iterator[FakeOwners]:
     """Both services that own the data; nothing is known there at first."""
-    found = Origins()
+    found = FakeOwners()
     settings.ARTICLE_URL = settings.COMMENT_URL = found.url
     yield found
     found.stop()

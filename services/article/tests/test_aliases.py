@@ -2,7 +2,7 @@
 
 import pytest
 from article import api, moderation_api, services
-from servicekit.identity import Caller
+from servicekit.rest.identity import Caller
 
 STAFF = Caller(1, "staff", is_staff=True)
 

@@ -113,7 +113,7 @@ def announced() -> dict[int, int]:
 
 def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
     announcer, post = Announcer(), board.post(MINJI)
-    announcer.turn(set())
+    announcer.run_once(set())
     comment = board.comment(JUN, post, "@철수")
     for change, expected in (
         (lambda: None, {MINJI: 1, CHULSU: 1}),
@@ -126,7 +126,7 @@ def test_valkey_has_the_counts_after_every_change(board: Any) -> None:
         (lambda: board.leave(JUN), {}),
     ):
         change()
-        announcer.turn(badges.touched.take(0))
+        announcer.run_once(badges.touched.take(0))
         assert announced() == expected
 
 
@@ -140,7 +140,7 @@ def test_while_the_worker_is_stopped_or_behind_the_list_says_so_and_shows_no_tex
 
     for position, end, is_delayed in ((7, 7, True), (7, 5000, True), (4990, 5000, False), (5000, 5000, False)):
         announcer.hear_progress({("topic", 0): Progress(position, end, is_at_end=False)})
-        announcer.turn(set())
+        announcer.run_once(set())
         assert shown() == ((True, None, None) if is_delayed else (False, "제목", "댓글"))
     (line,) = board.lines(MINJI)
     badges.valkey().delete(badges.ALIVE)
@@ -152,14 +152,14 @@ def test_while_the_worker_is_stopped_or_behind_the_list_says_so_and_shows_no_tex
 
 def test_counts_that_were_missed_are_corrected(board: Any, settings: Any) -> None:
     announcer, url = Announcer(), settings.VALKEY_URL
-    announcer.turn(set())
+    announcer.run_once(set())
     badges.valkey().hset(badges.COUNTS, str(CHULSU), "5")
     settings.VALKEY_URL = f"redis://{NOBODY}/0"
     board.comment(JUN, board.post(MINJI))
-    announcer.turn(badges.touched.take(0))
+    announcer.run_once(badges.touched.take(0))
     assert announcer.warning() is not None and board.ask(JUN, "post", "notifications/seen", {})["unseen"] == 0
     settings.VALKEY_URL = url
-    announcer.turn(set())
+    announcer.run_once(set())
     assert (announced(), announcer.warning()) == ({MINJI: 1}, None)
 
 

@@ -1,4 +1,4 @@
-"""Comparing the projection with its origins, as far as they can tell what the counts of a day were."""
+"""Comparing the projection with its owners, as far as they can tell what the counts of a day were."""
 
 import json
 from datetime import date, datetime, timedelta
@@ -8,9 +8,9 @@ from zoneinfo import ZoneInfo
 import pytest
 from django.test import Client
 from event_histories import History, histories
+from fake_owners import FakeOwners, article_state, comment_count
 from hypothesis import given
 from hypothesis import strategies as st
-from origins import Origins, article_state, comment_count
 from popular import projection, tasks
 from popular.comparison import Rules
 from popular.projection import SHAPE
@@ -33,8 +33,8 @@ def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def articles(origins: Origins, feed: Feed) -> list[History]:
-    """Three articles that the projection knows as their origins do."""
+def articles(owners: FakeOwners, feed: Feed) -> list[History]:
+    """Three articles that the projection knows as their owners do."""
     made = [History(str(100 + number)) for number in range(3)]
     for number, history in enumerate(made):
         history.create(NOON)
@@ -43,7 +43,7 @@ def articles(origins: Origins, feed: Feed) -> list[History]:
             history.like()
     # No origin knows these.
     made[1].view()
-    origins.know(*made)
+    owners.know(*made)
     feed.deliver(*(event for history in made for event in history.events))
     return made
 
@@ -88,7 +88,7 @@ def test_points_and_articles_that_are_missing_are_found(articles: list[History],
     assert contents(client, LIVE) == before
 
 
-def test_an_article_that_is_gone_at_its_origin_leaves_its_list(articles: list[History], client: Redis, feed: Feed) -> None:
+def test_an_article_that_is_gone_at_its_owner_leaves_its_list(articles: list[History], client: Redis, feed: Feed) -> None:
     event = articles[2].delete()
     assert repaired() == 1
     assert client.zrange(f"{LIVE}:index:day:2026-03-01", 0, -1) == ["0000000000000000100", "0000000000000000101"]
@@ -100,7 +100,7 @@ def test_an_article_that_is_gone_at_its_origin_leaves_its_list(articles: list[Hi
 def test_what_happened_on_later_days_is_no_difference(
     articles: list[History], client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its origins count it, the list of its day does not."""
+    """Its owners count it, the list of its day does not."""
     monkeypatch.setattr(tasks, "today", lambda: DAY + timedelta(days=1))
     articles[0].like(NOON + timedelta(days=1))
     articles[1].comment(NOON + timedelta(days=1))
@@ -110,13 +110,13 @@ def test_what_happened_on_later_days_is_no_difference(
 
 
 def test_articles_of_days_that_are_no_longer_shown_are_removed_and_stay_so(
-    articles: list[History], origins: Origins, client: Redis, feed: Feed, monkeypatch: pytest.MonkeyPatch
+    articles: list[History], owners: FakeOwners, client: Redis, feed: Feed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The day ends for all together; an article that is only known by its comments goes with their day."""
     later = History("200")
     later.create(NOON + timedelta(days=1))
     later.like()
-    origins.know(later)
+    owners.know(later)
     feed.deliver(*later.events, History("300").comment(NOON))
     before = contents(client, LIVE)
     monkeypatch.setattr(tasks, "today", lambda: DAY + timedelta(days=projection.DAYS_KEPT - 1))
@@ -124,17 +124,17 @@ def test_articles_of_days_that_are_no_longer_shown_are_removed_and_stay_so(
     assert contents(client, LIVE) == before
     monkeypatch.setattr(tasks, "today", lambda: DAY + timedelta(days=projection.DAYS_KEPT))
     for job in (tasks.prune, tasks.compare):
-        origins.requests.clear()
+        owners.requests.clear()
         job()
-        # Their origins still have the others.
+        # Their owners still have the others.
         kept = {name for name in contents(client, LIVE) if not name.startswith(":position")}
         assert kept == {":document:article:200", ":index:day:2026-03-02"}
     # Once for what is kept, once for the list; none about the rest of it.
-    assert origins.paths == ["/v1/articles/states", "/v1/comment-counts", "/v1/articles/states"]
+    assert owners.paths == ["/v1/articles/states", "/v1/comment-counts", "/v1/articles/states"]
 
 
 @given(histories(views=True), st.integers(0, 9))
-def test_a_document_of_all_events_is_what_its_origins_lead_to(history: History, days: int) -> None:
+def test_a_document_of_all_events_is_what_its_owners_lead_to(history: History, days: int) -> None:
     """On the day of the last event, and on any later one."""
     document = None
     for event in history.events:

@@ -7,8 +7,8 @@ import yaml
 from django.core.management import call_command
 from django.test import Client
 from event_histories import History, joined
-from origins import Origins
-from read_view import origins as origins_module
+from fake_owners import FakeOwners
+from read_view import owners as owners_module
 from read_view import projection, selectors
 from service_suite import bearer
 
@@ -31,7 +31,7 @@ def see_the_end(store) -> None:
     store.mark_ends(selectors.ALL_PARTITIONS)
 
 
-def test_an_article_with_its_counts_and_where_it_comes_from(web: Client, feed, no_origin) -> None:
+def test_an_article_with_its_counts_and_where_it_comes_from(web: Client, feed, no_owner) -> None:
     feed.deliver(joined("5", "민지"), *written(9007199254740993).events)
     answer = web.get("/v1/articles/9007199254740993")
     assert answer.status_code == 200
@@ -61,7 +61,7 @@ def test_an_article_with_its_counts_and_where_it_comes_from(web: Client, feed, n
 
 
 @pytest.mark.parametrize("path", ["/v1/articles/100", "/v1/articles"])
-def test_what_has_not_changed_is_not_sent_again(web: Client, feed, store, no_origin, path: str) -> None:
+def test_what_has_not_changed_is_not_sent_again(web: Client, feed, store, no_owner, path: str) -> None:
     history = written(100)
     feed.deliver(*history.events)
     see_the_end(store)
@@ -72,8 +72,8 @@ def test_what_has_not_changed_is_not_sent_again(web: Client, feed, store, no_ori
     assert web.get(path, headers={"If-None-Match": tag}).status_code == 200
 
 
-def test_from_the_origin_it_looks_the_same(web: Client, origins: Origins) -> None:
-    origins.know(written(100))
+def test_from_the_owner_it_looks_the_same(web: Client, owners: FakeOwners) -> None:
+    owners.know(written(100))
     first, second = (web.get("/v1/articles/100") for _ in range(2))
     assert first.json() == second.json()
     assert [(one["X-Source"], one["X-Version"]) for one in (first, second)] == [("origin", "2"), ("projection", "2")]
@@ -81,7 +81,7 @@ def test_from_the_origin_it_looks_the_same(web: Client, origins: Origins) -> Non
     assert "X-Projection-Age-Ms" not in first
 
 
-def test_a_list_and_where_it_comes_from(web: Client, feed, store, no_origin) -> None:
+def test_a_list_and_where_it_comes_from(web: Client, feed, store, no_owner) -> None:
     for number in (100, 101, 102):
         feed.deliver(*written(number).events)
     see_the_end(store)
@@ -103,7 +103,7 @@ def contents(answer) -> list[str | None]:
 
 
 @pytest.mark.parametrize("path", LISTS)
-def test_lists_have_the_content_unless_the_short_view_is_asked_for(web: Client, feed, store, no_origin, path: str) -> None:
+def test_lists_have_the_content_unless_the_short_view_is_asked_for(web: Client, feed, store, no_owner, path: str) -> None:
     feed.deliver(*written(100).events, *written(101).events)
     see_the_end(store)
     full, short = web.get(path), web.get(f"{path}&view=short")
@@ -113,28 +113,28 @@ def test_lists_have_the_content_unless_the_short_view_is_asked_for(web: Client, 
 
 
 @pytest.mark.parametrize("path", LISTS)
-def test_texts_that_were_dropped_come_from_the_origin(web: Client, feed, store, origins: Origins, path: str) -> None:
+def test_texts_that_were_dropped_come_from_the_owner(web: Client, feed, store, owners: FakeOwners, path: str) -> None:
     histories = [written(100), written(101)]
-    origins.know(*histories)
+    owners.know(*histories)
     feed.deliver(*histories[0].events, *histories[1].events)
     see_the_end(store)
     assert store.drop_parts(projection.TEXT, projection.ARTICLE, projection.ALL_BOARDS, 1) == 1
-    assert (web.get(f"{path}&view=short")["X-Source"], origins.requests) == ("projection", [])
-    origins.is_down = True
+    assert (web.get(f"{path}&view=short")["X-Source"], owners.requests) == ("projection", [])
+    owners.is_down = True
     assert contents(web.get(path)) == ["본문", None]
-    origins.is_down = False
+    owners.is_down = False
     answer = web.get(path)
     assert (contents(answer), answer["X-Source"]) == (["본문", "본문"], "origin")
 
 
-def test_a_list_from_the_origin_has_the_view_that_was_asked_for(web: Client, origins: Origins) -> None:
-    origins.know(written(100))
+def test_a_list_from_the_owner_has_the_view_that_was_asked_for(web: Client, owners: FakeOwners) -> None:
+    owners.know(written(100))
     assert "content" not in web.get("/v1/articles?view=short").json()["items"][0]
     assert contents(web.get("/v1/articles")) == ["본문"]
-    assert [asked.query["view"] for asked in origins.requests if "/articles" in asked.path] == ["short", "full"]
+    assert [asked.query["view"] for asked in owners.requests if "/articles" in asked.path] == ["short", "full"]
 
 
-def test_a_cursor_continues_in_its_own_order(web: Client, feed, store, no_origin) -> None:
+def test_a_cursor_continues_in_its_own_order(web: Client, feed, store, no_owner) -> None:
     for number in (100, 101, 102):
         feed.deliver(*written(number).events)
     see_the_end(store)
@@ -145,7 +145,7 @@ def test_a_cursor_continues_in_its_own_order(web: Client, feed, store, no_origin
     assert [item["id"] for item in web.get("/v1/writers/5/articles").json()["items"]] == ["102", "101", "100"]
 
 
-def test_a_page_is_counted_from_the_cursor(web: Client, feed, store, no_origin) -> None:
+def test_a_page_is_counted_from_the_cursor(web: Client, feed, store, no_owner) -> None:
     for number in range(100, 105):
         feed.deliver(*written(number).events)
     see_the_end(store)
@@ -159,7 +159,7 @@ def test_a_list_of_a_writer_has_no_other_order(web: Client) -> None:
     assert (answer.status_code, [error["field"] for error in answer.json()["errors"]]) == (400, ["cursor"])
 
 
-def test_a_missing_article_is_a_404_and_a_deleted_one_a_410_that_say_who_knows(web: Client, origins: Origins, feed) -> None:
+def test_a_missing_article_is_a_404_and_a_deleted_one_a_410_that_say_who_knows(web: Client, owners: FakeOwners, feed) -> None:
     history = written(101)
     history.delete()
     feed.deliver(*history.events)
@@ -169,11 +169,11 @@ def test_a_missing_article_is_a_404_and_a_deleted_one_a_410_that_say_who_knows(w
         assert (answer["X-Source"], int(answer["X-Projection-Age-Ms"]) > 0) == (source, True)
 
 
-def test_with_a_token_the_reader_hears_whether_he_likes_it(web: Client, origins: Origins, feed, monkeypatch) -> None:
-    monkeypatch.setattr(origins_module, "LIKED_SECONDS", 60.0)
+def test_with_a_token_the_reader_hears_whether_he_likes_it(web: Client, owners: FakeOwners, feed, monkeypatch) -> None:
+    monkeypatch.setattr(owners_module, "LIKED_SECONDS", 60.0)
     feed.deliver(*written(100).events)
     headers = bearer(7)
-    origins.likes = {("100", headers["Authorization"])}
+    owners.likes = {("100", headers["Authorization"])}
     assert web.get("/v1/articles/100", headers=headers).json()["liked"] is True
     assert web.get("/v1/articles/100", headers=bearer(8)).json()["liked"] is False
     known = [web.get(f"/v1/articles/100?liked_known_at={version}", headers=headers).json() for version in (0, 1)]
@@ -183,7 +183,7 @@ def test_with_a_token_the_reader_hears_whether_he_likes_it(web: Client, origins:
 
 
 @pytest.mark.parametrize("path", ["/v1/articles/100", "/v1/articles?board_id=1"])
-def test_what_nobody_can_tell_is_a_503_with_retry_after(web: Client, no_origin, path: str) -> None:
+def test_what_nobody_can_tell_is_a_503_with_retry_after(web: Client, no_owner, path: str) -> None:
     answer = web.get(path)
     assert (answer.status_code, answer["Content-Type"]) == (503, "application/problem+json")
     assert int(answer["Retry-After"]) >= 1
@@ -231,10 +231,10 @@ def test_what_is_no_id_is_not_found(web: Client, article_id: str) -> None:
     assert (answer.status_code, answer["Content-Type"]) == (404, "application/problem+json")
 
 
-def test_the_correlation_id_is_given_back_and_sent_on(web: Client, origins: Origins) -> None:
+def test_the_correlation_id_is_given_back_and_sent_on(web: Client, owners: FakeOwners) -> None:
     answer = web.get("/v1/articles/100", headers={"X-Correlation-Id": "abc-1"})
     assert answer["X-Correlation-Id"] == "abc-1"
-    assert [asked.correlation_id for asked in origins.requests] == ["abc-1"]
+    assert [asked.correlation_id for asked in owners.requests] == ["abc-1"]
 
 
 def test_the_api_describes_itself(web: Client, tmp_path: Path) -> None:

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 from django.test import Client
 from event_histories import History, deliveries
+from fake_owners import FakeOwners
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from origins import Origins
 from read_view import projection, tasks
 from read_view.projection import SHAPE, SORTS
 from reading_suite import Feed, contents
@@ -20,10 +20,10 @@ LIVE = f"read_view:{SHAPE}.1"
 
 
 @pytest.fixture
-def post(origins: Origins, feed: Feed, store: ProjectionStore) -> History:
+def post(owners: FakeOwners, feed: Feed, store: ProjectionStore) -> History:
     """A pinned article on board 1, in a projection that is complete."""
     history = History("100")
-    origins.know(history)
+    owners.know(history)
     feed.deliver(history.create(), history.pin())
     store.mark_ends(configured_projection().partitions)
     return history
@@ -78,7 +78,7 @@ def test_one_that_is_moved_while_hidden_comes_back_on_its_new_board_with_its_pin
     assert (listed("1"), listed("2")) == (GONE, THERE)
 
 
-def test_only_the_first_page_of_a_board_has_the_pinned_ones(post: History, feed: Feed, origins: Origins) -> None:
+def test_only_the_first_page_of_a_board_has_the_pinned_ones(post: History, feed: Feed, owners: FakeOwners) -> None:
     feed.deliver(History("101").create(), History("102").create())
     first = get("?board_id=1&page_size=1")
     assert (ids(first["items"]), first["next_cursor"], ids(first["pinned"])) == (["102"], "102", ["100"])
@@ -86,13 +86,13 @@ def test_only_the_first_page_of_a_board_has_the_pinned_ones(post: History, feed:
     assert not any("pinned" in get(query) for query in ("", "?board_id=1&cursor=102", "?board_id=1&page=2", "?ids=100"))
     feed.deliver(post.pin())
     assert get("?board_id=1")["pinned"] == []
-    assert origins.paths == []
+    assert owners.paths == []
 
 
-def test_a_list_from_the_origin_has_them_too(origins: Origins) -> None:
+def test_a_list_from_the_owner_has_them_too(owners: FakeOwners) -> None:
     old, new = History("100"), History("101")
     old.create(), old.pin(), old.comment(), new.create()
-    origins.know(old, new)
+    owners.know(old, new)
     page = get("?board_id=1&page_size=1&view=short")
     assert (ids(page["items"]), [(one["id"], one["comment_count"]) for one in page["pinned"]]) == (["101"], [("100", 1)])
 
@@ -109,12 +109,12 @@ def test_the_comparison_repairs_a_lost_decision(post: History, monkeypatch: pyte
     assert (get("/100")["locked"], get("?board_id=1")["pinned"]) == (True, [])
 
 
-def test_a_slow_answer_of_the_origin_undoes_no_decision(post: History, feed: Feed, origins: Origins) -> None:
+def test_a_slow_answer_of_the_owner_undoes_no_decision(post: History, feed: Feed, owners: FakeOwners) -> None:
     def decide(path: str) -> None:
         if path.endswith("/states"):
             feed.deliver(post.hide(), post.move("2"), post.update(), post.lock())
 
-    origins.after = decide
+    owners.after = decide
     found = get("/100?at_least=2")
     assert (found["board_id"], found["locked"], listed("1"), listed("2")) == ("2", True, GONE, THERE)
 

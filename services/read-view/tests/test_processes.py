@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import requests
 from event_histories import History
-from origins import Origins
+from fake_owners import FakeOwners
 from service_suite import ServiceProcess
 from waiting import wait_until
 
@@ -16,7 +16,7 @@ MANAGE = Path(__file__).resolve().parents[1] / "manage.py"
 NOBODY = "http://127.0.0.1:1"
 
 
-def test_an_event_is_shown_with_the_origins_down(bootstrap_servers: str, publish, valkey_server, tmp_path) -> None:
+def test_an_event_is_shown_with_the_owners_down(bootstrap_servers: str, publish, valkey_server, tmp_path) -> None:
     history = History("200", board_id="9")
     environment = {
         "KAFKA_BOOTSTRAP_SERVERS": bootstrap_servers,
@@ -43,16 +43,16 @@ def test_an_event_is_shown_with_the_origins_down(bootstrap_servers: str, publish
         assert [item["id"] for item in answer.json()["items"]] == ["200"]
 
 
-def test_readers_of_what_is_there_do_not_wait_for_silent_origins(feed, origins: Origins, valkey_server, tmp_path) -> None:
+def test_readers_of_what_is_there_do_not_wait_for_silent_owners(feed, owners: FakeOwners, valkey_server, tmp_path) -> None:
     """Fifty ask for an article that the projection lacks. If each held a thread until its time-out, the last one would wait for
     twelve seconds."""
     feed.deliver(History("200").create())
     gate = threading.Event()
-    origins.before = lambda path: gate.wait(60)
-    environment = {"VALKEY_URL": valkey_server.url, "ARTICLE_URL": origins.url, "COMMENT_URL": origins.url}
+    owners.before = lambda path: gate.wait(60)
+    environment = {"VALKEY_URL": valkey_server.url, "ARTICLE_URL": owners.url, "COMMENT_URL": owners.url}
     with ServiceProcess(MANAGE, "web", tmp_path / "web", **environment) as web, ThreadPoolExecutor(50) as pool:
         lost = [pool.submit(requests.get, f"{web.url}/v1/articles/{number}", timeout=60) for number in range(300, 350)]
-        wait_until(lambda: origins.requests, "a question to the origin")
+        wait_until(lambda: owners.requests, "a question to the origin")
         assert requests.get(f"{web.url}/v1/articles/200", timeout=6).status_code == 200
         assert {one.result().status_code for one in lost} == {503}
         gate.set()

@@ -1,4 +1,4 @@
-"""What events and origins make of an article's document: only what is newer is taken, in whatever order it comes."""
+"""What events and owners make of an article's document: only what is newer is taken, in whatever order it comes."""
 
 import random
 from datetime import timedelta
@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 from event_histories import BEGIN, History, deliveries, histories, joined, left
+from fake_owners import article_state, comment_count
 from hypothesis import given
 from hypothesis import strategies as st
-from origins import article_state, comment_count
 from read_view import projection
 from servicekit.consuming.store import Document
 from servicekit.envelope import Envelope, format_time
@@ -34,7 +34,7 @@ def places(likes: int, active_ms: int) -> dict[str, int]:
 
 
 def ask(history: History) -> tuple[dict[str, Any], dict[str, Any]]:
-    """What the origins answer at this point of the history."""
+    """What the owners answer at this point of the history."""
     return article_state(history), comment_count(history)
 
 
@@ -53,7 +53,7 @@ def test_not_even_order_within_a_topic_matters(history: History, rng: random.Ran
 
 @pytest.mark.full
 @given(st.data())
-def test_answers_of_origins_in_between_change_nothing_in_the_end(data: st.DataObject) -> None:
+def test_answers_of_owners_in_between_change_nothing_in_the_end(data: st.DataObject) -> None:
     """Taken when the article stood somewhere in its history, and written at any moment before or after."""
     steps = data.draw(st.lists(st.sampled_from(["update", "like", "comment"]), max_size=8))
     history = History("100")
@@ -67,9 +67,9 @@ def test_answers_of_origins_in_between_change_nothing_in_the_end(data: st.DataOb
     found: Document | None = None
     for event in data.draw(deliveries(history)):
         if data.draw(st.booleans()):
-            found = projection.take_answers(found, *data.draw(st.sampled_from(answers)))
+            found = projection.take_responses(found, *data.draw(st.sampled_from(answers)))
         found = apply(found, event)
-    assert projection.take_answers(found, *data.draw(st.sampled_from(answers))) == document(history.events)
+    assert projection.take_responses(found, *data.draw(st.sampled_from(answers))) == document(history.events)
 
 
 @given(histories())
@@ -109,7 +109,7 @@ def test_a_deletion_leaves_its_version_and_nothing_older_brings_the_article_back
     assert found["content"] == {"version": 3, "deleted": True, "board_id": "1"}
     for event in history.article_events[:2]:
         assert apply(found, event) == found
-    after = projection.take_answers(found, *stale)
+    after = projection.take_responses(found, *stale)
     assert after["content"] == found["content"]
     assert "text" not in after
 
@@ -153,10 +153,10 @@ def test_counts_may_come_before_their_article() -> None:
 def test_pages_that_show_an_article_hear_its_counts() -> None:
     history = History("100")
     liked = history.like()
-    assert projection.news(document([liked])) is None
+    assert projection.live_update(document([liked])) is None
     found = document([history.create(), liked, history.comment()])
     summary = projection.summary("100", found, None)
-    assert projection.news(found) == {
+    assert projection.live_update(found) == {
         "is_deleted": False,
         **{name: summary[name] for name in ("writer_id", "locked", "pinned", "moderation_version")},
         **{
@@ -164,7 +164,7 @@ def test_pages_that_show_an_article_hear_its_counts() -> None:
             for name in ("board_id", "version", "like_count", "like_version", "comment_count", "comment_version")
         },
     }
-    assert projection.news(document([*history.events, history.delete()]))["is_deleted"]
+    assert projection.live_update(document([*history.events, history.delete()]))["is_deleted"]
 
 
 def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:

@@ -27,7 +27,7 @@ def write_old(client: Redis) -> None:
     client.zadd("read_view:1:index:board:1", {"0000000000000000100": 0})
 
 
-def test_it_is_read_with_what_it_has(client: Redis, store, no_origin) -> None:
+def test_it_is_read_with_what_it_has(client: Redis, store, no_owner) -> None:
     write_old(client)
     store.adopt()
     web = Client()
@@ -42,7 +42,7 @@ def test_it_is_read_with_what_it_has(client: Redis, store, no_origin) -> None:
 
 @pytest.mark.full
 def test_it_goes_on_with_events_and_is_built_anew(
-    client: Redis, store, settings, bootstrap_servers: str, publish, no_origin
+    client: Redis, store, settings, bootstrap_servers: str, publish, no_owner
 ) -> None:
     settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
     first, second = History("100"), History("101", board_id="2")

@@ -1,12 +1,12 @@
-"""The projection first, the origins for what it lacks."""
+"""The projection first, the owners for what it lacks."""
 
 from datetime import timedelta
 
 import pytest
 from event_histories import BEGIN, History, joined
-from origins import Origins
+from fake_owners import FakeOwners
 from peers.valkey import valkey
-from read_view import origins as origins_module
+from read_view import owners as owners_module
 from read_view import selectors
 from read_view.projection import SHAPE
 from reading_suite import Feed
@@ -24,13 +24,13 @@ def see_the_end(store) -> None:
     store.mark_ends(selectors.ALL_PARTITIONS)
 
 
-def listed(answer: selectors.Answer) -> list[str]:
+def listed(answer: selectors.Result) -> list[str]:
     return [item["id"] for item in answer.body["items"]]
 
 
 def page(
     board_id: str | None = "1", *, number: int = 1, page_size: int = 20, before_id: str | None = None, sort: str = "new"
-) -> selectors.Answer:
+) -> selectors.Result:
     behind = selectors.Position(before_id) if before_id is not None else None
     return selectors.article_list(board_id, selectors.Page(page_size, number, behind), sort)
 
@@ -50,7 +50,7 @@ def walk(sort: str, board_id: str | None = "1", *, page_size: int = 2) -> list[s
 # One article.
 
 
-def test_what_the_projection_has_needs_no_origin(feed: Feed, no_origin) -> None:
+def test_what_the_projection_has_needs_no_owner(feed: Feed, no_owner) -> None:
     history = written(100)
     history.like()
     feed.deliver(*history.events)
@@ -60,16 +60,16 @@ def test_what_the_projection_has_needs_no_origin(feed: Feed, no_origin) -> None:
     assert answer.provenance.age_ms is not None
 
 
-def test_what_it_lacks_comes_from_the_origin_and_is_kept(origins: Origins, feed: Feed) -> None:
+def test_what_it_lacks_comes_from_the_owner_and_is_kept(owners: FakeOwners, feed: Feed) -> None:
     feed.deliver(joined("5", "민지"))
-    origins.know(written(100))
+    owners.know(written(100))
     answers = [selectors.article_get("100") for _ in range(2)]
     assert [answer.provenance.source for answer in answers] == ["origin", "projection"]
     assert answers[0].body == answers[1].body
     assert answers[0].body["writer_name"] == "민지"
 
 
-def test_the_last_event_says_where_it_was_read(feed: Feed, no_origin) -> None:
+def test_the_last_event_says_where_it_was_read(feed: Feed, no_owner) -> None:
     history = written(100)
     feed.deliver(*history.events, history.like())
     assert selectors.article_get("100").body["event"] == {"topic": "article-topic", "partition": 0, "offset": 1}
@@ -77,9 +77,9 @@ def test_the_last_event_says_where_it_was_read(feed: Feed, no_origin) -> None:
     assert selectors.article_get("100").body["event"] == {"topic": "comment-topic", "partition": 0, "offset": 0}
 
 
-def test_an_event_that_comes_after_its_origin_was_asked_is_the_last_one_too(origins: Origins, feed: Feed) -> None:
+def test_an_event_that_comes_after_its_owner_was_asked_is_the_last_one_too(owners: FakeOwners, feed: Feed) -> None:
     history = written(100)
-    origins.know(history)
+    owners.know(history)
     assert selectors.article_get("100").body["event"] is None
     assert [item["event"] for item in selectors.articles_by_id(["100"]).body["items"]] == [None]
     feed.deliver(*history.events)
@@ -88,96 +88,96 @@ def test_an_event_that_comes_after_its_origin_was_asked_is_the_last_one_too(orig
     assert [item["event"] for item in page().body["items"]] == [event]
 
 
-def test_counts_alone_are_not_enough(origins: Origins, feed: Feed) -> None:
+def test_counts_alone_are_not_enough(owners: FakeOwners, feed: Feed) -> None:
     history = written(100)
     feed.deliver(history.comment())
-    origins.know(history)
+    owners.know(history)
     answer = selectors.article_get("100")
     assert (answer.provenance.source, answer.body["comment_count"]) == ("origin", 1)
 
 
-def test_a_newer_version_than_the_projection_has_comes_from_the_origin(origins: Origins, feed: Feed) -> None:
+def test_a_newer_version_than_the_projection_has_comes_from_the_owner(owners: FakeOwners, feed: Feed) -> None:
     """The writer sees his own edit, before its event has come."""
     history = written(100)
     feed.deliver(*history.events)
     history.update(title="고친 글")
-    origins.know(history)
+    owners.know(history)
     assert selectors.article_get("100").body["title"] == "글 100"
     answer = selectors.article_get("100", at_least=2)
     assert (answer.body["title"], answer.body["version"], answer.provenance.source) == ("고친 글", 2, "origin")
     assert selectors.article_get("100", at_least=2).provenance.source == "projection"
 
 
-def test_without_its_origin_an_older_version_is_better_than_nothing(feed: Feed, no_origin) -> None:
+def test_without_its_owner_an_older_version_is_better_than_nothing(feed: Feed, no_owner) -> None:
     feed.deliver(*written(100).events)
     answer = selectors.article_get("100", at_least=2)
     assert (answer.body["version"], answer.provenance.source) == (1, "projection")
 
 
-def test_a_deleted_article_is_gone_and_the_origin_is_not_asked(origins: Origins, feed: Feed) -> None:
+def test_a_deleted_article_is_gone_and_the_owner_is_not_asked(owners: FakeOwners, feed: Feed) -> None:
     history = written(100)
-    origins.know(history)
+    owners.know(history)
     history.delete()
     feed.deliver(*history.events)
     with pytest.raises(selectors.Deleted) as caught:
         selectors.article_get("100", at_least=1)
     assert caught.value.provenance.source == "projection"
-    assert origins.requests == []
+    assert owners.requests == []
 
 
-def test_one_that_its_origin_has_deleted_is_gone_before_the_event_comes(origins: Origins, feed: Feed) -> None:
+def test_one_that_its_owner_has_deleted_is_gone_before_the_event_comes(owners: FakeOwners, feed: Feed) -> None:
     feed.deliver(*written(100).events)
     with pytest.raises(selectors.Deleted) as caught:
         selectors.article_get("100", at_least=2)
     assert caught.value.provenance.source == "origin"
 
 
-def test_one_that_is_shown_again_is_there_before_its_event_comes(origins: Origins, feed: Feed) -> None:
+def test_one_that_is_shown_again_is_there_before_its_event_comes(owners: FakeOwners, feed: Feed) -> None:
     """Staff hid it, which is a deletion here, and have changed their mind."""
     history = written(100)
     feed.deliver(*history.events, history.delete())
     history.deleted = False
     history.update(title="다시")
-    origins.know(history)
+    owners.know(history)
     with pytest.raises(selectors.Deleted):
         selectors.article_get("100")
     assert selectors.article_get("100", at_least=3).body["title"] == "다시"
 
 
-def test_an_answer_that_is_older_than_what_was_asked_for_is_asked_for_anew(origins: Origins, feed: Feed) -> None:
+def test_an_answer_that_is_older_than_what_was_asked_for_is_asked_for_anew(owners: FakeOwners, feed: Feed) -> None:
     """It was to a question of another reader, which left before the edit."""
     history = written(100)
-    origins.know(history)
-    origins.after = lambda path: history.update() if path == "/v1/articles/states" and history.version == 1 else None
+    owners.know(history)
+    owners.after = lambda path: history.update() if path == "/v1/articles/states" and history.version == 1 else None
     assert selectors.article_get("100", at_least=2).body["version"] == 2
 
 
-def test_one_that_nobody_knows_is_missing_at_the_origin(origins: Origins) -> None:
+def test_one_that_nobody_knows_is_missing_at_the_owner(owners: FakeOwners) -> None:
     with pytest.raises(selectors.Missing) as caught:
         selectors.article_get("100")
     assert caught.value.provenance == selectors.Provenance("origin", None, None)
 
 
-def test_one_that_it_lacks_is_unavailable_without_origins(no_origin) -> None:
+def test_one_that_it_lacks_is_unavailable_without_owners(no_owner) -> None:
     with pytest.raises(Unavailable):
         selectors.article_get("100")
 
 
-def test_whether_the_reader_likes_it_is_asked_with_his_token(origins: Origins, feed: Feed, monkeypatch) -> None:
-    monkeypatch.setattr(origins_module, "LIKED_SECONDS", 60.0)
+def test_whether_the_reader_likes_it_is_asked_with_his_token(owners: FakeOwners, feed: Feed, monkeypatch) -> None:
+    monkeypatch.setattr(owners_module, "LIKED_SECONDS", 60.0)
     feed.deliver(*written(100).events)
-    origins.likes = {("100", "Bearer minji")}
+    owners.likes = {("100", "Bearer minji")}
     assert selectors.article_get("100").body["liked"] is None
     assert selectors.article_get("100", authorization="Bearer minji").body["liked"] is True
     assert selectors.article_get("100", authorization="Bearer jun").body["liked"] is False
-    origins.is_down = True
+    owners.is_down = True
     assert selectors.article_get("100", authorization="Bearer minji").body["liked"] is None
 
 
 # Lists.
 
 
-def test_a_board_is_listed_newest_first_without_the_origin(feed: Feed, store, no_origin) -> None:
+def test_a_board_is_listed_newest_first_without_the_owner(feed: Feed, store, no_owner) -> None:
     for number in (9, 100, 99):
         feed.deliver(*written(number).events)
     feed.deliver(*written(101, board_id="2").events, joined("5", "민지"))
@@ -191,7 +191,7 @@ def test_a_board_is_listed_newest_first_without_the_origin(feed: Feed, store, no
     assert (listed(page("3")), page("3").body["total"]) == ([], 0)
 
 
-def test_pages_have_numbers(feed: Feed, store, no_origin) -> None:
+def test_pages_have_numbers(feed: Feed, store, no_owner) -> None:
     for number in range(100, 107):
         feed.deliver(*written(number).events)
     see_the_end(store)
@@ -201,7 +201,7 @@ def test_pages_have_numbers(feed: Feed, store, no_origin) -> None:
     assert {one.body["total"] for one in pages} == {7}
 
 
-def test_pages_stay_where_they_are_while_articles_come_and_go(feed: Feed, store, no_origin) -> None:
+def test_pages_stay_where_they_are_while_articles_come_and_go(feed: Feed, store, no_owner) -> None:
     histories = {number: written(number) for number in range(100, 107)}
     for history in histories.values():
         feed.deliver(*history.events)
@@ -215,7 +215,7 @@ def test_pages_stay_where_they_are_while_articles_come_and_go(feed: Feed, store,
     assert listed(page(page_size=3)) == ["107", "106", "105"]
 
 
-def test_a_list_has_three_orders(feed: Feed, store, no_origin) -> None:
+def test_a_list_has_three_orders(feed: Feed, store, no_owner) -> None:
     histories = {number: written(number) for number in range(100, 106)}
     for number, likes in ((101, 2), (103, 1), (104, 1)):
         for user in range(likes):
@@ -239,7 +239,7 @@ def test_a_list_has_three_orders(feed: Feed, store, no_origin) -> None:
     assert walk("liked") == ["104", "103", "105", "102", "100"]
 
 
-def test_a_page_goes_on_where_the_last_article_was(feed: Feed, store, no_origin) -> None:
+def test_a_page_goes_on_where_the_last_article_was(feed: Feed, store, no_owner) -> None:
     histories = {number: written(number) for number in range(100, 106)}
     for history in histories.values():
         feed.deliver(*history.events)
@@ -252,10 +252,10 @@ def test_a_page_goes_on_where_the_last_article_was(feed: Feed, store, no_origin)
     assert listed(selectors.article_list("1", selectors.Page(3, behind=behind), "liked")) == ["102", "101", "100"]
 
 
-def test_until_all_is_known_another_order_is_that_of_the_origin_and_says_so(origins: Origins, feed: Feed, store) -> None:
+def test_until_all_is_known_another_order_is_that_of_the_owner_and_says_so(owners: FakeOwners, feed: Feed, store) -> None:
     old, new = written(100), written(101)
     old.like()
-    origins.know(old, new)
+    owners.know(old, new)
     answer = page(sort="liked", page_size=1)
     assert (listed(answer), answer.body["sort"], answer.provenance.source) == (["101"], "new", "origin")
     with pytest.raises(Unavailable, match="order liked is not known yet"):
@@ -270,7 +270,7 @@ def test_until_all_is_known_another_order_is_that_of_the_origin_and_says_so(orig
     assert page(sort="active").body["sort"] == "active"
 
 
-def test_the_articles_of_a_writer(feed: Feed, store, no_origin) -> None:
+def test_the_articles_of_a_writer(feed: Feed, store, no_owner) -> None:
     histories = [written(100), written(101, board_id="2"), written(102)]
     with pytest.raises(Unavailable):
         selectors.articles_of_writer("5", selectors.Page(2))
@@ -286,28 +286,28 @@ def test_the_articles_of_a_writer(feed: Feed, store, no_origin) -> None:
 
 
 @pytest.mark.parametrize("half", [True, False])
-def test_until_the_end_was_seen_the_origin_lists(origins: Origins, feed: Feed, store, half: bool) -> None:
+def test_until_the_end_was_seen_the_owner_lists(owners: FakeOwners, feed: Feed, store, half: bool) -> None:
     """Also when something is there already: nobody knows whether it is all. Two questions are enough."""
     old, new = written(100), written(101)
     new.comment()
     new.like()
-    origins.know(new, old)
+    owners.know(new, old)
     feed.deliver(joined("5", "민지"))
     if half:
         feed.deliver(*old.events)
     answer = page()
     assert (listed(answer), answer.provenance.source, answer.body["total"]) == (["101", "100"], "origin", 2)
-    assert origins.paths == ["/v1/articles", "/v1/comment-counts"]
+    assert owners.paths == ["/v1/articles", "/v1/comment-counts"]
     feed.deliver(*old.events, *new.events)
     see_the_end(store)
     assert page().provenance.source == "projection"
     assert [item | {"event": None} for item in page().body["items"]] == [item | {"event": None} for item in answer.body["items"]]
 
 
-def test_a_page_of_the_origin_leads_on_to_one_of_the_projection(origins: Origins, feed: Feed, store) -> None:
+def test_a_page_of_the_owner_leads_on_to_one_of_the_projection(owners: FakeOwners, feed: Feed, store) -> None:
     """Both have the same cursors."""
     old, new = written(100), written(101)
-    origins.know(old, new)
+    owners.know(old, new)
     first = page(page_size=1)
     assert (first.provenance.source, first.body["next_cursor"]) == ("origin", "101")
     # One is shown, and there is a next page.
@@ -318,15 +318,15 @@ def test_a_page_of_the_origin_leads_on_to_one_of_the_projection(origins: Origins
     assert (listed(second), second.provenance.source) == (["100"], "projection")
 
 
-def test_what_the_origin_lists_but_the_projection_knows_as_deleted_is_left_out(origins: Origins, feed: Feed) -> None:
+def test_what_the_owner_lists_but_the_projection_knows_as_deleted_is_left_out(owners: FakeOwners, feed: Feed) -> None:
     old, new = written(100), written(101)
-    origins.know(new, old)
+    owners.know(new, old)
     feed.deliver(*old.events)
-    origins.after = lambda path: feed.deliver(old.delete()) if path == "/v1/articles" else None
+    owners.after = lambda path: feed.deliver(old.delete()) if path == "/v1/articles" else None
     assert listed(page()) == ["101"]
 
 
-def test_without_origins_what_is_there_is_better_than_nothing(feed: Feed, no_origin) -> None:
+def test_without_owners_what_is_there_is_better_than_nothing(feed: Feed, no_owner) -> None:
     feed.deliver(*written(100).events)
     answer = page()
     assert (listed(answer), answer.provenance.source) == (["100"], "projection")
@@ -334,24 +334,24 @@ def test_without_origins_what_is_there_is_better_than_nothing(feed: Feed, no_ori
         page("2")
 
 
-def test_several_are_answered_in_the_order_they_are_asked_for(feed: Feed, origins: Origins) -> None:
+def test_several_are_answered_in_the_order_they_are_asked_for(feed: Feed, owners: FakeOwners) -> None:
     histories = {number: written(number) for number in (100, 101, 102, 103)}
     histories[101].delete()
     feed.deliver(*(event for number in (100, 101, 102) for event in histories[number].events))
-    origins.know(histories[103])
+    owners.know(histories[103])
     answer = selectors.articles_by_id(["102", "101", "100"])
     assert (listed(answer), answer.body["deleted"], answer.provenance.source) == (["102", "100"], ["101"], "projection")
-    assert origins.requests == []
+    assert owners.requests == []
     answer = selectors.articles_by_id(["103", "100", "999"])
     assert (listed(answer), answer.body["deleted"], answer.provenance.source) == (["103", "100"], [], "origin")
 
 
-def test_without_origins_those_that_are_there_are_answered(feed: Feed, no_origin) -> None:
+def test_without_owners_those_that_are_there_are_answered(feed: Feed, no_owner) -> None:
     feed.deliver(*written(100).events)
     assert listed(selectors.articles_by_id(["100", "101"])) == ["100"]
 
 
-def test_a_damaged_document_is_passed_over(feed: Feed, store, client, no_origin) -> None:
+def test_a_damaged_document_is_passed_over(feed: Feed, store, client, no_owner) -> None:
     for number in (100, 101):
         feed.deliver(*written(number).events)
     see_the_end(store)
@@ -359,10 +359,10 @@ def test_a_damaged_document_is_passed_over(feed: Feed, store, client, no_origin)
     assert listed(page()) == ["100"]
 
 
-def test_without_valkey_it_is_unavailable(origins: Origins, tmp_path, settings) -> None:
+def test_without_valkey_it_is_unavailable(owners: FakeOwners, tmp_path, settings) -> None:
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url
-        for held in (selectors._store, selectors._origins):
+        for held in (selectors._store, selectors._owners):
             held.cache_clear()
         with pytest.raises(selectors.Missing):
             selectors.article_get("100")

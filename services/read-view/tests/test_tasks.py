@@ -1,4 +1,4 @@
-"""Comparing the projection with its origins: what is wrong is put right, and nothing else is touched or reported."""
+"""Comparing the projection with its owners: what is wrong is put right, and nothing else is touched or reported."""
 
 import json
 import logging
@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from django.test import Client
 from event_histories import History
-from origins import Origins
+from fake_owners import FakeOwners
 from read_view import tasks
 from read_view.projection import SHAPE
 from reading_suite import Feed, contents
@@ -27,8 +27,8 @@ def _no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def histories(origins: Origins, feed: Feed) -> list[History]:
-    """Five articles that the projection knows as their origins do; the last one is deleted."""
+def histories(owners: FakeOwners, feed: Feed) -> list[History]:
+    """Five articles that the projection knows as their owners do; the last one is deleted."""
     made = [History(str(100 + number)) for number in range(5)]
     for history in made:
         history.create()
@@ -37,7 +37,7 @@ def histories(origins: Origins, feed: Feed) -> list[History]:
         history.like(user_id="8")
         history.comment()
     made[-1].delete()
-    origins.know(*made)
+    owners.know(*made)
     feed.deliver(*(event for history in made for event in history.events))
     return made
 
@@ -98,7 +98,7 @@ def test_what_was_falsified_is_right_after_the_next_run(
     assert found == seen(began=found["began"], compared=5, repaired=1)
     assert contents(client, LIVE) == before
     assert f"repaired: 101: {part} was " in caplog.text
-    assert "compared 5 with their origins, repaired 1" in caplog.text
+    assert "compared 5 with their owners, repaired 1" in caplog.text
 
 
 def test_a_whole_text_is_compared_too(histories: list[History], client: Redis) -> None:
@@ -108,7 +108,7 @@ def test_a_whole_text_is_compared_too(histories: list[History], client: Redis) -
     assert contents(client, LIVE) == before
 
 
-def test_only_the_newest_texts_are_kept_and_the_others_come_from_the_origin(
+def test_only_the_newest_texts_are_kept_and_the_others_come_from_the_owner(
     histories: list[History], client: Redis, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = contents(client, LIVE)
@@ -148,7 +148,7 @@ def test_articles_that_the_projection_never_heard_of_are_found(histories: list[H
     assert contents(client, LIVE) == before
 
 
-def test_an_article_that_is_gone_at_its_origin_is_gone(histories: list[History], client: Redis, feed: Feed) -> None:
+def test_an_article_that_is_gone_at_its_owner_is_gone(histories: list[History], client: Redis, feed: Feed) -> None:
     """As if by its event, which changes nothing when it comes after all."""
     event = histories[1].delete()
     # Its content and its text.
@@ -160,7 +160,7 @@ def test_an_article_that_is_gone_at_its_origin_is_gone(histories: list[History],
 
 
 @pytest.mark.full
-def test_what_changes_while_it_is_compared_is_no_difference(histories: list[History], origins: Origins, feed: Feed) -> None:
+def test_what_changes_while_it_is_compared_is_no_difference(histories: list[History], owners: FakeOwners, feed: Feed) -> None:
     """Something happens before, between and after the answers, and its events come at once, or after the next answers."""
     rng = random.Random(7)
     waiting: list[Any] = []
@@ -181,7 +181,7 @@ def test_what_changes_while_it_is_compared_is_no_difference(histories: list[Hist
         waiting.clear()
         return True
 
-    origins.before = origins.after = happen
+    owners.before = owners.after = happen
     tasks_is_read, tasks.is_read = tasks.is_read, deliver
     try:
         for _ in range(60):
@@ -204,7 +204,7 @@ def test_what_the_consumer_has_yet_to_read_is_left_to_it(
 
 @pytest.mark.full
 def test_a_large_board_is_compared_in_slices(
-    histories: list[History], client: Redis, origins: Origins, monkeypatch: pytest.MonkeyPatch
+    histories: list[History], client: Redis, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(comparing, "PAGE_SIZE", 2)
     monkeypatch.setattr(comparing, "PAGES_MAX", 3)
@@ -212,10 +212,10 @@ def test_a_large_board_is_compared_in_slices(
     falsify(client, "102", "likes", count=99)
     client.delete(f"{LIVE}:document:article:100")
     for _ in range(30):
-        origins.requests.clear()
+        owners.requests.clear()
         assert report()["problem"] is None
         # To each origin one question for each page at most, and one for a page of its list.
-        assert len(origins.paths) <= 3 * (3 + 2)
+        assert len(owners.paths) <= 3 * (3 + 2)
     assert contents(client, LIVE) == before
 
 
@@ -228,16 +228,16 @@ def test_other_keys_in_valkey_do_not_use_up_a_run(
     assert (found["complete"], found["compared"]) == (True, len(histories))
 
 
-def test_without_its_origins_a_run_says_so_and_the_next_one_repairs(
-    histories: list[History], client: Redis, origins: Origins
+def test_without_its_owners_a_run_says_so_and_the_next_one_repairs(
+    histories: list[History], client: Redis, owners: FakeOwners
 ) -> None:
     before = contents(client, LIVE)
     falsify(client, "101", "likes", count=99)
-    origins.is_down = True
+    owners.is_down = True
     found = report()
     assert (found["complete"], found["repaired"]) == (False, 0)
     assert "the origin does not answer: 503 at " in found["problem"]
-    origins.is_down = False
+    owners.is_down = False
     assert report()["repaired"] == 1
     assert contents(client, LIVE) == before
 
@@ -265,12 +265,12 @@ def test_a_defect_is_said_and_ends_one_run(histories: list[History], client: Red
 
 
 @pytest.mark.parametrize(("state", "said"), [("lost database", "has lost its database"), ("not examined", "has a new database")])
-def test_a_lost_database_deletes_nothing(histories: list[History], origins: Origins, state: str, said: str) -> None:
-    origins.histories, origins.log = {}, state
+def test_a_lost_database_deletes_nothing(histories: list[History], owners: FakeOwners, state: str, said: str) -> None:
+    owners.histories, owners.log = {}, state
     found = report()
     assert (found["repaired"], found["complete"]) == (0, False)
     assert said in found["problem"]
     assert Client().get(f"/v1/articles/{histories[0].article_id}").status_code == 200
-    origins.log = "agrees"
+    owners.log = "agrees"
     assert report()["repaired"] > 0
     assert Client().get(f"/v1/articles/{histories[0].article_id}").status_code == 410

@@ -107,7 +107,7 @@ def test_while_it_is_behind_only_what_the_origins_confirm_is_shown(index: Index,
         known = articles if url.endswith("/v1/articles/states") else comments
         return {"items": [known[one] | {"id": one} for one in ids.split(",") if one in known]}
 
-    monkeypatch.setattr("search.origins._neighbours.get", get)
+    monkeypatch.setattr("search.owners._neighbours.get", get)
     assert index.ask("댓글")["count"] == 9
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.TRUSTED_MS + 1)
     page = index.ask("댓글")
@@ -121,7 +121,7 @@ def test_far_behind_and_without_origins_it_refuses(index: Index, monkeypatch: py
         raise Unavailable(url)
 
     article = index.write("서울")
-    monkeypatch.setattr("search.origins._neighbours.get", get)
+    monkeypatch.setattr("search.owners._neighbours.get", get)
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS)
     assert index.found("서울") == [article.article_id]
     monkeypatch.setattr("search.positions.now_ms", lambda: NOW_MS + selectors.BEHIND_MS + 1)

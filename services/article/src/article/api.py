@@ -1,6 +1,6 @@
 """The REST API: shapes in, shapes out. No business rules."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from board_events.fields import POST_TEXTS
 from board_rules.decisions.api import ReasonInput
@@ -13,7 +13,6 @@ from rest_framework.permissions import IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.aliases import moved
 from servicekit.outbox import idempotency
 from servicekit.rest.fields import ID, BooleanField, IdField, IdInputField, IdsField, StringField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of, require_own_id
@@ -325,7 +324,3 @@ class UserLikeView(MyLikeView):
 
 def _like(request: Request, article: Article, *, liked: bool) -> Response:
     return Response({**LikesOutput(article).data, "user_id": str(caller_of(request).id), "liked": liked})
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved(__name__, HiddenView="article.moderation_api.HiddenView", HideInput="board_rules.decisions.api.HideInput")

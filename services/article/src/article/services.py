@@ -1,7 +1,5 @@
 """Writing: each function is one transaction of rows and their event. Business rules live here, HTTP does not."""
 
-from typing import TYPE_CHECKING
-
 from board_events.fields import POST_TEXTS, post_texts
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
@@ -10,7 +8,6 @@ from django.core.exceptions import PermissionDenied
 from django.db import IntegrityError, transaction
 from rest_framework import status
 from rest_framework.exceptions import APIException
-from servicekit.aliases import moved
 from servicekit.ids.generator import next_id
 from servicekit.outbox.idempotency import claim
 from servicekit.outbox.publishing import now, publish, unit_of_work
@@ -206,7 +203,3 @@ def article_for_update(article_id: int) -> Article:
     if article is None:
         raise NotFound(f"article not found: {article_id}")
     return article
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved(__name__, article_hide="article.moderation.article_hide")

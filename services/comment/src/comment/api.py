@@ -2,7 +2,7 @@
 
 import hashlib
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from board_rules.decisions.api import ReasonInput
 from board_rules.posting import limits
@@ -12,7 +12,6 @@ from rest_framework import serializers, status
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.aliases import moved
 from servicekit.outbox import idempotency
 from servicekit.rest.fields import IdField, IdInputField, IdsField, TextField, TimeField
 from servicekit.rest.identity import WriterInput, caller_of, reader_of
@@ -119,7 +118,7 @@ class CountsQuery(serializers.Serializer[Any]):
 
 
 def for_caller(request: Request, output: type[serializers.Serializer[Any]], found: Any) -> Any:
-    """The body of an answer with comments, as this caller may see them."""
+    """Serialize comments as this caller may see them."""
     return output(found, context={"reader": reader_of(request)}).data
 
 
@@ -163,7 +162,7 @@ class CommentsView(APIView):
         """The comments of an article, each followed by its replies, and how many there are.
 
         410 when the article was deleted; 403 while it is hidden, except for its author and staff.
-        304 when `If-None-Match` has the `ETag` of an answer that is still right for this caller.
+        304 when `If-None-Match` has the `ETag` of a response that is still right for this caller.
         """
         query = query_of(request, CommentListQuery)
         article_id, size = query["article_id"], query["page_size"]
@@ -281,7 +280,3 @@ class CountsView(APIView):
 
 def _withheld(thread: Thread) -> dict[str, Any]:
     return {"article_id": thread.article_id, "comment_count": 0, "comment_version": 0, "last_comment_at": None, "withheld": True}
-
-
-if not TYPE_CHECKING:
-    __getattr__ = moved(__name__, WriterView="comment.writers_api.CommentsView", WriterQuery="comment.writers_api.WriterQuery")

@@ -1,8 +1,9 @@
-"""Whose comments may be read and written: those of articles that are neither deleted nor hidden; below a locked one, staff write.
+"""Decides whose comments may be read and written: those of articles that are neither deleted nor hidden.
 
-Nothing about articles is stored here. The article service is asked each time, so a change counts at once, whenever it was made.
-read-view is asked for what that cannot tell: whether an article that it lacks was deleted or never written, and everything while
-it is down. When neither answers, comments stay open, except those that this process has found closed (`docs/adr/0045`).
+Below a locked article only staff write. Nothing about articles is stored here. The article service is asked on every request, so
+a change counts at once. read-view is asked whether an article that the article service lacks was deleted or never written, and
+for everything while that service is down. When neither responds, comments stay open, except those of articles that this process
+has cached as closed (ADR 0045).
 """
 
 import logging
@@ -20,11 +21,11 @@ from servicekit.rest.problems import Unavailable
 from servicekit.rest.server import WEB_THREADS
 
 log = logging.getLogger(__name__)
-# Both questions together end before a page gives up on this service.
+# Two requests of this length still end before a page times out on this service.
 TIMEOUT_SECONDS = 1.0
-# A service that let a question time out is left alone for so long.
-QUIET_SECONDS = 5.0
-REMEMBERED_MAX = 10_000
+# A circuit breaker: after a timeout, a service gets no requests for this long.
+CIRCUIT_OPEN_SECONDS = 5.0
+CACHE_ENTRIES_MAX = 10_000
 
 
 class Access(Enum):
@@ -61,11 +62,11 @@ class Articles:
 
     def __init__(self) -> None:
         self._neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
-        self._quiet_until: dict[str, float] = {}
+        self._open_until: dict[str, float] = {}
         self._closed: dict[int, Access] = {}
 
     def require(self, article_id: int, authorization: str | None, *, to_write: bool = False, by_staff: bool = False) -> None:
-        """ArticleGone, ArticleHidden, ArticleLocked. Nobody writes below a hidden article, as nobody likes one."""
+        """Raises ArticleGone, ArticleHidden or ArticleLocked if the caller may not read the comments, or write one."""
         access = self.access([article_id], authorization)[article_id]
         if access == Access.GONE:
             raise ArticleGone(f"article {article_id} is no longer available")
@@ -81,38 +82,38 @@ class Articles:
     def access(self, article_ids: Iterable[int], authorization: str | None) -> dict[int, Access]:
         """Of up to 100 articles. One that was never written is open."""
         wanted = set(article_ids)
-        answer = self._ask(f"{settings.ARTICLE_URL}/v1/articles/access", wanted, authorization)
-        found = {int(item["id"]): _access(item) for item in answer["items"]} if answer is not None else {}
+        response = self._ask(f"{settings.ARTICLE_URL}/v1/articles/access", wanted, authorization)
+        found = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
         missing = wanted - found.keys()
         view = self._ask(f"{settings.READ_VIEW_URL}/v1/articles", missing, None, view=SHORT)
         if view is not None:
             # To read-view a hidden article is deleted. One that it still shows, and its owner lacks, was deleted just now.
-            gone = view["deleted"] + ([item["id"] for item in view["items"]] if answer is not None else [])
+            gone = view["deleted"] + ([item["id"] for item in view["items"]] if response is not None else [])
             # read-view may be behind or empty, so only the article service opens what was found closed.
             seen = {int(item["id"]): _open_or_locked(item) for item in view["items"]}
             found |= {
                 one: Access.GONE if str(one) in gone else self._closed.get(one, seen.get(one, Access.OPEN)) for one in missing
             }
         else:
-            found |= {one: Access.GONE if answer is not None else self._closed.get(one, Access.OPEN) for one in missing}
-        self._remember(found)
+            found |= {one: Access.GONE if response is not None else self._closed.get(one, Access.OPEN) for one in missing}
+        self._cache(found)
         return found
 
     def _ask(self, url: str, ids: set[int], authorization: str | None, **query: str) -> dict[str, Any] | None:
-        """None without an answer, and when there is nothing to ask."""
+        """Return the response's body, or None if there are no ids or the service does not respond."""
         began = time.monotonic()
-        if not ids or began < self._quiet_until.get(url, 0.0):
+        if not ids or began < self._open_until.get(url, 0.0):
             return None
         try:
             return self._neighbours.get(url, authorization=authorization, ids=",".join(map(str, sorted(ids))), **query)
         except Unavailable as error:
             log.warning("the state of articles is not known first hand: %s", error)
             if time.monotonic() - began >= TIMEOUT_SECONDS:
-                self._quiet_until[url] = time.monotonic() + QUIET_SECONDS
+                self._open_until[url] = time.monotonic() + CIRCUIT_OPEN_SECONDS
             return None
 
-    def _remember(self, found: dict[int, Access]) -> None:
-        if len(self._closed) > REMEMBERED_MAX:
+    def _cache(self, found: dict[int, Access]) -> None:
+        if len(self._closed) > CACHE_ENTRIES_MAX:
             self._closed = {}
         for article_id, access in found.items():
             if access == Access.OPEN:

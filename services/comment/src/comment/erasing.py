@@ -18,7 +18,7 @@ TIMEOUT_SECONDS = 20.0
 
 
 def delete_orphans(began: datetime) -> None:
-    """NotErased when a service does not answer."""
+    """Delete the comments of all deleted articles. Raises NotErased if a service does not respond."""
     neighbours, last = Neighbours(1, TIMEOUT_SECONDS), -1
     threads = Thread.objects.order_by("article_id").values_list("article_id", flat=True)
     while ids := list(threads.filter(article_id__gt=last)[:PAGE_SIZE]):
@@ -34,10 +34,10 @@ def delete_orphans(began: datetime) -> None:
 def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
     """Both have to agree: the article service also lacks what was never written, and read-view calls a hidden article deleted."""
     url = f"{settings.ARTICLE_URL}/v1/articles/access"
-    answer = neighbours.get(url, ids=",".join(map(str, ids)))
-    if answer is None:
+    response = neighbours.get(url, ids=",".join(map(str, ids)))
+    if response is None:
         raise Unavailable(f"404 at {url}")
-    missing = set(ids) - {int(item["id"]) for item in answer["items"]}
+    missing = set(ids) - {int(item["id"]) for item in response["items"]}
     if not missing:
         return []
     view = neighbours.get(f"{settings.READ_VIEW_URL}/v1/articles", ids=",".join(map(str, sorted(missing))), view=SHORT)

@@ -11,7 +11,7 @@ from board_rules.decisions.models import REASON_MAX
 from django.db import models
 
 CONTENT_MAX = text_limits.COMMENT_MAX
-# How deep an answer to an answer may go.
+# How deeply replies may be nested.
 DEPTH_MAX = 10
 PATH_PART = 16
 
@@ -45,7 +45,7 @@ class Thread(models.Model):
 
 
 class Comment(models.Model):
-    """One comment. A deleted one stays, without its content, until its last answer has gone."""
+    """One comment. A deleted one stays, without its content, until its last reply has gone."""
 
     id = models.BigIntegerField(primary_key=True)
     article_id = models.BigIntegerField()

@@ -45,9 +45,9 @@ def comment_hide(*, comment_id: int, by: Caller, hidden: bool, reason: str) -> C
 
 
 def comments_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:
-    """Delete a batch of a person's comments, the newest first, by that person or staff. PermissionDenied.
+    """Delete a batch of a person's comments, the newest first, by that person or staff.
 
-    Returns how many were removed, and how many remain.
+    Returns how many were removed, and how many remain. Raises PermissionDenied for anybody else.
     """
     require_all_of(writer_id, by)
     decision = log.draft("remove_comments", log.USER, writer_id, staff_id=by.id, reason=reason)

@@ -19,7 +19,7 @@ BATCHES_MAX = 5
 
 
 def comment_get(comment_id: int) -> Comment:
-    """NotFound."""
+    """Raises NotFound if there is no such comment."""
     comment = Comment.objects.filter(id=comment_id).first()
     if comment is None:
         raise NotFound(f"comment not found: {comment_id}")

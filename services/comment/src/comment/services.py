@@ -35,7 +35,7 @@ def comment_create(
 ) -> Comment:
     """A new comment or reply, or the one that a request with this key created before. The article need not be known here.
 
-    FieldConflict when the parent cannot be replied to. Throttled when `by`, the writer as their token has them, posts too much.
+    Raises FieldConflict if the parent cannot be replied to, and Throttled if `by`, the writer's token, has reached a posting limit.
     """
     comment_id = next_id()
     with unit_of_work():
@@ -67,7 +67,7 @@ def comment_create(
 def comment_update(*, comment_id: int, content: str, by: Caller, version: int | None = None) -> Comment:
     """Change the text of a comment, by its author; only in this version when one is given. The same text changes nothing.
 
-    NotFound, PermissionDenied, VersionChanged.
+    Raises NotFound, PermissionDenied for anybody else, and VersionChanged if the comment has another version by now.
     """
     with unit_of_work():
         thread, comment = comment_for_update(comment_id)
@@ -85,7 +85,7 @@ def comment_update(*, comment_id: int, content: str, by: Caller, version: int | 
 
 
 def comment_delete(*, comment_id: int, by: Caller, reason: str = "") -> None:
-    """Delete a comment, by its author, or by staff as a decision. NotFound, PermissionDenied."""
+    """Delete a comment, as its author or as staff. Raises NotFound if it is gone, and PermissionDenied for anybody else."""
     decision = log.draft("delete", log.COMMENT, comment_id, staff_id=by.id, reason=reason)
     with unit_of_work():
         thread, comment = comment_for_update(comment_id)
@@ -107,7 +107,7 @@ def decision_record(decision: Decision) -> None:
 
 
 def erase(comment: Comment, thread: Thread) -> None:
-    """Delete a comment; a tombstone stays while it has replies. The thread's lock is held."""
+    """Delete a comment. Its row stays without text while it has replies. The caller holds the lock of `thread_for_update`."""
     if comment.hidden_reason:
         thread.change()
     else:
@@ -128,7 +128,7 @@ def _living(comment_id: int) -> Comment | None:
 
 
 def comment_for_update(comment_id: int) -> tuple[Thread, Comment]:
-    """A comment that is not deleted, and its thread, which is locked until the end of the transaction. NotFound."""
+    """Lock a comment's thread until the transaction ends, and return both. Raises NotFound if the comment is deleted."""
     thread = thread_for_update(comment_get(comment_id).article_id)
     # Read again: another may have deleted it before the lock was ours.
     comment = _living(comment_id)
@@ -157,7 +157,7 @@ def _parent(article_id: int, parent_id: int) -> Comment:
 
 
 def _sweep(comment: Comment) -> None:
-    """Remove the tombstone, and those above it, as far as no answer is left below."""
+    """Remove the tombstone, and those above it, as far as no reply is left below."""
     current: Comment | None = comment
     while current is not None and current.deleted and not current.children.exists():
         parent = current.parent

@@ -5,7 +5,7 @@ from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from comment import api, moderation_api, news_api, writers_api
+from comment import api, moderation_api, new_counts_api, writers_api
 
 register_converter(IdConverter, "id")
 
@@ -20,7 +20,7 @@ urlpatterns = [
     path("v1/articles/<id:article_id>/first-comment", api.FirstView.as_view()),
     path("v1/articles/<id:article_id>/last-comment", api.LastView.as_view()),
     path("v1/comment-counts", api.CountsView.as_view()),
-    path("v1/comment-counts/new", news_api.NewsView.as_view()),
+    path("v1/comment-counts/new", new_counts_api.NewCountsView.as_view()),
     path("v1/decisions", DecisionsView.as_view()),
     path("v1/outbox", OutboxView.as_view()),
 ]

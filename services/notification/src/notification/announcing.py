@@ -24,7 +24,7 @@ BEAT_SECONDS = 5.0
 ALIVE_SECONDS = 12
 RETRY_SECONDS = 1.0
 # A consumer is behind with more records than this before it in a partition, or when it says nothing for so long.
-LAG_MAX, SILENCE_SECONDS = 200, 20.0
+LAG_MAX, PROGRESS_TIMEOUT_SECONDS = 200, 20.0
 # Changes that come faster are announced together.
 PAUSE_SECONDS = 0.1
 # For what changes without a word: old rows are removed, and Valkey may lose its last second.
@@ -32,7 +32,10 @@ COMPARE_SECONDS = 600.0
 
 
 class Announcer:
-    """See the module. Notifications are made without Valkey, so trouble with it is only a warning."""
+    """The worker's component that updates the members' counts in Valkey, and removes old rows.
+
+    Notifications are stored without Valkey, so trouble with it is only a warning.
+    """
 
     name = "badges"
 
@@ -53,7 +56,7 @@ class Announcer:
             badges.touched.wake()
 
     def _state(self) -> bytes:
-        return badges.CURRENT if time.monotonic() - self._current_at < SILENCE_SECONDS else badges.BEHIND
+        return badges.CURRENT if time.monotonic() - self._current_at < PROGRESS_TIMEOUT_SECONDS else badges.BEHIND
 
     def run(self, stop: threading.Event) -> None:
         def wake_at_the_end() -> None:
@@ -64,14 +67,14 @@ class Announcer:
         progressed.connect(self.hear_progress)
         member_ids: set[int] = set()
         while not stop.is_set():
-            self.turn(member_ids)
+            self.run_once(member_ids)
             if self._trouble or member_ids:
                 stop.wait(RETRY_SECONDS if self._trouble else PAUSE_SECONDS)
             member_ids = badges.touched.take(max(0.0, self._beat_at + BEAT_SECONDS - time.monotonic()))
         with suppress(RedisError):
             badges.valkey().delete(badges.ALIVE)
 
-    def turn(self, member_ids: set[int]) -> None:
+    def run_once(self, member_ids: set[int]) -> None:
         try:
             badges.announce(member_ids)
             if time.monotonic() - self._beat_at >= BEAT_SECONDS or self._state() != self._said:

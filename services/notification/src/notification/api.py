@@ -132,8 +132,8 @@ def _entries(member_id: int, entries: Sequence[selectors.Entry]) -> list[Json]:
 class OwnView(APIView):
     permission_classes = (IsAuthenticated,)
 
-    def answer(self, output: type[serializers.Serializer[Any]], body: Json) -> Response:
-        """For every answer with people's words: it has none while a deletion may be waiting in the log."""
+    def respond(self, output: type[serializers.Serializer[Any]], body: Json) -> Response:
+        """Build a response with titles or excerpts. They are null while a deletion may be waiting in the log."""
         body["delayed"] = badges.is_delayed()
         if body["delayed"]:
             for item in body.get("items", [body]):
@@ -153,7 +153,7 @@ class NotificationsView(OwnView):
         found = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1)
         entries, next_cursor = page(found, query["page_size"], lambda entry: entry.position)
         body = listed(_entries(member_id, entries), next_cursor) | counts
-        return self.answer(EntryListOutput, body)
+        return self.respond(EntryListOutput, body)
 
 
 class CausesView(OwnView):
@@ -165,7 +165,7 @@ class CausesView(OwnView):
         query, member_id = query_of(request, IdQuery), caller_of(request).id
         found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1)
         items, next_cursor = page(found, query["page_size"], lambda one: str(one.id))
-        return self.answer(CauseListOutput, listed(_notifications(member_id, items), next_cursor))
+        return self.respond(CauseListOutput, listed(_notifications(member_id, items), next_cursor))
 
 
 class CountsView(OwnView):
@@ -192,7 +192,7 @@ class ReadView(OwnView):
         """Mark a notification as read, with the earlier ones that are folded into it."""
         member_id = caller_of(request).id
         (entry,) = _entries(member_id, [services.read(member_id, notification_id)])
-        return self.answer(EntryOutput, entry | {"seen": True, "read": True})
+        return self.respond(EntryOutput, entry | {"seen": True, "read": True})
 
 
 class MutesView(OwnView):
@@ -204,7 +204,7 @@ class MutesView(OwnView):
         ids, next_cursor = page([mute.article_id for mute in found], query["page_size"], str)
         articles, blocked = selectors.articles(ids), selectors.blocked_by(caller_of(request).id)
         items = [_article(one, articles.get(one), blocked, is_muted=True) for one in ids]
-        return self.answer(MuteListOutput, listed(items, next_cursor))
+        return self.respond(MuteListOutput, listed(items, next_cursor))
 
 
 class MuteView(OwnView):
@@ -214,7 +214,7 @@ class MuteView(OwnView):
     def get(self, request: Request, article_id: int) -> Response:
         is_muted = bool(selectors.muted_among(caller_of(request).id, [article_id]))
         article, blocked = selectors.articles([article_id]).get(article_id), selectors.blocked_by(caller_of(request).id)
-        return self.answer(ArticleOutput, _article(article_id, article, blocked, is_muted=is_muted))
+        return self.respond(ArticleOutput, _article(article_id, article, blocked, is_muted=is_muted))
 
     @extend_schema(request=None, responses=ArticleOutput)
     def put(self, request: Request, article_id: int) -> Response:

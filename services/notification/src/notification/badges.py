@@ -91,7 +91,7 @@ def valkey() -> Redis:
 
 
 def announce(member_ids: Collection[int]) -> None:
-    """RedisError, DatabaseError."""
+    """Write these members' counts to Valkey. Raises RedisError or DatabaseError if a store fails."""
     ids = sorted(member_ids)
     for first in range(0, len(ids), BATCH):
         number, some = valkey().incr(DRAWN), ids[first : first + BATCH]
@@ -102,7 +102,7 @@ def announce(member_ids: Collection[int]) -> None:
 
 
 def announce_all() -> None:
-    """Correct every count that differs. RedisError, DatabaseError."""
+    """Correct every count that differs. Raises RedisError or DatabaseError if a store fails."""
     said = {int(member_id): int(count) for member_id, count in valkey().hscan_iter(COUNTS, count=BATCH)}
     announce({member_id for member_id, _ in said.items() ^ selectors.unseen_counts().items()})
 

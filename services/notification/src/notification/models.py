@@ -68,7 +68,7 @@ class Text(models.Model):
     # Null while only events are known that do not say them.
     writer_id = models.BigIntegerField(null=True, db_index=True)
     created_at = models.DateTimeField(null=True)
-    # The key of the comment that it answers.
+    # The key of the comment that it replies to.
     parent = models.CharField(max_length=KEY_MAX, default="")
 
     class Meta:

@@ -22,7 +22,7 @@ RECENT = timedelta(minutes=10)
 
 
 def begin() -> "Notifier":
-    """Call it in the event's transaction. Workers take turns, or two could each miss what the other is just adding."""
+    """Call it in the event's transaction. Workers run one at a time, or each could miss what another is adding."""
     (beginning,) = where(Beginning, "TRUE FOR UPDATE" if connection.features.has_select_for_update else "TRUE")
     return Notifier(beginning.at)
 

@@ -19,7 +19,7 @@ BLOCKS_MAX = 200
 
 @contextmanager
 def _changing(member_id: int) -> Iterator[None]:
-    """One transaction; the member's badge follows before the request is answered."""
+    """One transaction; the member's badge follows before the response is sent."""
     with write_lock(), transaction.atomic():
         # Their token is valid for a moment longer, and nothing would remove these rows again.
         if Member.objects.filter(id=member_id, name="").exists():
@@ -37,7 +37,7 @@ def mark(member_id: int, *, up_to: int | None, as_read: bool) -> None:
 
 
 def read(member_id: int, notification_id: int) -> selectors.Entry:
-    """This one and those that are folded with it. Returns their line as it was. NotFound."""
+    """This one and those that are folded with it. Returns their line as it was. Raises NotFound if it is gone."""
     with _changing(member_id):
         one = selectors.notification_get(member_id, notification_id)
         entry = selectors.entry_of(one)
@@ -62,7 +62,7 @@ def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:
 
 
 def blocks_set(member_id: int, blocked_ids: Collection[int]) -> None:
-    """Make these the people whom the member has blocked. What somebody wrote while blocked is no news afterwards."""
+    """Make these the people whom the member has blocked. What somebody wrote while blocked causes no notification later."""
     with _changing(member_id):
         ended = Block.objects.filter(member_id=member_id).exclude(blocked_id__in=blocked_ids)
         theirs = Notification.objects.filter(recipient_id=member_id, actor_id__in=ended.values("blocked_id"))

@@ -1,8 +1,7 @@
-"""What a document has to be when the origins say this, as far as they can tell.
+"""Computes what a document should be from the responses of the services that own its data.
 
-An origin knows a count as it is now, a document that of the article's own day. So a count is compared while it has not changed
-since, which is to say all of that day; what happened later does not count, and leaves nothing to compare. Views are left as they
-are: only their events tell of them.
+An owning service has a count as it is now, and a document has the count of the article's own day. So a count is compared only
+while it has not changed since that day. Views are left as they are, because only their events have them.
 """
 
 from collections.abc import Callable
@@ -21,7 +20,7 @@ class Rules:
     """See `servicekit.consuming.comparing.Rules`."""
 
     def __init__(self, zone: ZoneInfo, today: Callable[[], date]) -> None:
-        """`today`: the day in the zone. It is asked after the origins, so that nothing they tell of is later."""
+        """`today` returns the day in the zone. It is called after the requests, so no response is from a later day."""
         self._zone, self._today = zone, today
 
     def expected(self, document: Document | None, answers: OwnerResponses) -> Document:
@@ -32,7 +31,7 @@ class Rules:
             made = projection.take_content(counts, article, self._zone, deleted=False)
             made = self._counted(made, "likes", article["like_version"], article["like_count"])
         elif projection.is_shown(known):
-            # Gone at its origin; its event has the next version.
+            # Deleted in the article service; its event has the next version.
             content = {name: value for name, value in known["content"].items() if name not in ("title", "writer_id")}
             made = {**counts, "content": {**content, "deleted": True, "version": content["version"] + 1}}
         else:
@@ -44,7 +43,7 @@ class Rules:
         return known if projection.is_over(made, projection.first_day(self._today())) else made
 
     def _counted(self, document: Document, part: str, version: int, count: int) -> Document:
-        """The document with the count that its origin has now: on the day that has this version, or else today."""
+        """The document with the count that its service has now: on the day that has this version, or else today."""
         days = document.get(part, {})
         day = next((day for day, known in days.items() if known[0] == version), self._today().isoformat())
         older = {day: known for day, known in days.items() if known[0] < version}

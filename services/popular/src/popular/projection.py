@@ -71,7 +71,7 @@ def handlers(zone: ZoneInfo) -> dict[str, Handler]:
 
 
 def take_content(known: Document, data: dict[str, Any], zone: ZoneInfo, *, deleted: bool) -> Document:
-    """`data` is an article as its service tells it, in an event or an answer."""
+    """`data` is an article as its service tells it, in an event or a response."""
     if data["version"] <= known.get("content", NOTHING)["version"]:
         return known
     content: dict[str, Any] = {"board_id": data["board_id"], "deleted": deleted, "version": data["version"]}

@@ -48,7 +48,7 @@ def parse_day(text: str | None) -> date:
 
 
 def popular_list(day: date) -> list[dict[str, Any]]:
-    """The best of a day, with what their points are made of. Unavailable."""
+    """The best of a day, with what their points are made of. Raises Unavailable if Valkey is down."""
     try:
         result = _store().read(projection.ARTICLE, Ranking(f"day:{day.isoformat()}", SIZE))
     except DependencyDown as error:

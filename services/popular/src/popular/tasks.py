@@ -22,14 +22,14 @@ PAGE_SIZE = 500
 
 @shared_task
 def compare() -> None:
-    """Compare the projection with its origins, and repair what differs."""
-    origins = [
+    """Compare the projection with the owning services, and repair what differs."""
+    owners = [
         OwnerEndpoint("article", f"{settings.ARTICLE_URL}/v1/articles/states", "id"),
         OwnerEndpoint("comments", f"{settings.COMMENT_URL}/v1/comment-counts", "article_id"),
     ]
     store = live_store()
     log_is_read = partial(is_read, settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection().topics, store)
-    Comparison(store, projection.ARTICLE, Rules(ZoneInfo(settings.BOARD_ZONE), today), origins, log_is_read).run()
+    Comparison(store, projection.ARTICLE, Rules(ZoneInfo(settings.BOARD_ZONE), today), owners, log_is_read).run()
 
 
 @shared_task

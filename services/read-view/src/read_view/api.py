@@ -114,12 +114,12 @@ class ReadingView(APIView):
         if request.method != "GET" or "HTTP_AUTHORIZATION" in sent or sent.get("HTTP_ACCEPT", ANYTHING) != ANYTHING:
             return super().dispatch(request, *args, **kwargs)
         try:
-            answer: HttpResponseBase = self.get(request, *args, **kwargs)  # type: ignore[attr-defined]
+            response: HttpResponseBase = self.get(request, *args, **kwargs)  # type: ignore[attr-defined]
         except Exception as error:  # noqa: BLE001 - DRF answers all of them
             self.headers = self.default_response_headers
             self.request = self.initialize_request(request, *args, **kwargs)
-            answer = self.finalize_response(self.request, self.handle_exception(error), *args, **kwargs)
-        return answer
+            response = self.finalize_response(self.request, self.handle_exception(error), *args, **kwargs)
+        return response
 
 
 class ArticlesView(ReadingView):
@@ -161,18 +161,18 @@ class ArticleView(ReadingView):
         return _marked(response, exc.provenance) if isinstance(exc, selectors.Missing | selectors.Deleted) else response
 
 
-def _respond(request: HttpRequest | Request, answer: selectors.Answer) -> HttpResponse:
+def _respond(request: HttpRequest | Request, result: selectors.Result) -> HttpResponse:
     """Without DRF's rendering and Django's middleware for ETags, which would cost as much as finding the answer."""
-    content = json.dumps(answer.body, ensure_ascii=False, separators=(",", ":")).encode()
+    content = json.dumps(result.body, ensure_ascii=False, separators=(",", ":")).encode()
     tag = f'"{hashlib.md5(content, usedforsecurity=False).hexdigest()}"'
     if tag in request.META.get("HTTP_IF_NONE_MATCH", ""):
         response: HttpResponse = HttpResponseNotModified()
     else:
         response = HttpResponse(content, content_type="application/json")
     response["ETag"] = tag
-    if "version" in answer.body:
-        response[VERSION] = str(answer.body["version"])
-    return _marked(response, answer.provenance)
+    if "version" in result.body:
+        response[VERSION] = str(result.body["version"])
+    return _marked(response, result.provenance)
 
 
 def _marked(response: T, provenance: selectors.Provenance) -> T:

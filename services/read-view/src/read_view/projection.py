@@ -141,7 +141,7 @@ def _ms(time: str) -> int:
     return round(datetime.fromisoformat(time).timestamp() * 1000)
 
 
-def take_answers(document: Document | None, article: dict[str, Any], comments: dict[str, Any] | None) -> Document:
+def take_responses(document: Document | None, article: dict[str, Any], comments: dict[str, Any] | None) -> Document:
     """What the article and the comment service say; the latter may have said nothing."""
     after = take_likes(take_content(document, article), article["like_count"], article["like_version"])
     after = take_moderation(after, article)
@@ -162,13 +162,13 @@ def take(document: Document | None, part: str, found: dict[str, Any]) -> Documen
 
 
 def expected(document: Document | None, answers: OwnerResponses) -> Document:
-    """The document that the origins' answers imply, built by the same rules as from events."""
+    """The document that the owners' answers imply, built by the same rules as from events."""
     article, comments, known = answers["article"], answers["comments"], document or {}
     assert comments is not None, "the comment service has a count for every id"
     # The count of a deleted or hidden article stays as its events have left it.
     thread = {name: known[name] for name in THREAD if name in known} if comments.get("withheld") else _take_thread({}, comments)
     if article is not None:
-        made = take_answers(thread, article, None)
+        made = take_responses(thread, article, None)
         has_text = TEXT in known or not is_known(document)
         return made if has_text else {name: part for name, part in made.items() if name != TEXT}
     # Gone at its origin: the likes are those it had, and its event has the next version.
@@ -229,7 +229,7 @@ def score(document: Document, sort: str) -> int:
     return int(document.get("likes", NOTHING).get("count", 0)) if sort == LIKED else 0
 
 
-def news(document: Document) -> Document | None:
+def live_update(document: Document) -> Document | None:
     """What pages that show the article right now want to know."""
     if not is_known(document):
         return None
@@ -246,7 +246,7 @@ def news(document: Document) -> Document | None:
 
 def make_projection() -> DocumentProjection:
     """For the setting PROJECTION."""
-    return DocumentProjection(SHAPE, HANDLERS, change, apart=(TEXT,), tell=news)
+    return DocumentProjection(SHAPE, HANDLERS, change, apart=(TEXT,), tell=live_update)
 
 
 def counts(document: Document) -> dict[str, int]:

@@ -1,4 +1,4 @@
-"""Reading: the projection first, the origins for what it lacks. Every answer says where it comes from."""
+"""Reading: the projection first, the owners for what it lacks. Every answer says where it comes from."""
 
 import logging
 from collections.abc import Iterator, Sequence
@@ -18,11 +18,11 @@ from servicekit.rest.fields import ID
 from servicekit.rest.problems import NotFound, Unavailable
 
 from read_view import projection
-from read_view.origins import Listed, Origins
+from read_view.owners import Listed, OwningServices
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, LIKED, NEW, USER
 
 log = logging.getLogger(__name__)
-PROJECTION, ORIGIN = "projection", "origin"
+PROJECTION, OWNER = "projection", "origin"
 ARTICLE_PARTITIONS = [(ARTICLE_TOPIC, number) for number in range(PARTITIONS)]
 ALL_PARTITIONS = configured_projection().partitions
 WRITER = Reference("writer_id", USER)
@@ -79,7 +79,7 @@ class Page:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Result:
     """A body and where it comes from."""
 
     body: dict[str, Any]
@@ -111,8 +111,8 @@ def _store() -> ProjectionStore:
 
 
 @cache
-def _origins() -> Origins:
-    return Origins(_store())
+def _owners() -> OwningServices:
+    return OwningServices(_store())
 
 
 @contextmanager
@@ -123,8 +123,8 @@ def _needing_the_store() -> Iterator[None]:
         raise Unavailable(str(error)) from error
 
 
-def _provenance(source: str, look: ReadResult) -> Provenance:
-    return Provenance(source, look.age_ms(), look.lag_ms(ALL_PARTITIONS))
+def _provenance(source: str, read: ReadResult) -> Provenance:
+    return Provenance(source, read.age_ms(), read.lag_ms(ALL_PARTITIONS))
 
 
 # One article.
@@ -137,20 +137,20 @@ def article_get(
     moderation_at_least: int = 0,
     authorization: str | None = None,
     liked_known_at: int | None = None,
-) -> Answer:
+) -> Result:
     """The article, in these versions or newer ones if the origin can be asked. Missing, Deleted, Unavailable.
 
     `authorization`: the header of a reader with a valid token, who wants to know whether he likes it, unless its
     `like_version` is still `liked_known_at`.
     """
-    liked = _origins().ask_liked(article_id, authorization) if authorization is not None and liked_known_at is None else None
+    liked = _owners().request_liked(article_id, authorization) if authorization is not None and liked_known_at is None else None
     versions = {"content": at_least, projection.MODERATION: moderation_at_least}
     with _needing_the_store():
-        look = _store().read(ARTICLE, [article_id], reference=WRITER, whole=True)
-        found, source = look.found[0], PROJECTION
+        read = _store().read(ARTICLE, [article_id], reference=WRITER, whole=True)
+        found, source = read.found[0], PROJECTION
         if not _is_enough(found.document, versions):
-            found, source = _ask(found, versions)
-    provenance = _provenance(source, look)
+            found, source = _fetch(found, versions)
+    provenance = _provenance(source, read)
     if found.document is None:
         raise Missing(article_id, provenance)
     if projection.is_deleted(found.document):
@@ -159,9 +159,9 @@ def article_get(
     del body["excerpt"]
     body["content"] = projection.text(found.document)
     if authorization is not None and liked_known_at not in (None, body["like_version"]):
-        liked = _origins().ask_liked(article_id, authorization)
-    body["liked"] = _origins().answer_liked(liked) if liked is not None else None
-    return Answer(body, provenance)
+        liked = _owners().request_liked(article_id, authorization)
+    body["liked"] = _owners().wait_for_liked(liked) if liked is not None else None
+    return Result(body, provenance)
 
 
 def _has_versions(document: Document, versions: dict[str, int]) -> bool:
@@ -176,14 +176,14 @@ def _is_enough(document: Document | None, versions: dict[str, int]) -> bool:
     return _has_versions(document, versions) and (projection.is_deleted(document) or projection.text(document) is not None)
 
 
-def _ask(found: Found, versions: dict[str, int]) -> tuple[Found, str]:
+def _fetch(found: Found, versions: dict[str, int]) -> tuple[Found, str]:
     """What the origin has, and that it does. While it is down, an older version is better than nothing."""
     known = found.document if projection.is_known(found.document) else None
     try:
-        document = _origins().articles([found.id])[0]
+        document = _owners().articles([found.id])[0]
         if document is not None and not _has_versions(document, versions):
             # The answer was to a question that left before this version was written.
-            document = _origins().articles([found.id])[0]
+            document = _owners().articles([found.id])[0]
     except Unavailable:
         if known is None or (projection.text(known) is None and not projection.is_deleted(known)):
             raise
@@ -193,7 +193,7 @@ def _ask(found: Found, versions: dict[str, int]) -> tuple[Found, str]:
     writer = found.other
     if document is not None and writer is None and not projection.is_deleted(document):
         writer = _store().documents(USER, [document["content"]["writer_id"]])[0]
-    return Found(found.id, document, writer, found.event), ORIGIN
+    return Found(found.id, document, writer, found.event), OWNER
 
 
 def _summary(found: Found, document: Document) -> dict[str, Any]:
@@ -204,56 +204,56 @@ def _summary(found: Found, document: Document) -> dict[str, Any]:
 # Several.
 
 
-def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Answer:
+def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result:
     """Those of them that are there, in this order, and the ids of those that were deleted."""
     with _needing_the_store():
-        look, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
-        missing = [found.id for found in look.found if not projection.is_known(found.document)]
+        read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
+        missing = [found.id for found in read.found if not projection.is_known(found.document)]
         if missing:
             try:
-                _origins().articles(missing)
+                _owners().articles(missing)
                 # What they have is in the projection now.
-                look, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), ORIGIN
+                read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), OWNER
             except Unavailable as error:
                 log.warning("some articles may be missing: %s", error)
-    found, source = _with_texts(look.found, source) if whole else (look.found, source)
+    found, source = _with_texts(read.found, source) if whole else (read.found, source)
     items = _items(found, whole=whole)
     deleted = [
         one.id for one in found if one.document and projection.is_known(one.document) and projection.is_deleted(one.document)
     ]
-    return Answer({"items": items, "next_cursor": None, "total": len(items), "deleted": deleted}, _provenance(source, look))
+    return Result({"items": items, "next_cursor": None, "total": len(items), "deleted": deleted}, _provenance(source, read))
 
 
-def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Answer:
+def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
     """Of one board or of all. While the projection cannot know what there is, the origin is asked, newest first. Unavailable.
 
     The first page of a board also has its pinned articles.
     """
     pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
     with _needing_the_store():
-        look = _look(projection.index(f"board:{board_id}" if board_id is not None else ALL_BOARDS, sort), page, pinned)
+        read = _read_page(projection.index(f"board:{board_id}" if board_id is not None else ALL_BOARDS, sort), page, pinned)
         # One of an older shape may lack the others.
-        has_list = look.is_current or (board_id is not None and sort == NEW)
-        if not has_list or not look.has_seen_end(ALL_PARTITIONS if sort == ACTIVE else ARTICLE_PARTITIONS):
+        has_list = read.is_current or (board_id is not None and sort == NEW)
+        if not has_list or not read.has_seen_end(ALL_PARTITIONS if sort == ACTIVE else ARTICLE_PARTITIONS):
             try:
-                return _list_of_origin(board_id, look, page)
+                return _list_from_owner(board_id, read, page)
             except Unavailable as error:
-                if not has_list or not look.found:
+                if not has_list or not read.found:
                     raise
                 log.warning("the list may not be complete: %s", error)
-    return _answer_page(look, page, sort, with_pinned=pinned is not None)
+    return _page_result(read, page, sort, with_pinned=pinned is not None)
 
 
-def articles_of_writer(writer_id: str, page: Page) -> Answer:
+def articles_of_writer(writer_id: str, page: Page) -> Result:
     """Newest first. No origin has such a list: until the projection knows all, it is what is there. Unavailable for nothing."""
     with _needing_the_store():
-        look = _look(f"writer:{writer_id}", page)
-    if not look.is_current or not (look.found or look.has_seen_end(ARTICLE_PARTITIONS)):
+        read = _read_page(f"writer:{writer_id}", page)
+    if not read.is_current or not (read.found or read.has_seen_end(ARTICLE_PARTITIONS)):
         raise Unavailable("the lists of writers are being built; try again soon")
-    return _answer_page(look, page, NEW)
+    return _page_result(read, page, NEW)
 
 
-def _look(index: str, page: Page, beside: str | None = None) -> ReadResult:
+def _read_page(index: str, page: Page, beside: str | None = None) -> ReadResult:
     """One more than the page has, to know whether there is a next one."""
     ranking = Ranking(index, page.size + 1, skip=(page.number - 1) * page.size, beside=beside)
     if page.behind is not None:
@@ -261,29 +261,29 @@ def _look(index: str, page: Page, beside: str | None = None) -> ReadResult:
     return _store().read(ARTICLE, ranking, reference=WRITER, whole=page.whole)
 
 
-def _answer_page(look: ReadResult, page: Page, sort: str, *, with_pinned: bool = False) -> Answer:
-    shown = look.found[: page.size]
-    next_cursor = Position(shown[-1].id, sort, shown[-1].score).cursor() if len(look.found) > page.size else None
+def _page_result(read: ReadResult, page: Page, sort: str, *, with_pinned: bool = False) -> Result:
+    shown = read.found[: page.size]
+    next_cursor = Position(shown[-1].id, sort, shown[-1].score).cursor() if len(read.found) > page.size else None
     shown, source = _with_texts(shown, PROJECTION) if page.whole else (shown, PROJECTION)
-    body = {"items": _items(shown, whole=page.whole), "next_cursor": next_cursor, "sort": sort, "total": look.total}
+    body = {"items": _items(shown, whole=page.whole), "next_cursor": next_cursor, "sort": sort, "total": read.total}
     if with_pinned:
-        pinned, source = _with_texts(look.beside, source) if page.whole else (look.beside, source)
+        pinned, source = _with_texts(read.beside, source) if page.whole else (read.beside, source)
         body["pinned"] = _items(pinned, whole=page.whole)
-    return Answer(body, _provenance(source, look))
+    return Result(body, _provenance(source, read))
 
 
-def _list_of_origin(board_id: str | None, look: ReadResult, page: Page) -> Answer:
+def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Result:
     """What the article service lists, with what the projection knows better. `total` is what is sure: there may be more."""
     if page.behind is not None and page.behind.sort != NEW:
         raise Unavailable(f"the next page of the order {page.behind.sort} is not known yet; try again soon")
     cursor = page.behind.cursor() if page.behind is not None else None
-    listed = _origins().page(board_id, number=page.number, size=page.size, cursor=cursor, whole=page.whole)
+    listed = _owners().page(board_id, number=page.number, size=page.size, cursor=cursor, whole=page.whole)
     items = _listed_items(listed.items, board_id, whole=page.whole)
-    total = max(look.total, (page.number - 1) * page.size + len(items) + (listed.next_cursor is not None))
+    total = max(read.total, (page.number - 1) * page.size + len(items) + (listed.next_cursor is not None))
     body = {"items": items, "next_cursor": listed.next_cursor, "sort": NEW, "total": total}
     if board_id is not None and page.is_first:
         body["pinned"] = [item for item in _listed_items(listed.pinned, board_id, whole=page.whole) if item["pinned"]]
-    return Answer(body, _provenance(ORIGIN, look))
+    return Result(body, _provenance(OWNER, read))
 
 
 def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[dict[str, Any]]:
@@ -293,10 +293,10 @@ def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[
     known = _store().read(ARTICLE, [article["id"] for article, _ in listed], reference=WRITER, whole=whole)
     writers = _store().documents(USER, [article["writer_id"] for article, _ in listed])
     found = [
-        Found(one.id, projection.take_answers(one.document, article, comments), writer, one.event)
+        Found(one.id, projection.take_responses(one.document, article, comments), writer, one.event)
         for one, (article, comments), writer in zip(known.found, listed, writers, strict=True)
     ]
-    items = _items(_with_texts(found, ORIGIN)[0] if whole else found, whole=whole)
+    items = _items(_with_texts(found, OWNER)[0] if whole else found, whole=whole)
     return [item for item in items if board_id in (None, item["board_id"])]
 
 
@@ -307,11 +307,11 @@ def _with_texts(found: Sequence[Found], source: str) -> tuple[Sequence[Found], s
         return found, source
     try:
         with _needing_the_store():
-            asked = dict(zip(missing, _origins().articles(missing), strict=True))
+            asked = dict(zip(missing, _owners().articles(missing), strict=True))
     except Unavailable as error:
         log.warning("some articles are listed without their content: %s", error)
         return found, source
-    return [replace(one, document=asked[one.id] or GONE) if one.id in asked else one for one in found], ORIGIN
+    return [replace(one, document=asked[one.id] or GONE) if one.id in asked else one for one in found], OWNER
 
 
 def _is_shown(document: Document | None) -> TypeGuard[Document]:

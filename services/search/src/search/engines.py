@@ -19,7 +19,7 @@ from search.text import SYMBOLS
 
 # Characters that no text has in its terms. They keep the terms of filters and titles apart from words.
 RESERVED = ":^|"
-# How much one transaction of a long task does, so that the consumer gets its turn between two.
+# How much one transaction of a long task does, so that the consumer gets the write lock between two.
 STEP_PAGES = 500
 Terms = Sequence[str]
 

@@ -12,7 +12,7 @@ from search.tables import LIVE
 
 
 def forget_words(began: datetime) -> None:
-    """NotErased."""
+    """Raises NotErased if a rebuild does not end in time, or the database is down."""
     try:
         with alone(REBUILD_SECONDS):
             LIVE.engine.forget_removed()

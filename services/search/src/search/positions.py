@@ -93,7 +93,7 @@ class IndexPositions:
             return {partition: offset for partition, (offset, _) in self.with_ids(wanted).items()}
 
     def take(self, step: Step) -> None:
-        """In `writing`. PositionMoved."""
+        """Advance a position, inside `writing`. Raises PositionMoved if the stored one is not the expected one."""
         if not self._set((step.topic, step.partition), step.expected, "next_offset = %s", step.next):
             raise PositionMoved(f"{step.topic}-{step.partition}: {step.expected} was expected, but another is stored")
 

@@ -27,7 +27,10 @@ PASSES_MAX = 5
 
 @contextmanager
 def alone(wait_seconds: float) -> Iterator[None]:
-    """No other rebuild runs inside, and before and after it only the live generation exists. RebuildFailed, DependencyDown."""
+    """Hold the rebuild lock. Before and after the block only the live generation exists.
+
+    Raises RebuildFailed if another rebuild holds it for longer than `wait_seconds`, and DependencyDown if the database is down.
+    """
     deadline = time.monotonic() + wait_seconds
     while True:
         with guarded(), NEXT.engine.claimed() as is_ours:

@@ -1,7 +1,7 @@
 """Searching: a page of results, the same for everybody.
 
 Invariant: nothing is returned that the log has called hidden, deleted or edited for more than a moment. Either the index has just
-had all that the log has, or the origins have confirmed the page. What still waits in an outbox is not known here.
+had all that the log has, or the owning services have confirmed the page. What still waits in an outbox is not known here.
 """
 
 from collections.abc import Sequence
@@ -69,7 +69,10 @@ def search(
     size: int,
     by_stems: bool = False,
 ) -> Page:
-    """`filters`: see `entries.filter_terms`. `by_stems`: the page before this one had `stems`. Unavailable."""
+    """Return a page of results. `filters` come from `entries.filter_terms`. `by_stems` says that the page before had `stems`.
+
+    Raises Unavailable if the index is behind and the owning services cannot confirm the results.
+    """
     positions = IndexPositions(LIVE)
     standing, phrases = positions.standing(), queries.parse(typed)
     if not phrases or (state_of(standing) == BUILDING and not positions.has_current_shape()):
@@ -114,11 +117,11 @@ def _hits(places: Sequence[int], phrases: Sequence[queries.Phrase], standing: St
 
 
 def _readable(places: Sequence[int], standing: Standing) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
-    """The entries, and the title and writer of their articles. Unavailable."""
+    """Return the entries that may be shown, and the title and writer of their articles."""
     entries = Entries(LIVE)
     found = entries.at(places)
     if not _is_trusted(standing):
-        from search.origins import confirm  # noqa: PLC0415 - a process that is never behind needs no HTTP client
+        from search.owners import confirm  # noqa: PLC0415 - a process that is never behind needs no HTTP client
 
         try:
             return confirm(found)

@@ -1,4 +1,4 @@
-"""The tables, and the time from which on events are news."""
+"""The tables, and the time from which events cause notifications."""
 
 from typing import Any
 

@@ -23,7 +23,7 @@ class Asked:
     authorization: str | None
 
 
-class Origins:
+class FakeOwners:
     """A server in the place of both; `histories` is what they know."""
 
     def __init__(self) -> None:
@@ -120,18 +120,18 @@ def comment_count(history: History) -> dict[str, Any]:
     }
 
 
-def _handler(origins: Origins) -> type[BaseHTTPRequestHandler]:
+def _handler(owners: FakeOwners) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             parts = urlsplit(self.path)
             query = {name: values[0] for name, values in parse_qs(parts.query).items()}
             asked = Asked(parts.path, query, self.headers.get("X-Correlation-Id"), self.headers.get("Authorization"))
-            origins.requests.append(asked)
-            origins.before(parts.path)
-            time.sleep(origins.delay_seconds)
-            found = origins.answer(asked)
-            origins.after(parts.path)
-            self._answer(origins.status if origins.is_down else 200, json.dumps(found).encode())
+            owners.requests.append(asked)
+            owners.before(parts.path)
+            time.sleep(owners.delay_seconds)
+            found = owners.answer(asked)
+            owners.after(parts.path)
+            self._answer(owners.status if owners.is_down else 200, json.dumps(found).encode())
 
         def _answer(self, status: int, body: bytes) -> None:
             try:

@@ -1,4 +1,4 @@
-"""Asking the origins, over real HTTP: within a time, one question for all, and never over what is newer."""
+"""Asking the owners, over real HTTP: within a time, one question for all, and never over what is newer."""
 
 import threading
 import time
@@ -7,9 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from event_histories import History
-from origins import Origins as Services
-from read_view import origins as origins_module
-from read_view.origins import Origins
+from fake_owners import FakeOwners
+from read_view import owners as owners_module
+from read_view.owners import OwningServices
 from servicekit.consuming.reads import Ranking
 from servicekit.rest import neighbours
 from servicekit.rest.problems import Unavailable
@@ -18,8 +18,8 @@ from waiting import wait_until
 
 
 @pytest.fixture
-def asking(store, origins) -> Iterator[Origins]:
-    found = Origins(store)
+def asking(store, owners) -> Iterator[OwningServices]:
+    found = OwningServices(store)
     yield found
     # What is still under way must not be written to the store of the next test.
     found._pool.shutdown()
@@ -38,8 +38,8 @@ def stored(store, article_id: str = "100"):
     return store.documents("article", [article_id])[0]
 
 
-def test_an_answer_is_written_to_the_projection(asking, origins: Services, store) -> None:
-    origins.know(history())
+def test_an_answer_is_written_to_the_projection(asking, owners: FakeOwners, store) -> None:
+    owners.know(history())
     found = asking.articles(["100"])[0]
     assert found == stored(store)
     assert (found["content"]["version"], found["likes"]["count"], found["comments"]["count"]) == (1, 1, 2)
@@ -51,149 +51,149 @@ def test_an_answer_is_written_to_the_projection(asking, origins: Services, store
 
 
 def test_what_is_not_there_is_nothing_leaves_nothing_and_is_not_asked_for_again_at_once(
-    asking, origins: Services, store, monkeypatch: pytest.MonkeyPatch
+    asking, owners: FakeOwners, store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(origins_module, "ABSENT_SECONDS", 60.0)
+    monkeypatch.setattr(owners_module, "ABSENT_SECONDS", 60.0)
     assert asking.articles(["100"]) == asking.articles(["100"]) == [None]
-    assert origins.paths == ["/v1/articles/states"]
+    assert owners.paths == ["/v1/articles/states"]
     assert stored(store) is None
-    monkeypatch.setattr(origins_module, "ABSENT_SECONDS", 0.0)
+    monkeypatch.setattr(owners_module, "ABSENT_SECONDS", 0.0)
     asking.articles(["101"])
-    origins.know(history(101))
+    owners.know(history(101))
     assert asking.articles(["101"]) != [None]
 
 
-def test_what_is_remembered_as_absent_is_bounded(asking, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(origins_module, "ABSENT_MAX", 10)
+def test_what_is_cached_as_absent_is_bounded(asking, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(owners_module, "ABSENT_MAX", 10)
     for number in range(30):
         asking.articles([str(number + 1)])
         assert len(asking._absent) <= 10
 
 
-def test_the_correlation_id_goes_along(asking, origins: Services) -> None:
-    origins.know(history())
+def test_the_correlation_id_goes_along(asking, owners: FakeOwners) -> None:
+    owners.know(history())
     with correlated("from-the-caller"):
         asking.articles(["100"])
-    assert {asked.correlation_id for asked in origins.requests} == {"from-the-caller"}
+    assert {asked.correlation_id for asked in owners.requests} == {"from-the-caller"}
 
 
-def test_all_who_ask_for_one_article_meanwhile_share_one_question(asking, origins: Services) -> None:
-    origins.know(history())
+def test_all_who_ask_for_one_article_meanwhile_share_one_question(asking, owners: FakeOwners) -> None:
+    owners.know(history())
     gate = threading.Event()
-    origins.before = lambda path: gate.wait(30)
-    with ThreadPoolExecutor(origins_module.WAITING_MAX) as pool:
-        asked = [pool.submit(asking.articles, ["100"]) for _ in range(origins_module.WAITING_MAX)]
-        wait_until(lambda: asking._turns._value == 0, "all wait")
+    owners.before = lambda path: gate.wait(30)
+    with ThreadPoolExecutor(owners_module.WAITING_MAX) as pool:
+        asked = [pool.submit(asking.articles, ["100"]) for _ in range(owners_module.WAITING_MAX)]
+        wait_until(lambda: asking._slots._value == 0, "all wait")
         gate.set()
         answers = [one.result(30)[0] for one in asked]
     assert len({str(answer) for answer in answers}) == 1
-    assert origins.paths == ["/v1/articles/states", "/v1/comment-counts"]
+    assert owners.paths == ["/v1/articles/states", "/v1/comment-counts"]
     # Those who ask afterwards ask anew.
     asking.articles(["100"])
-    assert len(origins.paths) == 4
+    assert len(owners.paths) == 4
 
 
-def test_many_articles_are_one_question_to_each_service(asking, origins: Services) -> None:
-    origins.know(*(history(100 + number) for number in range(20)))
+def test_many_articles_are_one_question_to_each_service(asking, owners: FakeOwners) -> None:
+    owners.know(*(history(100 + number) for number in range(20)))
     found = asking.articles([str(100 + number) for number in range(20)])
     assert [document["likes"]["count"] for document in found] == [1] * 20
-    assert origins.paths == ["/v1/articles/states", "/v1/comment-counts"]
+    assert owners.paths == ["/v1/articles/states", "/v1/comment-counts"]
 
 
-def test_without_the_comment_service_there_are_articles_without_comments(asking, origins: Services, settings) -> None:
+def test_without_the_comment_service_there_are_articles_without_comments(asking, owners: FakeOwners, settings) -> None:
     settings.COMMENT_URL = "http://127.0.0.1:1"
-    origins.know(history())
+    owners.know(history())
     found = asking.articles(["100"])[0]
     assert (found["likes"]["count"], "comments" in found) == (1, False)
 
 
 @pytest.mark.full
-def test_a_silent_origin_is_given_up_within_the_time_and_then_left_alone(
-    asking, origins: Services, monkeypatch: pytest.MonkeyPatch
+def test_a_silent_owner_is_given_up_within_the_time_and_then_left_alone(
+    asking, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(neighbours, "TIMEOUT_SECONDS", 0.6)
-    monkeypatch.setattr(origins_module, "QUIET_SECONDS", 60.0)
-    origins.know(history())
+    monkeypatch.setattr(owners_module, "CIRCUIT_OPEN_SECONDS", 60.0)
+    owners.know(history())
     gate = threading.Event()
-    origins.before = lambda path: gate.wait(30)
+    owners.before = lambda path: gate.wait(30)
     began = time.monotonic()
     with pytest.raises(Unavailable):
         asking.articles(["100"])
     assert time.monotonic() - began < 20
     gate.set()
-    count = len(origins.paths)
+    count = len(owners.paths)
     for _ in range(5):
         with pytest.raises(Unavailable, match="try again soon"):
             asking.articles(["100"])
-    assert len(origins.paths) == count
+    assert len(owners.paths) == count
     # The next one is not stuck behind the one that failed.
-    asking._quiet_until = 0.0
+    asking._open_until = 0.0
     assert asking.articles(["100"])[0] is not None
 
 
-def test_few_wait_for_a_silent_origin_and_the_others_hear_so_at_once(asking, origins: Services) -> None:
-    origins.know(history())
+def test_few_wait_for_a_silent_owner_and_the_others_hear_so_at_once(asking, owners: FakeOwners) -> None:
+    owners.know(history())
     gate = threading.Event()
-    origins.before = lambda path: gate.wait(30)
-    with ThreadPoolExecutor(origins_module.WAITING_MAX) as pool:
-        asked = [pool.submit(asking.articles, ["100"]) for _ in range(origins_module.WAITING_MAX)]
-        wait_until(lambda: asking._turns._value == 0, "all wait")
+    owners.before = lambda path: gate.wait(30)
+    with ThreadPoolExecutor(owners_module.WAITING_MAX) as pool:
+        asked = [pool.submit(asking.articles, ["100"]) for _ in range(owners_module.WAITING_MAX)]
+        wait_until(lambda: asking._slots._value == 0, "all wait")
         with pytest.raises(Unavailable):
             asking.articles(["100"])
         gate.set()
         assert all(one.result(30)[0] is not None for one in asked)
 
 
-def test_nobody_waits_longer_than_his_patience(asking, origins: Services, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nobody_waits_longer_than_his_patience(asking, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch) -> None:
     """However slow each single answer is."""
-    monkeypatch.setattr(origins_module, "PATIENCE_SECONDS", 0.3)
-    origins.know(history())
+    monkeypatch.setattr(owners_module, "TIMEOUT_SECONDS", 0.3)
+    owners.know(history())
     gate = threading.Event()
-    origins.before = lambda path: gate.wait(1.5)
+    owners.before = lambda path: gate.wait(1.5)
     with pytest.raises(Unavailable, match=r"0\.3 s"):
         asking.articles(["100"])
     gate.set()
 
 
 @pytest.mark.full
-def test_a_comment_service_that_hangs_costs_one_wait(asking, origins: Services, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_comment_service_that_hangs_costs_one_wait(asking, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(neighbours, "TIMEOUT_SECONDS", 0.6)
-    monkeypatch.setattr(origins_module, "QUIET_SECONDS", 60.0)
-    origins.know(history(100), history(101))
+    monkeypatch.setattr(owners_module, "CIRCUIT_OPEN_SECONDS", 60.0)
+    owners.know(history(100), history(101))
     gate = threading.Event()
-    origins.before = lambda path: gate.wait(30) if path == "/v1/comment-counts" else None
+    owners.before = lambda path: gate.wait(30) if path == "/v1/comment-counts" else None
     assert [asking.articles([one])[0]["content"]["version"] for one in ("100", "101")] == [1, 1]
     gate.set()
-    assert origins.paths.count("/v1/comment-counts") == 1
+    assert owners.paths.count("/v1/comment-counts") == 1
 
 
-def test_a_slow_answer_about_a_like_costs_nothing_else(asking, origins: Services, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(origins_module, "LIKED_SECONDS", 0.1)
-    origins.know(history())
+def test_a_slow_answer_about_a_like_costs_nothing_else(asking, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(owners_module, "LIKED_SECONDS", 0.1)
+    owners.know(history())
     gate = threading.Event()
-    origins.before = lambda path: gate.wait(30) if path.endswith("/likes/me") else None
-    assert asking.answer_liked(asking.ask_liked("100", "Bearer minji")) is None
+    owners.before = lambda path: gate.wait(30) if path.endswith("/likes/me") else None
+    assert asking.wait_for_liked(asking.request_liked("100", "Bearer minji")) is None
     assert asking.articles(["100"])[0] is not None
     gate.set()
 
 
 @pytest.mark.parametrize("status", [500, 503, 400])
-def test_an_origin_that_fails_is_unavailable(asking, origins: Services, status: int) -> None:
-    origins.know(history())
-    origins.is_down, origins.status = True, status
+def test_an_owner_that_fails_is_unavailable(asking, owners: FakeOwners, status: int) -> None:
+    owners.know(history())
+    owners.is_down, owners.status = True, status
     with pytest.raises(Unavailable):
         asking.articles(["100"])
     with pytest.raises(Unavailable):
         asking.page("1", number=1, size=20, cursor=None)
 
 
-def test_an_origin_that_is_not_there_is_unavailable(store, no_origin) -> None:
+def test_an_owner_that_is_not_there_is_unavailable(store, no_owner) -> None:
     with pytest.raises(Unavailable):
-        Origins(store).articles(["100"])
+        OwningServices(store).articles(["100"])
 
 
-def test_a_page_further_on_is_found_by_the_cursors_before_it(asking, origins: Services) -> None:
-    origins.know(*(history(100 + number) for number in range(5)))
+def test_a_page_further_on_is_found_by_the_cursors_before_it(asking, owners: FakeOwners) -> None:
+    owners.know(*(history(100 + number) for number in range(5)))
 
     def ids(number: int) -> list[str]:
         return [article["id"] for article, _ in asking.page(None, number=number, size=2, cursor=None).items]
@@ -201,41 +201,41 @@ def test_a_page_further_on_is_found_by_the_cursors_before_it(asking, origins: Se
     assert [ids(number) for number in (1, 2, 3, 4)] == [["104", "103"], ["102", "101"], ["100"], []]
 
 
-def test_a_slow_answer_never_overwrites_what_came_meanwhile(asking, origins: Services, feed, store) -> None:
+def test_a_slow_answer_never_overwrites_what_came_meanwhile(asking, owners: FakeOwners, feed, store) -> None:
     """The origin answered with version 1; before it was written the projection has taken version 2 and a like more."""
     known = history()
-    origins.know(known)
+    owners.know(known)
 
     def overtake(path: str) -> None:
         if path == "/v1/articles/states":
             feed.deliver(*known.article_events, known.update(title="newer"), known.like())
 
-    origins.after = overtake
+    owners.after = overtake
     found = asking.articles(["100"])[0]
     assert found == stored(store)
     assert (found["content"]["title"], found["content"]["version"], found["likes"]["count"]) == ("newer", 2, 2)
     assert found["comments"]["count"] == 2
 
 
-def test_a_slow_answer_does_not_bring_a_deleted_article_back(asking, origins: Services, feed, store) -> None:
+def test_a_slow_answer_does_not_bring_a_deleted_article_back(asking, owners: FakeOwners, feed, store) -> None:
     known = history()
-    origins.know(known)
+    owners.know(known)
 
     def overtake(path: str) -> None:
         if path == "/v1/articles/states":
             feed.deliver(*known.article_events, known.delete())
 
-    origins.after = overtake
+    owners.after = overtake
     found = asking.articles(["100"])[0]
     assert found["content"]["deleted"]
     assert "text" not in found
     assert store.read("article", Ranking("board:1", 5)).found == []
 
 
-def test_an_older_event_after_the_answer_changes_nothing(asking, origins: Services, feed, store) -> None:
+def test_an_older_event_after_the_answer_changes_nothing(asking, owners: FakeOwners, feed, store) -> None:
     known = history()
     known.update(title="newer")
-    origins.know(known)
+    owners.know(known)
     asking.articles(["100"])
     before = stored(store)
     feed.deliver(*known.events)

@@ -11,13 +11,16 @@ from servicekit.rest.server import WEB_THREADS
 
 from search.entries import ARTICLE, Entry
 
-# Both questions together end before a page gives up on this service.
+# Two requests of this length still end before a page times out on this service.
 TIMEOUT_SECONDS = 1.2
 _neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
 
 
 def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
-    """Those that a guest can read just so, and the present title and writer of their articles. Unavailable."""
+    """Return the entries that a guest can still read unchanged, and the current title and writer of their articles.
+
+    Raises Unavailable if a service does not respond.
+    """
     articles = _states(f"{settings.ARTICLE_URL}/v1/articles/states", (one.article_id for one in found))
     comment_ids = (one.comment_id for one in found if one.comment_id != ARTICLE and one.article_id in articles)
     comments = _states(f"{settings.COMMENT_URL}/v1/comments/states", comment_ids)
@@ -37,7 +40,7 @@ def _states(url: str, ids: Iterable[int]) -> dict[int, dict[str, Any]]:
     wanted = ",".join(map(str, sorted(set(ids))))
     if not wanted:
         return {}
-    answer = _neighbours.get(url, ids=wanted)
-    if answer is None:
+    response = _neighbours.get(url, ids=wanted)
+    if response is None:
         raise Unavailable(f"404 at {url}")
-    return {int(item["id"]): item for item in answer["items"]}
+    return {int(item["id"]): item for item in response["items"]}

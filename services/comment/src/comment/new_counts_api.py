@@ -1,4 +1,4 @@
-"""The REST API for lists that mark new comments: who wrote how many since a reader's visits."""
+"""The REST API for lists that mark new comments: how many each person wrote since a reader's last visit."""
 
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -20,7 +20,7 @@ ITEMS_MAX = 2000
 _VISIT = f"{ID}-[0-9]{{1,14}}"
 
 
-class NewsQuery(serializers.Serializer[Any]):
+class NewCountsQuery(serializers.Serializer[Any]):
     since = StringField(
         f"{_VISIT}(,{_VISIT}){{0,{PAGE_SIZE_MAX - 1}}}",
         help_text="Comma-separated: an article's id, `-`, milliseconds since 1970.",
@@ -33,18 +33,19 @@ class WriterCountOutput(serializers.Serializer[Any]):
     count = serializers.IntegerField()
 
 
+# This name is also that of the schema in the OpenAPI document, from which clients generate code.
 class NewsOutput(serializers.Serializer[Any]):
     items = WriterCountOutput(many=True)
     has_more = serializers.BooleanField(help_text=f"Whether there are more than these {ITEMS_MAX}.")
 
 
-class NewsView(APIView):
+class NewCountsView(APIView):
     """By writer, so that the caller can leave people out without naming them."""
 
-    @extend_schema(operation_id="comment_counts_new", parameters=[NewsQuery], responses=NewsOutput)
+    @extend_schema(operation_id="comment_counts_new", parameters=[NewCountsQuery], responses=NewsOutput)
     def get(self, request: Request) -> Response:
         """How many comments each person wrote below some articles after a time; none for one that the caller may not read."""
-        visits = [one.split("-") for one in query_of(request, NewsQuery)["since"].split(",")]
+        visits = [one.split("-") for one in query_of(request, NewCountsQuery)["since"].split(",")]
         since = {int(article_id): datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)) for article_id, at in visits}
         readable = articles.readable(since, token_of(request))
         found = selectors.counts_by_writer({one: since[one] for one in readable}, limit=ITEMS_MAX + 1)
