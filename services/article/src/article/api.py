@@ -1,4 +1,8 @@
-"""The REST API: shapes in, shapes out. No business rules."""
+"""The REST API for boards, articles and likes: DRF serializers and views.
+
+A view validates the request, calls one function of `services` or `selectors`, and serializes the result. The business rules are
+in those modules. The docstrings of views and the `help_text` of fields are published in the OpenAPI document.
+"""
 
 from typing import Any
 
@@ -98,7 +102,7 @@ class ArticleUpdateInput(WriterInput):
 
 
 class ArticleUpdateScheme(OpenApiSerializerExtension):  # type: ignore[no-untyped-call]
-    """Says in the document what `validate` asks for."""
+    """Adds the rule of `ArticleUpdateInput.validate` to the OpenAPI document: a change needs at least one text."""
 
     target_class = ArticleUpdateInput
 

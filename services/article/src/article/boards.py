@@ -1,4 +1,4 @@
-"""Changing boards: their names, who writes there, and their order. Business rules live here, HTTP does not."""
+"""Changes to a board: its names, who may write on it, and its position in the menu. Boards have no events."""
 
 from typing import Any
 
@@ -11,10 +11,14 @@ from article.models import Board
 
 @transaction.atomic
 def board_change(board_id: int, *, by: Caller, position: int | None = None, **changes: Any) -> Board:
-    """The board with these fields changed, by staff. `position` counts from 1. PermissionDenied, NotFound."""
+    """Set the fields in `changes`, move the board to `position` (counted from 1), and return it.
+
+    Raises PermissionDenied if the caller is not staff, and NotFound if there is no such board.
+    """
     if not by.is_staff:
         raise PermissionDenied("only staff may change boards")
-    # Locked in the order of their ids, which no move changes. Articles can still be written meanwhile.
+    # A move renumbers all boards, so all are locked, in the order of their ids to avoid a deadlock. With `no_key`, PostgreSQL
+    # still lets other transactions insert articles that refer to them.
     boards = list(Board.objects.select_for_update(no_key=True).order_by("id"))
     board = next((one for one in boards if one.id == board_id), None)
     if board is None:

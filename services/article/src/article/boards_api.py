@@ -1,4 +1,4 @@
-"""The REST API of one board: shapes in, shapes out."""
+"""The REST API for changing one board. `api.py` has the view that lists and creates boards."""
 
 from typing import Any
 

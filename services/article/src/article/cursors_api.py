@@ -1,4 +1,4 @@
-"""The REST API for a sitemap: where the parts of the list of all articles begin, without reading the list."""
+"""The REST API for the sitemap: cursors that divide the list of all articles into parts, so that web need not read the list."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ from servicekit.rest.parsing import query_of
 
 from article import selectors
 
-# An index of sitemaps may name 50,000, and the newest part has no cursor.
+# A sitemap index may list 50,000 sitemaps, and the newest part needs no cursor.
 CURSORS_MAX = 49_999
 
 

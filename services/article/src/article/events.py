@@ -1,4 +1,8 @@
-"""Rows as events: the only place that knows both shapes."""
+"""Builds the events of this service from its model instances. Their schemas are in `board_events`.
+
+These functions only build an event; the caller passes it to `publish` inside its transaction. Ids are strings in events, because
+JavaScript's numbers cannot hold 64 bits. `aggregate` names the version counter by which consumers order the event.
+"""
 
 from board_events import article as types
 from board_events.fields import post_texts
@@ -14,7 +18,7 @@ def created(article: Article) -> NewEvent:
 
 
 def updated(article: Article) -> NewEvent:
-    """The event of a hidden article says only that it is hidden."""
+    """Build the event for the article's current state. For a hidden article that is `article.hidden`, which has no text."""
     if article.hidden_reason:
         return _without_content(types.HIDDEN, article, reason=article.hidden_reason)
     return _content(types.UPDATED, article)
@@ -34,7 +38,7 @@ def _content(event_type: str, article: Article) -> NewEvent:
 
 
 def deleted(article: Article | Tombstone) -> NewEvent:
-    """`article.version` is already that of the deletion."""
+    """Build `article.deleted`. The caller has already raised `version`, so that the deletion is the article's newest event."""
     return _without_content(types.DELETED, article)
 
 
@@ -50,6 +54,7 @@ def _without_content(event_type: str, article: Article | Tombstone, **more: str)
 
 
 def like_changed(article: Article, user_id: int, *, liked: bool) -> NewEvent:
+    """Build `article.liked` or `article.unliked`. It has the total count, so a consumer that gets it twice is still right."""
     data = {
         "article_id": str(article.id),
         "user_id": str(user_id),

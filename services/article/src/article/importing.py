@@ -1,6 +1,7 @@
-"""Articles from elsewhere, with the ids, times and likes that they had there.
+"""Imports articles from another board, with the ids, times and likes that they had there.
 
-The same rows and events as if they had been written here at those times; only `manage.py import_articles` may do that.
+The rows and events are the same as if the articles had been written here at those times. The REST API does not allow that; only
+`manage.py import_articles` calls this module.
 """
 
 from collections.abc import Iterable
@@ -21,7 +22,7 @@ class LikeInput(serializers.Serializer[Any]):
 
 
 class ArticleInput(serializers.Serializer[Any]):
-    """One article. Its id has to be larger than those of older articles: lists are in the order of ids."""
+    """One article of an import. Lists are sorted by id, so a newer article needs a larger id."""
 
     id = IdField()
     board_id = IdField()
@@ -39,7 +40,11 @@ class ArticleInput(serializers.Serializer[Any]):
 
 
 def articles_import(records: Iterable[dict[str, Any]]) -> int:
-    """All of them or none; how many. ValidationError, IntegrityError for an id that is taken or a board that is absent."""
+    """Import all records in one transaction, and return their number.
+
+    Raises ValidationError for an invalid record, and IntegrityError if an id is taken or a board does not exist. Nothing is
+    imported then.
+    """
     articles, likes = [], []
     with unit_of_work():
         for record in records:

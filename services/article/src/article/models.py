@@ -1,7 +1,9 @@
-"""Rows of the article service.
+"""The models of the article service.
 
-`version` counts the changes of the article itself, `like_version` those of its likes, and `moderation_version` those of `locked`
-and `pinned`. All are raised under the lock of the article's row, so events of one article have one order.
+An article has three version counters, and each of its events carries one of them: `version` counts changes to the text, the board
+and the visibility, `like_version` changes to the likes, and `moderation_version` changes to `locked` and `pinned`. A consumer
+keeps the highest version that it has seen of each, and so ignores duplicates and late events. A counter is raised only while the
+article's row is locked (`services.article_for_update`), so no two changes get the same number.
 """
 
 from board_rules import text_limits
@@ -10,7 +12,7 @@ from django.db import models
 
 TITLE_MAX = text_limits.TITLE_MAX
 CONTENT_MAX = text_limits.CONTENT_MAX
-# Of one board.
+# How many articles one board may have pinned.
 PINNED_MAX = 5
 SLUG_MAX = 50
 BOARD_NAME_MAX = 50
@@ -19,7 +21,7 @@ LAST = 2**31 - 1
 
 
 class Board(models.Model):
-    """What articles are sorted into. Boards are never removed. The first six are made by a migration."""
+    """A section of the site, such as "Questions". Boards are never deleted. A migration creates the first six."""
 
     id = models.BigIntegerField(primary_key=True)
     slug = models.CharField(max_length=SLUG_MAX, unique=True)
@@ -27,7 +29,7 @@ class Board(models.Model):
     name_en = models.CharField(max_length=BOARD_NAME_MAX)
     # Whether staff alone may write there; everybody may comment.
     staff_only = models.BooleanField(default=False, db_default=False)
-    # Whether menus lead there.
+    # Whether the menu links to it.
     listed = models.BooleanField(default=True, db_default=True)
     position = models.IntegerField(default=LAST, db_default=LAST)
 
@@ -36,13 +38,14 @@ class Board(models.Model):
 
 
 class Article(models.Model):
-    """A post. The id is a snowflake id: newer articles have larger ones."""
+    """A post. Its id is a Snowflake id, which begins with the time, so sorting by id sorts by age."""
 
     id = models.BigIntegerField(primary_key=True)
-    # The index below begins with the board.
+    # No index of its own is needed: the index `article_board` begins with this column.
     board = models.ForeignKey(Board, on_delete=models.PROTECT, related_name="articles", db_index=False)
     title = models.CharField(max_length=TITLE_MAX)
     content = models.TextField()
+    # Not a foreign key, because the accounts are in the database of the web service.
     writer_id = models.BigIntegerField()
     created_at = models.DateTimeField()
     modified_at = models.DateTimeField()
@@ -66,9 +69,9 @@ class Article(models.Model):
 
 
 class Like(models.Model):
-    """Who likes what, once."""
+    """One user's like of one article. `Article.like_count` is the number of these rows, kept so that no read has to count."""
 
-    # The unique constraint's index begins with the article.
+    # No index of its own is needed: that of the unique constraint begins with this column.
     article = models.ForeignKey(Article, on_delete=models.CASCADE, related_name="likes", db_index=False)
     user_id = models.BigIntegerField()
     created_at = models.DateTimeField()
@@ -80,7 +83,7 @@ class Like(models.Model):
 
 
 class Tombstone(models.Model):
-    """What stays of a deleted article, so that its deletion can be published again: no text, and no writer."""
+    """The record that an article was deleted, so that a republish can send its deletion again. It has no text and no writer."""
 
     id = models.BigIntegerField(primary_key=True)
     board_id = models.BigIntegerField()

@@ -1,6 +1,8 @@
-"""What staff decide about an article. Each function is one transaction: the article, its event, the decision and its event.
+"""The decisions of staff about an article: hiding, moving, locking and pinning.
 
-Deciding what is so already changes nothing, and is not logged. All raise PermissionDenied for members, and NotFound.
+Each function is one transaction. It locks the article, and saves the change, the entry in the moderation log, and an event for
+each of the two. A request that would change nothing is not logged. Every function returns the article, raises PermissionDenied if
+the caller is not staff, and raises NotFound if there is no such article.
 """
 
 from board_rules.decisions import log
@@ -16,9 +18,9 @@ from article.services import article_for_update, decision_record
 
 
 def article_hide(*, article_id: int, by: Caller, reason: str, hidden: bool | None = None) -> Article:
-    """Hide an article from all but its author and staff, which needs a reason; or show it again.
+    """Hide an article from everybody but its author and staff, or show it again. Hiding needs a reason.
 
-    Without `hidden`, an empty reason shows it.
+    If `hidden` is not given, a reason hides the article and an empty reason shows it.
     """
     hidden = bool(reason) if hidden is None else hidden
     decision = _draft("hide" if hidden else "restore", article_id, by, reason)
@@ -32,7 +34,10 @@ def article_hide(*, article_id: int, by: Caller, reason: str, hidden: bool | Non
 
 
 def article_move(*, article_id: int, by: Caller, board_id: int, reason: str) -> Article:
-    """Move an article to another board, with its pin. FieldConflict when there is no such board, or no room for the pin."""
+    """Move an article to another board. A pinned article stays pinned there.
+
+    Raises FieldConflict if there is no such board, or if the article is pinned and that board has no room for another pin.
+    """
     decision = _draft("move", article_id, by, reason)
     with unit_of_work():
         article = article_for_update(article_id)
@@ -47,7 +52,7 @@ def article_move(*, article_id: int, by: Caller, board_id: int, reason: str) -> 
 
 
 def article_lock(*, article_id: int, by: Caller, locked: bool, reason: str) -> Article:
-    """Lock an article, so that members neither comment nor edit; or unlock it."""
+    """Lock or unlock the discussion: members cannot comment on a locked article, or edit it. This is no database lock."""
     decision = _draft("lock" if locked else "unlock", article_id, by, reason)
     with unit_of_work():
         article = article_for_update(article_id)
@@ -58,7 +63,7 @@ def article_lock(*, article_id: int, by: Caller, locked: bool, reason: str) -> A
 
 
 def article_pin(*, article_id: int, by: Caller, pinned: bool, reason: str) -> Article:
-    """Pin an article to the top of its board, or unpin it. FieldConflict when the board has no room for another pin."""
+    """Pin an article to the top of its board, or unpin it. Raises FieldConflict if the board has no room for another pin."""
     decision = _draft("pin" if pinned else "unpin", article_id, by, reason)
     with unit_of_work():
         article = article_for_update(article_id)
@@ -71,14 +76,16 @@ def article_pin(*, article_id: int, by: Caller, pinned: bool, reason: str) -> Ar
 
 
 def _draft(action: str, article_id: int, by: Caller, reason: str) -> Decision:
+    """Check that the caller is staff, and return an unsaved entry for the moderation log."""
     if not by.is_staff:
         raise PermissionDenied(f"only staff may {action} an article")
     return log.draft(action, log.ARTICLE, article_id, staff_id=by.id, reason=reason, article_id=article_id)
 
 
 def _require_room_for_pin(board_id: int, field: str) -> None:
-    """Hidden articles count, so that restoring one never exceeds the bound."""
-    # The board's lock lets one pin through at a time. With `no_key`, new articles do not wait for it.
+    """Raise FieldConflict for `field` if the board has PINNED_MAX pins. Hidden articles count, since they can be restored."""
+    # Without the board's lock, two transactions could both count four pins and both add one. With `no_key`, inserts of new
+    # articles do not wait for the lock.
     board = Board.objects.select_for_update(no_key=True).get(id=board_id)
     pinned = list(board.articles.filter(pinned=True).order_by("id").values_list("id", flat=True))
     if len(pinned) >= PINNED_MAX:

@@ -1,4 +1,4 @@
-"""The REST API for the decisions of staff about an article. Each answers with the whole article."""
+"""The REST API for the decisions of staff. PUT makes a decision, DELETE undoes it, and both return the whole article."""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,6 +16,7 @@ from article import moderation
 from article.api import ArticleOutput
 from article.models import Article
 
+# The OpenAPI description of every DELETE here. A DELETE has no body, so its reason is a query parameter.
 UNDOING = extend_schema(parameters=[ReasonInput], responses={200: ArticleOutput})
 
 

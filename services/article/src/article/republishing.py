@@ -1,4 +1,8 @@
-"""The present state of all articles as events: see `servicekit.upkeep.republishing`."""
+"""This service's part of a republish, which writes the current state of the database to Kafka again.
+
+That repairs a log that was lost, and lets the older part of the log be deleted. `servicekit.upkeep.republishing` reads the log
+first, and calls `fact` for each event. Then it calls `restate` for batches of ids, with what the log has about each.
+"""
 
 from collections.abc import Iterator, Mapping
 from datetime import datetime
@@ -13,7 +17,7 @@ from article.models import Article, Tombstone
 
 
 class Articles(Table):
-    """Text, likes and moderation have versions of their own. A deleted article is published again from its tombstone."""
+    """Compares articles with their events. The text, the likes and the moderation flags are compared separately."""
 
     models = (Article, Tombstone)
     types = frozenset(
@@ -24,16 +28,19 @@ class Articles(Table):
     )
 
     def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
+        """Reduce an event to the values that are compared, so that two events about the same state give equal facts."""
         article_id = int(data["article_id"])
         if "like_count" in data:
             return Fact(article_id, types.LIKES, data["like_count"], is_count=True)
         if event_type == types.MODERATED:
             return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
         said = [data.get(name) for name in ("board_id", *POST_TEXTS, "modified_at", "reason")]
+        # If the database has lost the article, its deletion is built from these two values.
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
         return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else said, keep)
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
+        """Lock these articles, and yield the events for their current state. For a deleted one that is its deletion."""
         articles = {one.id: one for one in Article.objects.select_for_update().filter(id__in=logged).order_by("id")}
         tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
         for article_id, in_log in logged.items():
@@ -46,6 +53,11 @@ class Articles(Table):
 
 
 def _present(article: Article, in_log: Logged) -> Iterator[Restated]:
+    """Yield the events for an existing article.
+
+    Consumers ignore an event unless its version is higher than theirs. So if the log is ahead of the database or disagrees with
+    it, as after restoring a backup, the row's versions are first raised above the log's.
+    """
     set_versions(
         article,
         version=in_log.version_for(events.updated(article)),
@@ -56,6 +68,7 @@ def _present(article: Article, in_log: Logged) -> Iterator[Restated]:
     if article.moderation_version:
         yield Restated(events.moderated(article))
     if article.like_version:
+        # The popular list ranks an article by the likes of its first day, so a recent article gets that count as well.
         times = article.likes.order_by("created_at").values_list("created_at", flat=True)
         if first := in_log.first(types.LIKES, first_count(times) if is_recent(article.created_at) else None):
             yield Restated(events.likes_counted(article.id, first.number, first.version), first.time)
@@ -63,7 +76,10 @@ def _present(article: Article, in_log: Logged) -> Iterator[Restated]:
 
 
 def _tombstone_from(article_id: int, in_log: Logged) -> Tombstone | None:
-    """For an article that only the log has: one that the database has lost, or deleted before there were tombstones."""
+    """Create a tombstone for an article that is only in the log. Returns None if the log has only likes or flags of it.
+
+    The database has lost such an article, or a release without tombstones has deleted it.
+    """
     said = in_log.parts.get(types.ARTICLE)
     if said is None:
         return None

@@ -1,4 +1,8 @@
-"""Reading."""
+"""The queries that read articles. They take no locks and change nothing.
+
+Lists use keyset pagination: `before_id` is the id of the last article of the previous page, and None for the first page. Unlike
+an offset, it still marks the same place when articles are added or deleted.
+"""
 
 from collections.abc import Sequence
 
@@ -14,17 +18,18 @@ from article.models import PINNED_MAX, Article, Board
 
 
 def board_list() -> list[Board]:
-    """The first ones first."""
+    """Return all boards in the order of the menu."""
     return list(Board.objects.order_by("position", "id"))
 
 
 def article_find(article_id: int) -> Article | None:
-    # Written out, for the reason that `servicekit.db.plain_sql` gives.
+    """Return the article, even if it is hidden, or None."""
+    # Raw SQL, because this query is frequent, and the ORM takes longer to build it than the database takes to run it.
     return next(iter(Article.objects.raw("SELECT * FROM article WHERE id = %s", [article_id])), None)
 
 
 def article_get(article_id: int) -> Article:
-    """NotFound."""
+    """Return the article, even if it is hidden. Raises NotFound if there is none."""
     article = article_find(article_id)
     if article is None:
         raise NotFound(f"article not found: {article_id}")
@@ -32,7 +37,10 @@ def article_get(article_id: int) -> Article:
 
 
 def article_read(article_id: int, reader: Caller | None) -> Article:
-    """As `article_get`. PermissionDenied when it is hidden, and the reader is neither its author nor staff."""
+    """Return the article for `reader`, who is None for a guest.
+
+    Raises NotFound if there is none, and PermissionDenied if it is hidden and the reader is neither its author nor staff.
+    """
     article = article_get(article_id)
     if not may_read(article, reader):
         raise PermissionDenied(f"article {article_id} was hidden by staff")
@@ -40,39 +48,43 @@ def article_read(article_id: int, reader: Caller | None) -> Article:
 
 
 def may_read(article: Article, reader: Caller | None) -> bool:
-    """A hidden article is for its author and staff."""
+    """Whether `reader` may see the article. Only its author and staff may see a hidden one."""
     return not article.hidden_reason or (reader is not None and (reader.is_staff or reader.id == article.writer_id))
 
 
 def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
-    """Those of them that there are, hidden or not, with only what decides about access."""
+    """Return those of the articles that exist, hidden ones too. Only the columns that decide about access are loaded."""
     sql = f"SELECT id, writer_id, hidden_reason, locked FROM article WHERE id IN ({places(article_ids)})"  # noqa: S608 - only %s placeholders
     return list(Article.objects.raw(sql, list(article_ids)))
 
 
 def articles_by_id(article_ids: Sequence[int]) -> list[Article]:
-    """Those of them that there are and everybody may read, in any order."""
+    """Return those of the articles that exist and are not hidden, in no particular order."""
     return list(_shown().filter(id__in=article_ids))
 
 
 def article_page(*, before_id: int | None, limit: int) -> list[Article]:
-    """Whole articles of all boards, newest first, those with an id below `before_id`."""
+    """Return a page of the public articles of all boards, newest first, with their whole content."""
     return list(_newest(_shown(), before_id, limit))
 
 
 def article_list(*, board_id: int | None, before_id: int | None, limit: int, whole: bool = False) -> list[Article]:
-    """As `article_page`, of one board when one is named. `beginning` is what an excerpt needs; `whole` loads all the content."""
+    """Return a page of the public articles of one board, or of all boards, newest first.
+
+    Each has the annotation `beginning`, which is enough of its content for an excerpt. `content` is deferred unless `whole` is
+    set.
+    """
     found = _listed(whole=whole)
     return list(_newest(found if board_id is None else found.filter(board_id=board_id), before_id, limit))
 
 
 def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
-    """As `article_list`: the pinned ones of a board."""
+    """Return the public pinned articles of a board, in the same form as `article_list`."""
     return list(_newest(_listed(whole=whole).filter(board_id=board_id, pinned=True), None, PINNED_MAX))
 
 
 def article_cursors(*, every: int, limit: int) -> list[int]:
-    """Ids with `every` articles between each and the one before. Counted from the oldest, so that new articles move none."""
+    """Return the ids that divide all articles into parts of `every`. Counting starts at the oldest, so new articles move none."""
     sql = f"""SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM {Article._meta.db_table}) numbered
         WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""  # noqa: S608 - a model's table
     return [article_id for (article_id,) in rows(sql, every, every, limit)]

@@ -1,4 +1,12 @@
-"""Writing: each function is one transaction of rows and their event. Business rules live here, HTTP does not."""
+"""The business rules for writing articles and likes. Views call these functions; nothing here knows about requests.
+
+Each change is one `unit_of_work`, which is a database transaction. Inside it, `publish` saves the event as a row of the outbox
+table, so the change and its event are committed together or not at all. A relay in the worker process sends the row to Kafka
+afterwards. No function here waits for Kafka.
+
+A change to an existing article first locks its row with `article_for_update`. Concurrent changes therefore get consecutive
+versions, and their events are in the outbox in that order.
+"""
 
 from board_events.fields import POST_TEXTS, post_texts
 from board_rules.decisions import log
@@ -18,12 +26,12 @@ from article import events
 from article.models import Article, Board, Like, Tombstone
 from article.selectors import article_find
 
-# Events need a title.
+# The title of an emptied article. The schema of the events does not allow an empty one.
 EMPTY_TITLE = "[deleted]"
 
 
 class VersionChanged(Exception):
-    """The caller has changed an article that somebody else changed meanwhile."""
+    """An edit was based on an older version of the article (optimistic locking). `article` is the current one."""
 
     def __init__(self, article: Article) -> None:
         super().__init__(f"article {article.id} has version {article.version} now")
@@ -31,12 +39,14 @@ class VersionChanged(Exception):
 
 
 class ArticleLocked(APIException):
+    """A member tried to edit an article whose discussion staff have locked."""
+
     status_code = status.HTTP_403_FORBIDDEN
     default_code = "article_locked"
 
 
 def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, staff_only: bool = False, listed: bool = True) -> Board:
-    """A new board, by staff. PermissionDenied; FieldConflict when the slug is taken."""
+    """Create a board. Raises PermissionDenied if the caller is not staff, and FieldConflict if the slug is taken."""
     if not by.is_staff:
         raise PermissionDenied("only staff may create boards")
     try:
@@ -51,9 +61,13 @@ def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, staff_onl
 def article_create(
     *, board_id: int, title: str, content: str, by: Caller, request_key: str | None = None, **optional_texts: str
 ) -> Article:
-    """A new article, or the one that a request with this key created before.
+    """Create an article, and publish `article.created`.
 
-    FieldConflict when there is no such board, PermissionDenied when it is for staff, Throttled when the caller posts too much.
+    `request_key` is the request's Idempotency-Key. If the caller has sent it before, nothing is written, and the article of that
+    request is returned. `optional_texts` are any further texts that `board_events.fields` declares.
+
+    Raises FieldConflict if there is no such board or the key was used for another article, PermissionDenied if the board is for
+    staff only, and Throttled if the caller has reached a posting limit.
     """
     texts = post_texts({"title": title, "content": content, **_known(optional_texts)})
     article_id, time = next_id(), now()
@@ -89,9 +103,13 @@ def article_update(
     version: int | None = None,
     **optional_texts: str,
 ) -> Article:
-    """Change what is given, by the author; only in this version when one is given.
+    """Replace the texts that are given, and publish the article's new state.
 
-    NotFound, PermissionDenied, ArticleLocked, VersionChanged.
+    `version` is the version that the author was editing; without it the last edit wins. `optional_texts` are any further texts
+    that `board_events.fields` declares.
+
+    Raises NotFound if there is no such article, PermissionDenied if the caller is not its author, ArticleLocked if staff have
+    locked it and the author is not staff, and VersionChanged if `version` is not the current one.
     """
     with unit_of_work():
         article = article_for_update(article_id)
@@ -119,7 +137,10 @@ def _known(texts: dict[str, str]) -> dict[str, str]:
 
 
 def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
-    """Remove an article with its likes, by its author, or by staff as a decision. NotFound, PermissionDenied."""
+    """Delete an article with its likes. If staff delete somebody else's article, `reason` goes into the moderation log.
+
+    Raises NotFound if there is no such article, and PermissionDenied if the caller is neither its author nor staff.
+    """
     decision = log.draft("delete", log.ARTICLE, article_id, staff_id=by.id, reason=reason, article_id=article_id)
     with unit_of_work():
         article = article_for_update(article_id)
@@ -131,9 +152,10 @@ def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
 
 
 def article_empty(*, article_id: int, by: Caller) -> None:
-    """Delete an article's title and content but not its thread, by its author; also while it is locked or hidden.
+    """Erase all texts of an article and unpin it, but keep the row, so that the comments of other people stay readable.
 
-    It loses its pin. Doing it twice changes nothing. NotFound, PermissionDenied.
+    The author may do this even while the article is locked or hidden. A second call changes nothing. Raises NotFound if there is
+    no such article, and PermissionDenied if the caller is not its author.
     """
     with unit_of_work():
         article = article_for_update(article_id)
@@ -154,7 +176,10 @@ def article_empty(*, article_id: int, by: Caller) -> None:
 
 
 def like_set(*, article_id: int, user_id: int, liked: bool) -> Article:
-    """Like, or take the like back; doing it twice changes nothing. NotFound, PermissionDenied."""
+    """Add or remove a user's like, and return the article with its new count. A second call changes nothing.
+
+    Raises NotFound if there is no such article, and PermissionDenied if it is hidden.
+    """
     with unit_of_work():
         article = article_for_update(article_id)
         if article.hidden_reason:
@@ -163,17 +188,21 @@ def like_set(*, article_id: int, user_id: int, liked: bool) -> Article:
     return article
 
 
-# Steps of a transaction.
+# The functions below are steps of a transaction. The caller has opened a `unit_of_work`.
 
 
 def decision_record(decision: Decision) -> None:
-    """Log a decision of staff, in the transaction that carries it out."""
+    """Save an entry of the moderation log and publish it, in the transaction that carries the decision out."""
     decision.save(force_insert=True)
     publish(events.decided(decision), time=decision.created_at)
 
 
 def erase(article: Article) -> None:
-    """Delete an article with its likes. The article's lock is held."""
+    """Delete an article and its likes, leave a tombstone, and publish `article.deleted`.
+
+    The caller must hold the article's row lock (`article_for_update`). Otherwise a concurrent edit could get the same version as
+    the deletion, and consumers would ignore whichever event came second.
+    """
     tombstone = Tombstone(article.id, article.board_id, article.created_at, article.version + 1)
     tombstone.save()
     article.delete()
@@ -181,7 +210,12 @@ def erase(article: Article) -> None:
 
 
 def like_store(article: Article, user_id: int, *, liked: bool) -> bool:
-    """Whether anything changed. The article's lock is held."""
+    """Add or remove a user's like, update the count, and publish the change. Returns False if there was nothing to change.
+
+    The caller must have loaded `article` with its row lock, by `article_for_update` or `select_for_update`, in the current
+    transaction. The new count and version are computed in Python from the loaded values. Without the lock, two concurrent likes
+    would both write the same numbers, and one like would not be counted.
+    """
     changed = _set(article, user_id, liked=liked)
     if changed:
         article.like_count += 1 if liked else -1
@@ -192,13 +226,17 @@ def like_store(article: Article, user_id: int, *, liked: bool) -> bool:
 
 
 def _set(article: Article, user_id: int, *, liked: bool) -> bool:
+    """Insert or delete the row of the like. Returns whether that changed anything."""
     if liked:
         return Like.objects.get_or_create(article=article, user_id=user_id, defaults={"created_at": now()})[1]
     return Like.objects.filter(article=article, user_id=user_id).delete()[0] > 0
 
 
 def article_for_update(article_id: int) -> Article:
-    """The article, locked until the end of the transaction."""
+    """Load an article and lock its row until the transaction ends. Raises NotFound if there is no such article.
+
+    On SQLite `select_for_update` does nothing. There `unit_of_work` already holds the write lock of the whole database.
+    """
     article = Article.objects.select_for_update().filter(id=article_id).first()
     if article is None:
         raise NotFound(f"article not found: {article_id}")

@@ -1,4 +1,4 @@
-"""Paths of the article service."""
+"""The URL patterns of the article service. The converter `id` accepts a 64-bit id."""
 
 from board_rules.decisions.api import DecisionsView
 from django.urls import path, register_converter

@@ -1,4 +1,8 @@
-"""Everything of one person, for that person and staff: reading it, and removing it in batches. All raise PermissionDenied."""
+"""Lists and removes everything that one person wrote or liked: for the data export, account deletion and moderation.
+
+Every function raises PermissionDenied unless the caller is that person or staff. Removal works in batches, and the caller repeats
+the request until nothing remains. If staff remove in several batches, the moderation log gets one entry.
+"""
 
 from board_rules.decisions import log
 from django.core.exceptions import PermissionDenied
@@ -8,12 +12,12 @@ from servicekit.rest.identity import Caller
 from article.models import Article, Like
 from article.services import decision_record, erase, like_store
 
-# One transaction removes so many, and other writers wait for it.
+# How many rows one transaction removes. It is small, because other writers wait for that transaction's locks.
 BATCH = 50
 
 
 def articles_by(*, writer_id: int, by: Caller, before_id: int | None, limit: int, containing: str = "") -> list[Article]:
-    """Hidden ones too; newest first, those with an id below `before_id`."""
+    """Return a page of the person's articles, hidden ones too, newest first. `containing` filters by a part of the content."""
     _require_access(writer_id, by)
     found = Article.objects.filter(writer_id=writer_id)
     if containing:
@@ -22,7 +26,7 @@ def articles_by(*, writer_id: int, by: Caller, before_id: int | None, limit: int
 
 
 def likes_by(*, writer_id: int, by: Caller, before_id: int | None, limit: int) -> list[Like]:
-    """Those of the newest articles first, of articles with an id below `before_id`."""
+    """Return a page of the person's likes, those of the newest articles first. `before_id` is an article's id."""
     _require_access(writer_id, by)
     found = Like.objects.filter(user_id=writer_id)
     return list((found if before_id is None else found.filter(article_id__lt=before_id)).order_by("-article_id")[:limit])
@@ -43,13 +47,13 @@ def articles_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, in
 
 
 def likes_remove(*, writer_id: int, by: Caller, reason: str) -> tuple[int, int]:
-    """Take a batch of likes back, those of hidden articles too. Returns how many were removed, and how many remain."""
+    """Remove a batch of likes, also those of hidden articles. Returns how many were removed, and how many remain."""
     _require_access(writer_id, by)
     decision = log.draft("remove_likes", log.USER, writer_id, staff_id=by.id, reason=reason)
     likes = Like.objects.filter(user_id=writer_id)
     with unit_of_work():
         article_ids = list(likes.order_by("-article_id").values_list("article_id", flat=True)[:BATCH])
-        # Locked in the same order as above, so that two removals cannot wait for each other.
+        # `like_store` needs the articles locked. The order is the same as in `articles_remove`, so two removals cannot deadlock.
         batch = Article.objects.select_for_update().filter(id__in=article_ids).order_by("-id")
         removed = sum(like_store(article, writer_id, liked=False) for article in batch)
         if removed and by.id != writer_id and not log.is_repeated(decision):

@@ -1,4 +1,4 @@
-"""The REST API for everything of one person."""
+"""The REST API that lists and removes the articles and likes of one person."""
 
 from typing import Any
 

@@ -35,7 +35,7 @@ def comment_create(
 ) -> Comment:
     """A new comment or reply, or the one that a request with this key created before. The article need not be known here.
 
-    Raises FieldConflict if the parent cannot be replied to, and Throttled if `by`, the writer's token, has reached a posting limit.
+    Raises FieldConflict if the parent cannot be replied to, and Throttled if the caller `by` has reached a posting limit.
     """
     comment_id = next_id()
     with unit_of_work():

@@ -1,4 +1,8 @@
-"""The REST API: shapes in, shapes out. No business rules."""
+"""The REST API of read-view. Views validate the query, call `selectors`, and add headers that say how current the result is.
+
+The output serializers only describe the responses in the OpenAPI document. For speed, the selectors' dicts are written as JSON
+directly, so a field that you add to a response must be added to its serializer by hand.
+"""
 
 import hashlib
 import json
@@ -37,7 +41,7 @@ class SummaryOutput(serializers.Serializer[Any]):
     content = serializers.CharField(
         required=False,
         allow_null=True,
-        help_text="Left out with `view=short`. Null when only the article service has it, and does not answer.",
+        help_text="Left out with `view=short`. Null when only the article service has it, and does not respond.",
     )
     writer_id = IdField()
     writer_name = serializers.CharField(allow_null=True)
@@ -68,7 +72,7 @@ class ArticleListOutput(serializers.Serializer[Any]):
     sort = serializers.ChoiceField(
         SORTS, required=False, help_text="The order of the items: `new` until the requested one is available. Not with `ids`."
     )
-    total = serializers.IntegerField(help_text="The number of articles in the list; from the origin, a lower bound.")
+    total = serializers.IntegerField(help_text="The number of articles in the list; a lower bound if `X-Source` is `origin`.")
     deleted = serializers.ListField(child=IdField(), required=False, help_text="Those of `ids` that were deleted.")
 
 
@@ -102,12 +106,16 @@ class ArticleQuery(serializers.Serializer[Any]):
     at_least = serializers.IntegerField(min_value=1, default=1, help_text="The minimum version of the article.")
     moderation_at_least = serializers.IntegerField(min_value=0, default=0, help_text="The minimum `moderation_version`.")
     liked_known_at = serializers.IntegerField(
-        min_value=0, required=False, help_text="The `like_version` of an earlier answer. While it stays, `liked` is null."
+        min_value=0, required=False, help_text="The `like_version` of an earlier response. While it holds, `liked` is null."
     )
 
 
 class ReadingView(APIView):
-    """DRF's view, with a short way for guests: what DRF does for a request costs more than finding the answer."""
+    """An APIView that skips DRF's request handling for a plain GET without a token.
+
+    Authentication, content negotiation and DRF's request wrapper cost more than reading the projection. On this fast path `get`
+    receives Django's own HttpRequest. Errors still go through DRF's exception handler.
+    """
 
     def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
         sent = request.META
@@ -115,7 +123,7 @@ class ReadingView(APIView):
             return super().dispatch(request, *args, **kwargs)
         try:
             response: HttpResponseBase = self.get(request, *args, **kwargs)  # type: ignore[attr-defined]
-        except Exception as error:  # noqa: BLE001 - DRF answers all of them
+        except Exception as error:  # noqa: BLE001 - DRF's handler turns it into a response, or raises it
             self.headers = self.default_response_headers
             self.request = self.initialize_request(request, *args, **kwargs)
             response = self.finalize_response(self.request, self.handle_exception(error), *args, **kwargs)
@@ -152,7 +160,7 @@ class ArticleView(ReadingView):
     @extend_schema(parameters=[ArticleQuery], responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> HttpResponse:
         versions = query_of(request, ArticleQuery)
-        # A token that is not valid has been refused by now.
+        # DRF has already refused an invalid token. A valid one is passed on to the article service.
         authorization = request.headers.get("Authorization")
         return _respond(request, selectors.article_get(str(article_id), authorization=authorization, **versions))
 
@@ -162,7 +170,10 @@ class ArticleView(ReadingView):
 
 
 def _respond(request: HttpRequest | Request, result: selectors.Result) -> HttpResponse:
-    """Without DRF's rendering and Django's middleware for ETags, which would cost as much as finding the answer."""
+    """Write the result as JSON with an ETag, or respond 304 if the client has it already.
+
+    DRF's renderer and Django's ConditionalGetMiddleware would do the same, but cost as much as reading the projection.
+    """
     content = json.dumps(result.body, ensure_ascii=False, separators=(",", ":")).encode()
     tag = f'"{hashlib.md5(content, usedforsecurity=False).hexdigest()}"'
     if tag in request.META.get("HTTP_IF_NONE_MATCH", ""):
@@ -176,6 +187,7 @@ def _respond(request: HttpRequest | Request, result: selectors.Result) -> HttpRe
 
 
 def _marked(response: T, provenance: selectors.Provenance) -> T:
+    """Add the headers that say where the data came from and how far the projection is behind."""
     response[SOURCE] = provenance.source
     if provenance.age_ms is not None:
         response[AGE] = str(provenance.age_ms)

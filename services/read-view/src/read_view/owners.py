@@ -1,7 +1,11 @@
-"""Asking the services that own the data, for what the projection lacks: within a time, one question to each for all articles.
+"""Fetches articles that the projection lacks from the services that own them, article and comment.
 
-Readers of what the projection has must not suffer when the owners hang. So only a few of the threads that serve requests wait
-for them at a time, and after an answer that did not come in time nobody asks for a while.
+A new article is missing until its event arrives, and the text of an old one may have been pruned. If those services hang, the
+requests that the projection can serve alone must not suffer. Three patterns see to that:
+
+- Bulkhead: only WAITING_MAX request threads wait for them at a time, so the other threads stay free.
+- Circuit breaker: after a slow failure, no request is sent for CIRCUIT_OPEN_SECONDS.
+- Request coalescing (single flight): concurrent reads of the same articles share one request.
 """
 
 import logging
@@ -24,29 +28,29 @@ from servicekit.runtime import crash_points
 from read_view import projection
 
 log = logging.getLogger(__name__)
-# For all that a caller waits for.
+# How long a caller of `articles` waits for both services together.
 TIMEOUT_SECONDS = 5.0
 CONNECTIONS = 16
-# How many of the threads that serve requests (`WEB_THREADS`) wait at a time, and how long others for a turn.
+# How many request threads may wait for the owning services at a time, and how long another one waits for a free slot.
 WAITING_MAX = 4
 SLOT_TIMEOUT_SECONDS = 0.3
-# An origin that needed longer and failed is left alone for a while.
+# A failure that took at least this long opens the circuit breaker. A quick one holds up no thread, and leaves it closed.
 SLOW_SECONDS = 0.5
 CIRCUIT_OPEN_SECONDS = 2.0
-# Whether the reader likes the article is not worth a longer wait.
+# How long a page waits to learn whether its reader likes the article. After that it is shown without.
 LIKED_SECONDS = 0.5
-# How long it is remembered that there is no such article, and of how many.
+# The negative cache: for how long an id that does not exist is not requested again, and how many such ids are cached.
 ABSENT_SECONDS = 1.0
 ABSENT_MAX = 10_000
 Flight = Future[list[Document | None]]
-# Articles with what the comment service says of them, if anything.
+# The articles of a list, each with its comment count, or with None if the comment service did not respond.
 Listed = list[tuple[dict[str, Any], dict[str, Any] | None]]
 NO_PAGE: dict[str, Any] = {"items": [], "next_cursor": None}
 
 
 @dataclass(frozen=True)
 class Page:
-    """A page of the article service; the first one of a board comes with the pinned articles."""
+    """A page of the article service's list. The first page of a board also has the pinned articles."""
 
     items: Listed
     next_cursor: str | None
@@ -54,25 +58,25 @@ class Page:
 
 
 class OwningServices:
-    """The article and comment services, and the projection that what they say is written to."""
+    """The client of the article and comment services. All request threads of a process share one instance."""
 
     def __init__(self, store: ProjectionStore) -> None:
         self._store = store
         self._neighbours = Neighbours(CONNECTIONS)
-        self._pool = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="origin")
+        self._pool = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="owner")
         self._slots = threading.BoundedSemaphore(WAITING_MAX)
-        # Until when they are not asked: for articles, for numbers of comments, for likes.
+        # Until when each circuit breaker is open, in monotonic time: for articles, for comment counts, and for likes.
         self._open_until = self._comments_open_until = self._likes_open_until = 0.0
         self._lock = threading.Lock()
         self._flights: dict[tuple[str, ...], Flight] = {}
-        # Article id -> until when it is taken for absent.
+        # Maps the id of an article that does not exist to the time when that cache entry expires.
         self._absent: dict[str, float] = {}
 
     @contextmanager
     def _waiting(self) -> Iterator[None]:
-        """Inside, a thread that serves a request waits for the owners. Unavailable when too many do, or none should."""
+        """Hold a slot of the bulkhead. Raises Unavailable if the circuit breaker is open, or no slot becomes free in time."""
         if time.monotonic() < self._open_until or not self._slots.acquire(timeout=SLOT_TIMEOUT_SECONDS):
-            raise Unavailable("the owners did not respond in time; try again soon")
+            raise Unavailable("the owning services did not respond in time; try again soon")
         began = time.monotonic()
         try:
             yield
@@ -84,21 +88,25 @@ class OwningServices:
             self._slots.release()
 
     def articles(self, article_ids: Sequence[str]) -> list[Document | None]:
-        """The documents after the owners were asked; None where there is no such article. Unavailable, DependencyDown."""
+        """Fetch these articles, merge them into the projection, and return their documents in the same order.
+
+        An article that is hidden or does not exist gives None. Raises Unavailable if the article service does not respond in
+        time, and DependencyDown if Valkey is down.
+        """
         if all(self._absent.get(one, 0.0) > time.monotonic() for one in article_ids):
             return [None] * len(article_ids)
         with self._waiting():
             try:
                 return self._flight(tuple(article_ids)).result(TIMEOUT_SECONDS)
             except TimeoutError as error:
-                raise Unavailable(f"the owners did not answer within {TIMEOUT_SECONDS} s") from error
+                raise Unavailable(f"the owning services did not respond within {TIMEOUT_SECONDS} s") from error
 
     def _flight(self, article_ids: tuple[str, ...]) -> Flight:
-        """The question that is on its way, or a new one: all who ask meanwhile wait for the same answer."""
+        """Return the future of the request for these ids that is in flight, or start one."""
         with self._lock:
             flight = self._flights.get(article_ids)
             if flight is None:
-                # The correlation id goes along.
+                # Copying the context carries the correlation id into the pool's thread.
                 flight = self._pool.submit(copy_context().run, self._fetch, article_ids)
                 self._flights[article_ids] = flight
                 flight.add_done_callback(lambda _: self._flights.pop(article_ids, None))
@@ -113,7 +121,7 @@ class OwningServices:
         return [self._merge(articles[one], counts.get(one)) if one in articles else None for one in article_ids]
 
     def _comment_counts(self, article_ids: Sequence[str]) -> dict[str, dict[str, Any]]:
-        """By article; none while the comment service is down: the articles are worth showing without."""
+        """Return the comment counts by article id, or none if the comment service is down: articles are shown without them."""
         if not article_ids or time.monotonic() < self._comments_open_until:
             return {}
         began = time.monotonic()
@@ -127,6 +135,8 @@ class OwningServices:
         return {counts["article_id"]: counts for counts in (response or {"items": []})["items"]}
 
     def _merge(self, article: dict[str, Any], counts: dict[str, Any] | None) -> Document | None:
+        """Write a response into the projection by the same rule as an event, so a slow response overwrites nothing newer."""
+
         def decide(document: Document | None) -> Change:
             return replace_document(projection.change, document, projection.take_responses(document, article, counts))
 
@@ -138,7 +148,10 @@ class OwningServices:
         self._absent |= dict.fromkeys(article_ids, time.monotonic() + ABSENT_SECONDS)
 
     def page(self, board_id: str | None, *, number: int, size: int, cursor: str | None, whole: bool = False) -> Page:
-        """A page as the article service lists it: the first one behind the cursor, or one further on. Unavailable."""
+        """Fetch page `number` of the article service's list, counted from `cursor`. Nothing is written to the projection.
+
+        That service has only cursors, so reaching page N takes N requests. Raises Unavailable if it does not respond.
+        """
         url = f"{settings.ARTICLE_URL}/v1/articles"
         query: dict[str, Any] = {"page_size": size, "view": FULL if whole else SHORT}
         query |= {"board_id": board_id} if board_id is not None else {}
@@ -151,13 +164,13 @@ class OwningServices:
                 found = self._neighbours.get(url, **query, cursor=found["next_cursor"]) or NO_PAGE
             items, pinned = found["items"], found.get("pinned", [])
             counts = self._comment_counts([article["id"] for article in items])
-            # A request of their own, since a page may have as many ids as one takes.
+            # The pinned articles need a second request, because a full page already has as many ids as one request allows.
             counts |= self._comment_counts([article["id"] for article in pinned if article not in items])
         items, pinned = ([(article, counts.get(article["id"])) for article in some] for some in (items, pinned))
         return Page(items, found["next_cursor"], pinned)
 
     def request_liked(self, article_id: str, authorization: str) -> "Future[bool | None]":
-        """Ask whether the reader likes the article; `wait_for_liked` waits for it."""
+        """Start a request for whether the token's owner likes the article. `wait_for_liked` returns the result."""
         return self._pool.submit(copy_context().run, self._liked, article_id, authorization)
 
     def _liked(self, article_id: str, authorization: str) -> bool | None:
@@ -172,7 +185,7 @@ class OwningServices:
         return bool(found["liked"]) if found is not None else None
 
     def wait_for_liked(self, asked: "Future[bool | None]") -> bool | None:
-        """None when it is not known in time."""
+        """Wait for the result of `request_liked`. After LIKED_SECONDS, return None and open the circuit breaker for likes."""
         try:
             return asked.result(LIKED_SECONDS)
         except TimeoutError:

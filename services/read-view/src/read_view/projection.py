@@ -1,8 +1,14 @@
-"""What events make of an article's document: pure functions, the whole truth about the projection's content.
+"""How each event changes the document of an article or of a user. All functions here are pure: they do no I/O.
 
-Content, likes, comments and moderation have versions of their own, and only what is newer is taken; so order between topics,
-repetition and an origin's answer in between do no harm. A deletion leaves its version behind, and nothing older brings the
-article back. People have documents of their own, and names are joined when an article is read.
+A document is a dict of parts, and each part has a version of its own:
+
+    {"content": {"version": 3, "title": ...}, "text": {"version": 3, ...}, "likes": {"version": 8, "count": 6}, ...}
+
+A part is replaced only by a higher version (`take`). That makes the handlers idempotent and independent of order: an event may
+come twice, a comment may come before its article, and a response of an owning service may overtake an event. A deletion leaves a
+part with its version (a tombstone), so an older event cannot bring the article back.
+
+A user's name is in the user's own document, and is joined when an article is read.
 """
 
 from datetime import UTC, datetime
@@ -18,31 +24,35 @@ from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document
 from servicekit.envelope import Envelope, format_time
 
-# What is in a document has changed when this has: see `DocumentProjection`.
+# The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
+# when you change the parts, the indexes or HANDLERS; a new text of a post raises the sum by itself.
 SHAPE = 7 + len(OPTIONAL_POST_TEXTS)
 ARTICLE, USER = "article", "user"
-# The whole text of an article has a part of its own, which short lists do without.
+# The part with the whole text. It is stored under a key of its own, so that lists need not load it and `tasks.prune` can drop it.
 TEXT = "text"
-# Parts for the lists alone: the writer, whose list a deleted article has to leave, and when the newest comment was written.
+# Two parts that only the indexes need. WRITER outlives a deletion, which has to remove the article from its writer's list. The
+# version of LAST_COMMENT is the time of the newest comment in milliseconds, so `take` keeps the latest time.
 WRITER, LAST_COMMENT = "writer", "last_comment"
 THREAD = ("comments", LAST_COMMENT)
-# Whether the article is locked and pinned. Only those that have ever been have this part.
+# The part that says whether the article is locked and pinned. An article that never was either has none.
 MODERATION = "moderation"
-# The orders of a list: newest first; by the last comment or the creation; most likes first.
+# The sort orders of a list: by age, by the time of the last comment (or else of the creation), and by the number of likes.
 NEW, ACTIVE, LIKED = SORTS = ("new", "active", "liked")
 ALL_BOARDS = "all"
 CONTENT_FIELDS = ("board_id", *POST_HEADINGS, "writer_id", "created_at", "modified_at")
+# Stands in for a part that a document does not have.
 NOTHING: dict[str, Any] = {"version": 0}
 
 
 def written(document: Document, envelope: Envelope) -> Document:
-    # Otherwise each republish would bring back all texts that were dropped to save memory.
+    # A republish repeats every article. Taking an unchanged one would bring back a text that was pruned to save memory.
     if envelope.republished is not None and envelope.data["version"] == version(document.get("content")):
         return document
     return take_content(document, envelope.data)
 
 
 def deleted(document: Document, envelope: Envelope) -> Document:
+    """Replace the content by a tombstone and drop the text, unless the document has a newer version."""
     data = envelope.data
     after = take(document, "content", {"version": data["version"], "deleted": True, "board_id": data["board_id"]})
     return {name: part for name, part in after.items() if name != TEXT} if is_deleted(after) else after
@@ -63,7 +73,7 @@ def commented(document: Document, envelope: Envelope) -> Document:
 
 
 def comments_counted(document: Document, envelope: Envelope) -> Document:
-    """It replaces the time of the last comment, which may be that of one that a restored database has lost."""
+    """Take the count of a republish. It may set the time of the last comment back, since a restored database can lack it."""
     data = envelope.data
     if data["comment_version"] < version(document.get("comments")):
         return document
@@ -72,11 +82,12 @@ def comments_counted(document: Document, envelope: Envelope) -> Document:
 
 
 def named(document: Document, envelope: Envelope) -> Document:
+    """Store the name of a new account."""
     return take(document, "account", {"version": envelope.data["version"], "name": envelope.data["name"]})
 
 
 def left(document: Document, envelope: Envelope) -> Document:
-    """The version stays, so that a repeated `user.created` does not bring the name back."""
+    """Forget the name of a deleted account. The version stays, so that a repeated `user.created` does not bring it back."""
     return take(document, "account", {"version": envelope.data["version"], "name": None})
 
 
@@ -84,7 +95,8 @@ HANDLERS: dict[str, Handler] = {
     article_types.CREATED: written,
     article_types.UPDATED: written,
     article_types.DELETED: deleted,
-    # Readers who may still see it get it from the article service. Shown again, it has a newer version.
+    # A hidden article is treated as deleted; its author and staff read it from the article service. When it is shown again,
+    # `article.updated` has a higher version than the tombstone.
     article_types.HIDDEN: deleted,
     article_types.MODERATED: moderated,
     article_types.LIKED: liked,
@@ -100,10 +112,10 @@ HANDLERS: dict[str, Handler] = {
 
 
 def take_content(document: Document | None, article: dict[str, Any]) -> Document:
-    """`article`: as its service describes it, in an event or an answer; in a short list it has only an excerpt of its text."""
+    """Merge an article from an event or from a response. An item of a short list has an `excerpt` in place of `content`."""
     known = take(document, WRITER, {"version": 1, "writer_id": article["writer_id"]})
     is_same = article["version"] == version(known.get("content"))
-    # The text of an older article may have been dropped: see `tasks.prune`.
+    # Ignore an older version. Take the same version again only if it brings a text that is missing here (see `tasks.prune`).
     if article["version"] < version(known.get("content")) or (is_same and (TEXT in known or "content" not in article)):
         return known
     content = {"version": article["version"], **_content_fields(article)}
@@ -124,7 +136,7 @@ def take_likes(document: Document | None, count: int, version: int) -> Document:
 
 
 def take_moderation(document: Document, article: dict[str, Any]) -> Document:
-    # An article service of the release before does not say it.
+    # During an upgrade, an older article service does not send these fields.
     if "moderation_version" not in article:
         return document
     found = {"version": article["moderation_version"], "locked": article["locked"], "pinned": article["pinned"]}
@@ -132,7 +144,7 @@ def take_moderation(document: Document, article: dict[str, Any]) -> Document:
 
 
 def take_comments(document: Document | None, count: int, version: int, written_at: str | None) -> Document:
-    """`written_at`: when the newest comment was written, or this one; it is a version as well."""
+    """Merge a comment count. `written_at` is the time of a comment, which is kept if it is the latest one so far."""
     after = take(document, "comments", {"version": version, "count": count})
     return take(after, LAST_COMMENT, {"version": _ms(written_at)}) if written_at is not None else after
 
@@ -142,19 +154,19 @@ def _ms(time: str) -> int:
 
 
 def take_responses(document: Document | None, article: dict[str, Any], comments: dict[str, Any] | None) -> Document:
-    """What the article and the comment service say; the latter may have said nothing."""
+    """Merge the responses of the article and comment services. `comments` is None if the latter did not respond."""
     after = take_likes(take_content(document, article), article["like_count"], article["like_version"])
     after = take_moderation(after, article)
     return _take_thread(after, comments) if comments is not None else after
 
 
 def _take_thread(document: Document, comments: dict[str, Any]) -> Document:
-    # A comment service of the release before does not say when.
+    # During an upgrade, an older comment service does not send `last_comment_at`.
     return take_comments(document, comments["comment_count"], comments["comment_version"], comments.get("last_comment_at"))
 
 
 def take(document: Document | None, part: str, found: dict[str, Any]) -> Document:
-    """Take a part over when it is newer than what is known."""
+    """Return the document with `found` as this part if its version is higher, and otherwise unchanged."""
     known = document or {}
     if found["version"] <= version(known.get(part)):
         return known
@@ -162,16 +174,17 @@ def take(document: Document | None, part: str, found: dict[str, Any]) -> Documen
 
 
 def expected(document: Document | None, answers: OwnerResponses) -> Document:
-    """The document that the owners' answers imply, built by the same rules as from events."""
+    """Build the document that the owning services' responses imply. `tasks.compare` repairs the parts that differ from it."""
     article, comments, known = answers["article"], answers["comments"], document or {}
     assert comments is not None, "the comment service has a count for every id"
-    # The count of a deleted or hidden article stays as its events have left it.
+    # The comment service withholds the count of a deleted or hidden article, so that count stays as its events left it.
     thread = {name: known[name] for name in THREAD if name in known} if comments.get("withheld") else _take_thread({}, comments)
     if article is not None:
         made = take_responses(thread, article, None)
+        # A pruned text is no difference, and must not be brought back.
         has_text = TEXT in known or not is_known(document)
         return made if has_text else {name: part for name, part in made.items() if name != TEXT}
-    # Gone at its origin: the likes are those it had, and its event has the next version.
+    # The article is deleted or hidden. Its likes stay, and the tombstone gets the lowest version that its event can have.
     made = {name: part for name, part in known.items() if name not in (*THREAD, TEXT)}
     if is_known(document) and not is_deleted(known):
         content = known["content"]
@@ -180,12 +193,12 @@ def expected(document: Document | None, answers: OwnerResponses) -> Document:
 
 
 def version(part: Any) -> int:
-    """Of a part of a document."""
+    """Return the version of a part, or 0 if the part is None."""
     return int((part or NOTHING).get("version", 0))
 
 
 def is_known(document: Document | None) -> bool:
-    """Whether the article itself has been heard of, be it that it was deleted."""
+    """Whether the document has the article's content or its tombstone. It may have only counts, if those arrived first."""
     return document is not None and "content" in document
 
 
@@ -194,12 +207,15 @@ def is_deleted(document: Document) -> bool:
 
 
 def ends_before(article: dict[str, Any]) -> bool:
-    """All articles are kept."""
+    """Whether the comparison may stop at this article because older ones are not kept. This projection keeps all."""
     return False
 
 
 def change(document: Document) -> Change:
-    """The document with its places in the lists: a deleted article has none, one not heard of not either."""
+    """Return the document with its score in each index (a sorted set in Valkey). The score None removes it from an index.
+
+    So a deleted article leaves all lists. An article of which only counts are known is in none yet.
+    """
     if not is_known(document):
         return Change(document)
     content = document["content"]
@@ -214,7 +230,7 @@ def change(document: Document) -> Change:
 
 
 def index(listed: str, sort: str) -> str:
-    """The name of the index that has a list in this order."""
+    """Return the name of the index that has this list in this order."""
     return listed if sort == NEW else f"{listed}:{sort}"
 
 
@@ -223,14 +239,17 @@ def pinned_index(board_id: str) -> str:
 
 
 def score(document: Document, sort: str) -> int:
-    """Where an article is in such a list: the highest first, and of equal ones the newer."""
+    """Return the article's score in an index. Lists start with the highest score, and among equal ones with the highest id.
+
+    So for the order NEW all scores are 0, and the id alone decides.
+    """
     if sort == ACTIVE:
         return max(_ms(document["content"]["created_at"]), version(document.get(LAST_COMMENT)))
     return int(document.get("likes", NOTHING).get("count", 0)) if sort == LIKED else 0
 
 
 def live_update(document: Document) -> Document | None:
-    """What pages that show the article right now want to know."""
+    """Build the message that is published in Valkey after a change. The web service passes it on to open pages."""
     if not is_known(document):
         return None
     content = document["content"]
@@ -245,7 +264,7 @@ def live_update(document: Document) -> Document | None:
 
 
 def make_projection() -> DocumentProjection:
-    """For the setting PROJECTION."""
+    """Build the projection. The setting PROJECTION names this function."""
     return DocumentProjection(SHAPE, HANDLERS, change, apart=(TEXT,), tell=live_update)
 
 
@@ -265,12 +284,12 @@ def moderation(document: Document) -> dict[str, Any]:
 
 
 def summary(article_id: str, document: Document, writer: Document | None) -> dict[str, Any]:
-    """The article as lists show it."""
+    """Build the item that lists have for an article. `writer` is the user's document, or None if that has not arrived yet."""
     content, last = document["content"], version(document.get(LAST_COMMENT))
     return {
         "id": article_id,
         **_content_fields(content),
-        # Documents of the oldest shape have the whole text here.
+        # A document of the oldest shape has no excerpt, and its whole text in this part. It is read until the rebuild ends.
         "excerpt": content["excerpt"] if "excerpt" in content else excerpt(content["content"]),
         "writer_name": writer["account"]["name"] if writer is not None else None,
         "version": content["version"],
@@ -281,6 +300,6 @@ def summary(article_id: str, document: Document, writer: Document | None) -> dic
 
 
 def text(document: Document) -> str | None:
-    """The whole text of an article; None when it is not here."""
+    """Return the whole text of an article, or None if it was pruned or only an excerpt is known."""
     part: dict[str, Any] = document[TEXT] if TEXT in document else document["content"]
     return part.get("content")

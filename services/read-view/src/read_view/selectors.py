@@ -1,4 +1,9 @@
-"""Reading: the projection first, the owners for what it lacks. Every answer says where it comes from."""
+"""Reads articles from the projection, and falls back to the owning services for what it lacks.
+
+The projection is eventually consistent, so every result says where it came from and how far the projection is behind
+(`Provenance`). A caller who has just written can ask for a minimum version, and so read their own write. Every public function
+raises Unavailable, which becomes a 503, if Valkey is down.
+"""
 
 import logging
 from collections.abc import Iterator, Sequence
@@ -22,31 +27,33 @@ from read_view.owners import Listed, OwningServices
 from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE, LIKED, NEW, USER
 
 log = logging.getLogger(__name__)
+# The values of the header X-Source.
 PROJECTION, OWNER = "projection", "origin"
 ARTICLE_PARTITIONS = [(ARTICLE_TOPIC, number) for number in range(PARTITIONS)]
 ALL_PARTITIONS = configured_projection().partitions
+# Makes a read also return the user's document that each article's `writer_id` names, in the same round trip.
 WRITER = Reference("writer_id", USER)
-# An article that its origin no longer has, while the event of its deletion is on the way.
+# Stands in for an article that the article service no longer has, while the event of its deletion has not arrived yet.
 GONE: Document = {"content": {"deleted": True}}
-# Newest first it is an article's id, as in the article service, so that either can go on. Times in milliseconds have 13 digits;
-# beyond 15 Valkey would round.
+# The pattern of a cursor: ID, or SORT-SCORE-ID. The first form is also the article service's, so either service can continue the
+# other's list. Valkey's scores are doubles, which are exact up to 15 digits; a time in milliseconds has 13.
 POSITION = f"(({ACTIVE}|{LIKED})-[0-9]{{1,15}}-)?{ID}"
 
 
 @dataclass(frozen=True)
 class Provenance:
-    """Where an answer comes from, and how current the projection is."""
+    """Where a result came from, and how current the projection is. The API sends this as headers."""
 
     source: str
-    # How long ago the last event happened that it has taken; None before the first.
+    # The age of the last event that the projection has applied; None before the first one.
     age_ms: int | None
-    # How long ago it had all events that there were; None when it never had.
+    # How long ago the consumer was last at the end of all partitions; None if it never was.
     lag_ms: int | None
 
 
 @dataclass(frozen=True)
 class Position:
-    """The last article of a page, and its place in the order of the list; the next page begins behind it."""
+    """A parsed cursor: the last article of a page and its score. The next page begins after it."""
 
     article_id: str
     sort: str = NEW
@@ -54,7 +61,7 @@ class Position:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """What a cursor of the form POSITION says."""
+        """Parse a cursor that matches POSITION."""
         *order, article_id = text.split("-")
         sort, score = order or (NEW, "0")
         return cls(article_id, sort, int(score))
@@ -65,7 +72,7 @@ class Position:
 
 @dataclass(frozen=True)
 class Page:
-    """Which part of a list: by its number, counted from the first one or from a position."""
+    """The requested part of a list. `number` counts from the cursor `behind`, or from the top if there is none."""
 
     size: int
     number: int = 1
@@ -80,14 +87,14 @@ class Page:
 
 @dataclass(frozen=True)
 class Result:
-    """A body and where it comes from."""
+    """The body of a response, and where its data came from."""
 
     body: dict[str, Any]
     provenance: Provenance
 
 
 class Missing(NotFound):
-    """There is no such article, as far as `provenance` knows."""
+    """There is no such article (404). The response still gets the headers of `provenance`."""
 
     def __init__(self, article_id: str, provenance: Provenance) -> None:
         super().__init__(f"article not found: {article_id}")
@@ -95,7 +102,7 @@ class Missing(NotFound):
 
 
 class Deleted(APIException):
-    """There was such an article: it was deleted, or staff have hidden it."""
+    """The article was deleted, or staff have hidden it (410)."""
 
     status_code = status.HTTP_410_GONE
     default_code = "deleted"
@@ -117,6 +124,7 @@ def _owners() -> OwningServices:
 
 @contextmanager
 def _needing_the_store() -> Iterator[None]:
+    """Turn an outage of Valkey into Unavailable."""
     try:
         yield
     except DependencyDown as error:
@@ -138,11 +146,18 @@ def article_get(
     authorization: str | None = None,
     liked_known_at: int | None = None,
 ) -> Result:
-    """The article, in these versions or newer ones if the origin can be asked. Missing, Deleted, Unavailable.
+    """Return one article with its text and its counts.
 
-    `authorization`: the header of a reader with a valid token, who wants to know whether he likes it, unless its
-    `like_version` is still `liked_known_at`.
+    If the projection lacks it, or has lower versions than `at_least` and `moderation_at_least`, the owning services are asked.
+
+    `authorization` is the reader's header. With it, `liked` says whether the reader likes the article, which takes a request to
+    the article service. A caller who knows that for the `like_version` in `liked_known_at` saves the request while that version
+    holds, and gets None.
+
+    Raises Missing if there is no such article, Deleted if it is deleted or hidden, and Unavailable if the projection lacks its
+    text and the article service does not respond.
     """
+    # This request runs in another thread while the projection is read.
     liked = _owners().request_liked(article_id, authorization) if authorization is not None and liked_known_at is None else None
     versions = {"content": at_least, projection.MODERATION: moderation_at_least}
     with _needing_the_store():
@@ -165,24 +180,27 @@ def article_get(
 
 
 def _has_versions(document: Document, versions: dict[str, int]) -> bool:
-    """Whether each of these parts has that version, or a newer one."""
+    """Whether each of the named parts has at least the given version."""
     return all(projection.version(document.get(part)) >= version for part, version in versions.items())
 
 
 def _is_enough(document: Document | None, versions: dict[str, int]) -> bool:
-    """Whether the article can be shown without asking its origin."""
+    """Whether the projection alone can serve the request: it has the versions, and the text or a tombstone."""
     if document is None or not projection.is_known(document):
         return False
     return _has_versions(document, versions) and (projection.is_deleted(document) or projection.text(document) is not None)
 
 
 def _fetch(found: Found, versions: dict[str, int]) -> tuple[Found, str]:
-    """What the origin has, and that it does. While it is down, an older version is better than nothing."""
+    """Fetch the article from the owning services, and return it with its source.
+
+    If they are down, the projection's older version is returned, provided that it has the text or is a tombstone.
+    """
     known = found.document if projection.is_known(found.document) else None
     try:
         document = _owners().articles([found.id])[0]
         if document is not None and not _has_versions(document, versions):
-            # The answer was to a question that left before this version was written.
+            # We may have joined a request that was sent before this version was written. A second one is new enough.
             document = _owners().articles([found.id])[0]
     except Unavailable:
         if known is None or (projection.text(known) is None and not projection.is_deleted(known)):
@@ -201,18 +219,18 @@ def _summary(found: Found, document: Document) -> dict[str, Any]:
     return {**projection.summary(found.id, document, found.other), "event": event}
 
 
-# Several.
+# Lists of articles.
 
 
 def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result:
-    """Those of them that are there, in this order, and the ids of those that were deleted."""
+    """Return those of the articles that exist, in the order of the ids, and the ids of the deleted or hidden ones."""
     with _needing_the_store():
         read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
         missing = [found.id for found in read.found if not projection.is_known(found.document)]
         if missing:
             try:
                 _owners().articles(missing)
-                # What they have is in the projection now.
+                # That call has merged the articles into the projection, so read it again.
                 read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), OWNER
             except Unavailable as error:
                 log.warning("some articles may be missing: %s", error)
@@ -225,14 +243,16 @@ def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result
 
 
 def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
-    """Of one board or of all. While the projection cannot know what there is, the origin is asked, newest first. Unavailable.
+    """Return a page of one board, or of all boards. The first page of a board also has its pinned articles.
 
-    The first page of a board also has its pinned articles.
+    Until the consumer has reached the end of the log once, the projection may lack articles. The article service's list is used
+    then, which is always newest first. If that service is down too, the incomplete list is returned, and if there is none,
+    Unavailable is raised.
     """
     pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
     with _needing_the_store():
         read = _read_page(projection.index(f"board:{board_id}" if board_id is not None else ALL_BOARDS, sort), page, pinned)
-        # One of an older shape may lack the others.
+        # A projection of an older shape is read while it is rebuilt. It is only sure to have each board's list by age.
         has_list = read.is_current or (board_id is not None and sort == NEW)
         if not has_list or not read.has_seen_end(ALL_PARTITIONS if sort == ACTIVE else ARTICLE_PARTITIONS):
             try:
@@ -245,7 +265,11 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
 
 
 def articles_of_writer(writer_id: str, page: Page) -> Result:
-    """Newest first. No origin has such a list: until the projection knows all, it is what is there. Unavailable for nothing."""
+    """Return a page of one writer's articles, newest first.
+
+    No other service has this list for guests, so an incomplete projection returns what it has. Raises Unavailable if that is
+    nothing, or if the projection has an older shape.
+    """
     with _needing_the_store():
         read = _read_page(f"writer:{writer_id}", page)
     if not read.is_current or not (read.found or read.has_seen_end(ARTICLE_PARTITIONS)):
@@ -254,7 +278,7 @@ def articles_of_writer(writer_id: str, page: Page) -> Result:
 
 
 def _read_page(index: str, page: Page, beside: str | None = None) -> ReadResult:
-    """One more than the page has, to know whether there is a next one."""
+    """Read a page of an index, and one more item to learn whether a next page exists. `beside` names a second index to read."""
     ranking = Ranking(index, page.size + 1, skip=(page.number - 1) * page.size, beside=beside)
     if page.behind is not None:
         ranking = replace(ranking, before=page.behind.article_id, score=page.behind.score)
@@ -273,7 +297,7 @@ def _page_result(read: ReadResult, page: Page, sort: str, *, with_pinned: bool =
 
 
 def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Result:
-    """What the article service lists, with what the projection knows better. `total` is what is sure: there may be more."""
+    """Build a page from the article service's list. That service does not count, so `total` is a lower bound."""
     if page.behind is not None and page.behind.sort != NEW:
         raise Unavailable(f"the next page of the order {page.behind.sort} is not known yet; try again soon")
     cursor = page.behind.cursor() if page.behind is not None else None
@@ -287,7 +311,7 @@ def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Resu
 
 
 def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[dict[str, Any]]:
-    """Articles of the origin's list, without those that the projection knows to have left it meanwhile."""
+    """Merge the article service's items with the projection, which may know of a later edit, move or deletion."""
     if not listed:
         return []
     known = _store().read(ARTICLE, [article["id"] for article, _ in listed], reference=WRITER, whole=whole)
@@ -301,7 +325,10 @@ def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[
 
 
 def _with_texts(found: Sequence[Found], source: str) -> tuple[Sequence[Found], str]:
-    """The articles with the texts that the projection has dropped, by one question to the origin; and where they come from."""
+    """Fetch the texts that were pruned, in one request. Returns the articles and their source.
+
+    If the article service is down, the articles are returned without those texts.
+    """
     missing = [one.id for one in found if _is_shown(one.document) and projection.text(one.document) is None]
     if not missing:
         return found, source
@@ -319,7 +346,7 @@ def _is_shown(document: Document | None) -> TypeGuard[Document]:
 
 
 def _items(found: Sequence[Found], *, whole: bool) -> list[dict[str, Any]]:
-    """One that was deleted while the page was put together is passed over."""
+    """Build the items of a list, without the articles that turned out to be deleted or unknown."""
     return [
         _summary(one, one.document) | ({"content": projection.text(one.document)} if whole else {})
         for one in found

@@ -5,7 +5,9 @@ from servicekit.settings import *
 
 SERVICE = "read_view"
 INSTALLED_APPS = [*COMMON_APPS, "servicekit.consuming", "read_view"]
+# The Kafka consumer group of the worker.
 GROUP = "read-view"
+# The periodic Celery tasks, each with its interval in seconds.
 JOBS = {
     "read_view.tasks.compare": environment.whole_number("BOARD_COMPARE_SECONDS", 600, smallest=1, largest=86_400),
     "read_view.tasks.prune": 3600,

@@ -1,4 +1,4 @@
-"""The periodic jobs of read-view, run by Celery."""
+"""The periodic Celery tasks of read-view. The setting JOBS has their intervals."""
 
 import logging
 from functools import partial
@@ -13,13 +13,16 @@ from servicekit.consuming.projecting import configured_projection, live_store
 from read_view import projection
 
 log = logging.getLogger(__name__)
-# Whole texts that are kept; those of older articles are asked from the article service when somebody reads them.
+# How many articles keep their whole text in Valkey. An older text is fetched from the article service when somebody reads it.
 TEXTS_MAX = 10_000
 
 
 @shared_task
 def compare() -> None:
-    """Compare the projection with its owners, and repair what differs."""
+    """Compare the projection with the owning services, and repair what differs (reconciliation).
+
+    This corrects what an event that became a dead letter, or a faulty handler, has left wrong.
+    """
     owners = [
         OwnerEndpoint("article", f"{settings.ARTICLE_URL}/v1/articles/states", "id"),
         OwnerEndpoint("comments", f"{settings.COMMENT_URL}/v1/comment-counts", "article_id"),
@@ -31,7 +34,7 @@ def compare() -> None:
 
 @shared_task
 def prune() -> None:
-    """Keep the whole texts of the newest articles only, so that Valkey does not grow with everything ever written."""
+    """Drop the whole texts of all but the newest articles, so that Valkey does not hold everything that was ever written."""
     store = live_store()
     try:
         if store.is_current():

@@ -1,4 +1,4 @@
-"""Paths of the read-view service."""
+"""The URL patterns of the read-view service. The converter `id` accepts a 64-bit id."""
 
 from django.urls import path, register_converter
 from servicekit.consuming.replay_api import ReplaysView
