@@ -93,7 +93,7 @@ def test_no_query_goes_to_a_replica(copy: Copy, settings: Any) -> None:
     with transaction.atomic():
         publish(placed("a"))
     copy("replica")
-    settings.DATABASE_ROUTERS, settings.REPUBLISH = [ReplicaRouter()], "keeps a ledger"
+    settings.DATABASE_ROUTERS, settings.REPUBLISH = [ReplicaRouter()], "has a position table"
     broker = FakeBroker()
     relay = Relay(broker.make_producer)
     relay._pruning._pruned_at -= pruning.PRUNE_SECONDS
@@ -229,7 +229,7 @@ def test_a_routed_database_that_cannot_be_searched_is_only_a_warning(
 
 def test_a_service_that_republishes_may_route_models_elsewhere(copy: Copy, settings: Any) -> None:
     copy("other")
-    settings.DATABASE_ROUTERS, settings.REPUBLISH = [AppRouter()], "keeps a ledger"
+    settings.DATABASE_ROUTERS, settings.REPUBLISH = [AppRouter()], "has a position table"
     with transaction.atomic():
         publish(placed("a"))
     assert keys("default") == ["a"] and relays.make_other_relays() is None
