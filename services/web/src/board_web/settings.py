@@ -14,8 +14,9 @@ from board_web.deployment import control, is_published_on_loopback, proxies, pro
 
 SERVICE = "board_web"
 ROOT_URLCONF = "board_web.root_urls"
-# The pages come first: their command `web` serves ASGI, and takes the place of servicekit's.
+# The server comes first: its command `web` serves ASGI, and takes the place of servicekit's.
 INSTALLED_APPS = [
+    "board_web.server",
     "board_web.pages",
     "board_web.learn",
     "board_web.console",

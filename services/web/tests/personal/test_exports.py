@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.personal import export, export_files, leaving, retry_sweeper, writings
+from board_web.clients import writings
+from board_web.personal import export, export_files, leaving, retry_sweeper
 from board_web.personal.models import Export
 from page_visitor import Visitor
 from servicekit.outbox.publishing import now

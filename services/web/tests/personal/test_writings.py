@@ -16,9 +16,10 @@ from board_rules.decisions.models import Decision
 from board_services import BoardServices
 from board_web.accounts import keys, limits, revoking
 from board_web.accounts.models import Departure, User
+from board_web.clients import writings
 from board_web.clients.http import ask
 from board_web.moderation.models import Block, Report
-from board_web.personal import account_eraser, leaving, writings
+from board_web.personal import account_eraser, leaving
 from board_web.saved import posts
 from django.contrib.sessions.models import Session
 from page_visitor import Visitor

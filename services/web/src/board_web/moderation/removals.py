@@ -9,17 +9,15 @@ import threading
 import time
 from datetime import timedelta
 
-from django.conf import settings
 from django.db import DatabaseError, InterfaceError, connection
 from django.db.models import F, Q
 from django.utils import timezone
 from redis import RedisError
 from servicekit.db import plain_sql
-from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import revoking
 from board_web.accounts.models import User
-from board_web.clients.http import Refused, ask
+from board_web.clients import writings
 from board_web.moderation import reports
 from board_web.moderation.models import Removal
 
@@ -47,31 +45,22 @@ def start(person: User, *, by: User, reason: str) -> bool:
 def run_round(removal: Removal) -> bool:
     """Remove batches for a while; whether there is more that can be removed at once. One service that fails stops no other."""
     began, ends = timezone.now(), time.monotonic() + ROUND_SECONDS
-    left = {"articles": settings.ARTICLE_URL, "comments": settings.COMMENT_URL, "likes": settings.ARTICLE_URL}
-    failed: set[str] = set()
+    has_more, has_failed = True, False
     # The decision stands when who made it is no longer staff; everybody may remove what is their own.
     by = removal.staff if removal.staff and removal.staff.is_staff and removal.staff.is_active else removal.user
     row = Removal.objects.filter(user_id=removal.user_id)
-    while left and time.monotonic() < ends:
-        for what, url in list(left.items()):
-            try:
-                if url in failed:
-                    raise Unavailable("it has just failed")
-                done = ask("DELETE", f"{url}/v1/writers/{removal.user_id}/{what}", user=by, query={"reason": removal.reason}).body
-            except (Refused, Unavailable) as error:
-                if not removal.is_delayed:
-                    log.warning("failed to remove the %s of user %s, will retry: %s", what, removal.user_id, error)
-                failed.add(url)
-                del left[what]
-                continue
-            if done["removed"]:
-                row.update(**{what: F(what) + done["removed"]})
-            if not done["remaining"]:
-                del left[what]
-    row.update(
-        clean_at=None if left or failed else began, is_delayed=bool(failed), was_delayed=removal.was_delayed or bool(failed)
-    )
-    return bool(left)
+    steps = writings.remove_in_batches(("articles", "comments", "likes"), removal.user_id, by=by, reason=removal.reason)
+    while has_more and time.monotonic() < ends:
+        removed, errors, has_more = next(steps)
+        if any(removed.values()):
+            row.update(**{kind: F(kind) + count for kind, count in removed.items()})
+        has_failed |= bool(errors)
+        if not removal.is_delayed:
+            for kind, error in errors.items():
+                log.warning("failed to remove the %s of user %s, will retry: %s", kind, removal.user_id, error)
+    clean_at = None if has_more or has_failed else began
+    row.update(clean_at=clean_at, is_delayed=has_failed, was_delayed=removal.was_delayed or has_failed)
+    return has_more
 
 
 def resume_all() -> bool:

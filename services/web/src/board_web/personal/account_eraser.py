@@ -21,9 +21,10 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User
+from board_web.clients import writings
 from board_web.clients.board import Json
 from board_web.clients.http import Refused, ask
-from board_web.personal import export_files, writings
+from board_web.personal import export_files
 from board_web.pictures.removing import remove_files_of
 
 log = logging.getLogger(__name__)
@@ -86,8 +87,11 @@ def _round(departure: Departure) -> Iterator[None]:
     export_files.remove_strays()
     user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
     # First: a post that has comments afterwards has those of others.
-    yield from _remove_all(user, f"{settings.COMMENT_URL}/v1/writers/{user.id}/comments")
-    yield from _remove_all(user, f"{settings.ARTICLE_URL}/v1/writers/{user.id}/likes")
+    for step in writings.remove_in_batches(("comments", "likes"), user.id, by=user):
+        for error in step.errors.values():
+            raise error
+        if step.has_more:
+            yield
     for page in writings.articles(user):
         commented = _commented(user, page) if page else set()
         for article in page:
@@ -95,11 +99,6 @@ def _round(departure: Departure) -> Iterator[None]:
             yield
     if not departure.is_done:
         _delete_sessions(user)
-
-
-def _remove_all(user: User, url: str) -> Iterator[None]:
-    while ask("DELETE", url, user=user).body["remaining"]:
-        yield
 
 
 def _commented(user: User, articles: list[Json]) -> set[str]:

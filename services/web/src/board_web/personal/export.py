@@ -23,12 +23,11 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.clients import board
+from board_web.clients import board, writings
 from board_web.clients.board import Json
 from board_web.clients.http import Refused, pages_of
 from board_web.markup.picture_addresses import MEDIA_TYPES
 from board_web.moderation.models import Block, Report
-from board_web.personal import writings
 from board_web.pictures.models import Picture
 from board_web.saved.models import SavedPost
 from board_web.visits.models import Visit

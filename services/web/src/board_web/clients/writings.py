@@ -1,0 +1,64 @@
+"""Lists and removes all that one person wrote in the article and comment services.
+
+The lists are requested as that person, a page at a time. They raise Refused if a service rejects a request, and Unavailable if it
+does not respond.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from django.conf import settings
+from servicekit.rest.problems import Unavailable
+
+from board_web.accounts.models import User
+from board_web.clients.board import Json
+from board_web.clients.http import Refused, ask, pages_of
+
+# A page of the longest posts has about 5 MB.
+ARTICLES_PAGE, PAGE = 25, 100
+
+
+def articles(user: User) -> Iterator[list[Json]]:
+    """Hidden ones too."""
+    return pages_of(user, f"{settings.ARTICLE_URL}/v1/writers/{user.id}/articles", {"page_size": ARTICLES_PAGE})
+
+
+def comments(user: User) -> Iterator[list[Json]]:
+    """Also hidden ones, and those below posts that are hidden or deleted."""
+    return pages_of(user, f"{settings.COMMENT_URL}/v1/writers/{user.id}/comments", {"page_size": PAGE, "scope": "all"})
+
+
+def likes(user: User) -> Iterator[list[Json]]:
+    return pages_of(user, f"{settings.ARTICLE_URL}/v1/writers/{user.id}/likes", {"page_size": PAGE})
+
+
+class Step(NamedTuple):
+    """How many items of each kind one step of `remove_in_batches` removed, and which kinds failed."""
+
+    removed: dict[str, int]
+    errors: dict[str, Refused | Unavailable]
+    has_more: bool
+
+
+def remove_in_batches(kinds: tuple[str, ...], writer_id: int, *, by: User, reason: str | None = None) -> Iterator[Step]:
+    """Remove all of a person's "articles", "comments" or "likes", one batch of each kind in a step.
+
+    The caller may stop after any step. A service that fails is reported in `errors` and gets no further request; the other one
+    goes on.
+    """
+    left = {kind: settings.COMMENT_URL if kind == "comments" else settings.ARTICLE_URL for kind in kinds}
+    while left:
+        removed, errors = {}, {}
+        for kind, url in list(left.items()):
+            if kind not in left:
+                continue
+            try:
+                batch = ask("DELETE", f"{url}/v1/writers/{writer_id}/{kind}", user=by, query={"reason": reason}).body
+            except (Refused, Unavailable) as error:
+                errors[kind] = error
+                left = {other: address for other, address in left.items() if address != url}
+            else:
+                removed[kind] = batch["removed"]
+                if not batch["remaining"]:
+                    del left[kind]
+        yield Step(removed, errors, bool(left))
