@@ -12,12 +12,10 @@ from servicekit.outbox.publishing import now
 pytestmark = pytest.mark.usefixtures("database")
 
 
-def test_the_sweeper_deletes_what_has_expired(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_sweeper_deletes_what_has_expired() -> None:
     for name, minutes in (("past", -1), ("future", 1)):
         ends_at = now() + timedelta(minutes=minutes)
         Session.objects.create(session_key=name, session_data="", expire_date=ends_at)
         Attempts.objects.create(subject=name, count=1, ends_at=ends_at)
-    stop = threading.Event()
-    monkeypatch.setattr(stop, "wait", lambda seconds: stop.set())
-    expiry.make_sweeper().run(stop)
+    expiry.make_sweeper().run_once(threading.Event())
     assert [one.session_key for one in Session.objects.all()] == [one.subject for one in Attempts.objects.all()] == ["future"]

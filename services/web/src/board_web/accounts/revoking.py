@@ -15,6 +15,7 @@ from servicekit.db import plain_sql
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest import revocations
 from servicekit.rest.identity import CLOCK_SKEW
+from servicekit.runtime.periodic import Periodic
 
 from board_web.accounts.models import Revocation, User
 
@@ -59,18 +60,17 @@ def _announce_at_once() -> None:
         log.warning("revoked tokens stay valid until Valkey is back: %s", error)
 
 
-class Announcer:
+class Announcer(Periodic):
     """Keeps the list in Valkey equal to the rows."""
 
     name = "revocations"
 
     def __init__(self) -> None:
+        super().__init__(revocations.INTERVAL_SECONDS)
         self._warning: str | None = None
 
-    def run(self, stop: threading.Event) -> None:
-        while not stop.is_set():
-            self.check()
-            stop.wait(revocations.INTERVAL_SECONDS)
+    def run_once(self, stop: threading.Event) -> None:
+        self.check()
 
     def check(self) -> None:
         try:
@@ -82,9 +82,6 @@ class Announcer:
             self._warning = f"the services do not learn of revoked tokens: {error}"
         else:
             self._warning = None
-
-    def problem(self) -> str | None:
-        return None
 
     def warning(self) -> str | None:
         return self._warning

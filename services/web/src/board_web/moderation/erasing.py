@@ -4,18 +4,16 @@ The worker empties the rows hourly. An emptied row makes the periodic purge run,
 database's files still have of the text.
 """
 
-import logging
 import threading
 from datetime import datetime
 
-from django.db import DatabaseError, InterfaceError, connection
 from servicekit.outbox.publishing import unit_of_work
+from servicekit.runtime.periodic import Periodic
 
 from board_web.moderation import reports
 from board_web.moderation.models import ReportedPicture, ReportedText
 from board_web.pictures.removing import remove_released
 
-log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 3600.0
 
 
@@ -43,22 +41,16 @@ def purge_expired(began: datetime) -> None:
         ReportedText.objects.filter(is_erased=True).delete()
 
 
-class Sweeper:
-    """The component of the worker."""
+class Sweeper(Periodic):
+    """Erases the expired copies once an hour."""
 
     name = "reported texts"
 
-    def run(self, stop: threading.Event) -> None:
-        while not stop.is_set():
-            try:
-                erase_expired()
-            except (DatabaseError, InterfaceError, OSError) as error:
-                log.warning("failed to erase the copies of reported texts, will retry in an hour: %s", error)
-            connection.close()
-            stop.wait(INTERVAL_SECONDS)
+    def __init__(self) -> None:
+        super().__init__(INTERVAL_SECONDS, errors=(OSError,))
 
-    def problem(self) -> str | None:
-        return None
+    def run_once(self, stop: threading.Event) -> None:
+        erase_expired()
 
 
 def make_sweeper() -> Sweeper:

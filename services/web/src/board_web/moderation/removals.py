@@ -9,11 +9,11 @@ import threading
 import time
 from datetime import timedelta
 
-from django.db import DatabaseError, InterfaceError, connection
 from django.db.models import F, Q
 from django.utils import timezone
 from redis import RedisError
 from servicekit.db import plain_sql
+from servicekit.runtime.periodic import Periodic
 
 from board_web.accounts import revoking
 from board_web.accounts.models import User
@@ -80,23 +80,16 @@ def resume_all() -> bool:
     return has_more
 
 
-class Remover:
-    """The component of the worker."""
+class Remover(Periodic):
+    """Finishes the removals that the requests of staff have begun."""
 
     name = "removals"
 
-    def run(self, stop: threading.Event) -> None:
-        while not stop.is_set():
-            try:
-                if plain_sql.rows(_ANY_UNFINISHED) and resume_all():
-                    continue
-            except (DatabaseError, InterfaceError) as error:
-                log.warning("failed to go on with the removals, will retry: %s", error)
-                connection.close()
-            stop.wait(INTERVAL_SECONDS)
+    def __init__(self) -> None:
+        super().__init__(INTERVAL_SECONDS)
 
-    def problem(self) -> str | None:
-        return None
+    def run_once(self, stop: threading.Event) -> bool:
+        return bool(plain_sql.rows(_ANY_UNFINISHED)) and resume_all()
 
 
 def make_remover() -> Remover:

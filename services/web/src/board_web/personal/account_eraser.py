@@ -14,10 +14,10 @@ from http import HTTPStatus
 from django.conf import settings
 from django.contrib.auth import SESSION_KEY
 from django.contrib.sessions.models import Session
-from django.db import DatabaseError, InterfaceError, connection
 from servicekit.db import plain_sql
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.periodic import Periodic
 
 from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User
@@ -35,25 +35,19 @@ PAUSE = timedelta(seconds=5)
 WARN_AFTER = timedelta(minutes=10)
 
 
-class AccountEraser:
+class AccountEraser(Periodic):
     """Works through the departures that are due, the longest waiting first."""
 
     name = "departures"
 
     def __init__(self) -> None:
+        super().__init__(POLL_SECONDS)
         # User id -> what the operator has to know, if anything.
         self._failing: dict[int, str | None] = {}
 
-    def run(self, stop: threading.Event) -> None:
-        while not stop.is_set():
-            try:
-                if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):  # noqa: S608 - a model's table
-                    self.erase_due(stop)
-            except (DatabaseError, InterfaceError) as error:
-                log.warning("failed to read or write the departures, will retry: %s", error)
-                connection.close()
-                stop.wait(PAUSE.total_seconds())
-            stop.wait(POLL_SECONDS)
+    def run_once(self, stop: threading.Event) -> None:
+        if plain_sql.rows(f"SELECT 1 FROM {Departure._meta.db_table} WHERE due_at IS NOT NULL LIMIT 1"):  # noqa: S608 - a model's table
+            self.erase_due(stop)
 
     def erase_due(self, stop: threading.Event) -> None:
         """One round for each. DatabaseError."""
@@ -73,9 +67,6 @@ class AccountEraser:
                 departure.is_done = True
                 departure.due_at = now() + max(age, PAUSE) if age <= revoking.LIFETIME_MAX else None
             departure.save()
-
-    def problem(self) -> str | None:
-        return None
 
     def warning(self) -> str | None:
         return next(filter(None, list(self._failing.values())), None)

@@ -4,9 +4,9 @@ import logging
 import threading
 from datetime import timedelta
 
-from django.db import DatabaseError, InterfaceError, connection
 from servicekit.outbox import tasks
 from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.runtime.periodic import Periodic
 
 from board_web.personal import export_files
 from board_web.personal.export_files import EXPORTS
@@ -20,21 +20,17 @@ OVERDUE = timedelta(minutes=15)
 KINDS = (RESET_MAILS, EXPORTS)
 
 
-class RetrySweeper:
+class RetrySweeper(Periodic):
     """It waits before its first turn, so that a worker that was stopped for long first does the tasks that it finds."""
 
     name = "errands"
 
     def __init__(self) -> None:
+        super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(OSError,))
         self._late_mails = 0
 
-    def run(self, stop: threading.Event) -> None:
-        while not stop.wait(INTERVAL_SECONDS):
-            try:
-                self.sweep()
-            except (DatabaseError, InterfaceError, OSError) as error:
-                log.warning("failed to look after mails and exports, will retry: %s", error)
-                connection.close()
+    def run_once(self, stop: threading.Event) -> None:
+        self.sweep()
 
     def sweep(self) -> None:
         """DatabaseError, OSError."""
@@ -48,9 +44,6 @@ class RetrySweeper:
                 if count := kind.renew(due_at__lt=now() - OVERDUE):
                     log.warning("%d tasks %s were overdue, and are enqueued again", count, kind.task)
         export_files.remove_expired()
-
-    def problem(self) -> str | None:
-        return None
 
     def warning(self) -> str | None:
         return f"{self._late_mails} reset mails are late; see the log of this worker" if self._late_mails else None

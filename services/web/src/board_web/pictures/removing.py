@@ -3,18 +3,18 @@
 Invariant: the files of a picture in a reported text stay until the report's copy is erased, even without their row.
 """
 
-import logging
 import threading
 from collections.abc import Iterable
 from contextlib import suppress
 from datetime import datetime, timedelta
 
 from django.core.files.storage import default_storage
-from django.db import DatabaseError, InterfaceError, connection, transaction
+from django.db import transaction
 from django.db.models import Q
 from servicekit.outbox.faults import NOT_EXAMINED, Fault
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.periodic import Periodic
 from servicekit.upkeep.erasing.waiting import NotErased
 
 from board_web.accounts.models import Departure, User
@@ -25,7 +25,6 @@ from board_web.moderation.models import ReportedPicture
 from board_web.pictures import uses
 from board_web.pictures.models import DIRECTORY, Picture
 
-log = logging.getLogger(__name__)
 # For a draft, and for a picture that is moved from one text to another. Pages and the docs name this time.
 UNUSED_RETENTION = timedelta(days=2)
 # A younger file may be about to get its row.
@@ -125,23 +124,16 @@ def erase_unused(began: datetime) -> None:
         raise NotErased(f"the pictures of deleted texts were not removed: {error}") from error
 
 
-class Sweeper:
-    """A component of the worker. What is left longer takes room, and is not served."""
+class Sweeper(Periodic):
+    """Removes unused pictures once an hour. One that stays longer takes room, but is not served."""
 
     name = "pictures"
 
-    def run(self, stop: threading.Event) -> None:
-        seconds = FIRST_SECONDS
-        while not stop.wait(seconds):
-            try:
-                sweep(stop=stop)
-            except (Refused, Unavailable, OSError, DatabaseError, InterfaceError) as error:
-                log.warning("failed to remove unused pictures, will retry in an hour: %s", error)
-            connection.close()
-            seconds = INTERVAL_SECONDS
+    def __init__(self) -> None:
+        super().__init__(INTERVAL_SECONDS, initial_delay_seconds=FIRST_SECONDS, errors=(Refused, Unavailable, OSError))
 
-    def problem(self) -> str | None:
-        return None
+    def run_once(self, stop: threading.Event) -> None:
+        sweep(stop=stop)
 
 
 def make_sweeper() -> Sweeper:

@@ -105,7 +105,7 @@ def _thread(
             if entry.comment["id"] == deleted:
                 yield get_template("pages/_deleted.html").render()
             time = _ago(entry.comment["created_at"], entry.comment["age"], year, language)
-            yield _entry(entry, reader, is_closed, time, language)
+            yield thread_entry(entry, reader, is_closed, time)
             yield "<ol>" if entry.replies else "</details></li>"
             yield "</ol></details></li>" * len(entry.ends) + "\n"
         if deleted == "1":
@@ -114,13 +114,9 @@ def _thread(
     return mark_safe("".join(pieces()))  # noqa: S308 - rendered templates and literal tags
 
 
-@register.simple_tag
-def thread_entry(entry: Entry, reader: Any, is_closed: bool = False) -> SafeString:
-    """One comment as its reader may use it, up to where its replies begin. `is_closed`: the reader may not write here."""
-    return _entry(entry, reader, is_closed, ago(entry.comment["created_at"]), _language())
-
-
-def _entry(entry: Entry, reader: Any, is_closed: bool, time: SafeString, language: str) -> SafeString:
+def thread_entry(entry: Entry, reader: Any, is_closed: bool = False, time: SafeString | None = None) -> SafeString:
+    """Render one comment for this reader, up to where its replies begin. `is_closed`: the reader may not write here."""
+    time, language = time or ago(entry.comment["created_at"]), _language()
     is_mine = str(reader.id) == entry.comment["writer_id"]
     answers = people.link(entry.answers) if entry.answers else None
     is_open = not is_closed and not entry.comment.get("hidden_reason")
