@@ -132,7 +132,7 @@ def test_a_thread_that_grows_beyond_its_page_goes_on_behind_a_link(visitor: NewV
     following = page.get_by_role("link", name="다음 댓글")
     page.evaluate("document.querySelector('[rel=next]').parentElement.remove()")
     expect(following).to_have_count(0)
-    page.evaluate("look()")
+    page.evaluate("refetchSoon()")
     expect(following).to_be_visible()
 
 

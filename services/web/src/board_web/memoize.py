@@ -1,4 +1,4 @@
-"""Caches of rendered texts, bounded by bytes: people decide how large an entry is."""
+"""An LRU cache for rendered texts. It is bounded by bytes, because people decide how large an entry is."""
 
 import sys
 import threading

@@ -1,4 +1,4 @@
-"""Django behind ASGI: a complete request goes to a thread, and a complete answer comes back, or a file in pieces.
+"""Django behind ASGI: a complete request goes to a thread, and a complete response comes back, or a file in pieces.
 
 Django's own handler for ASGI starts threads for each request, and changes between them and the event loop several times. For
 views that are plain functions that is most of the work of a small page.
@@ -28,7 +28,7 @@ TOO_SLOW = "요청이 너무 느립니다. This request took too long."
 Headers = list[tuple[str, str]]
 Environ = dict[str, Any]
 Response = tuple[int, Headers, bytes]
-# Given an environment and what takes status and headers; the answer can be iterated, and has to be closed.
+# Given an environment and what takes status and headers; the response can be iterated, and has to be closed.
 WsgiApplication = Callable[[Environ, Any], Any]
 
 
@@ -64,7 +64,7 @@ class RequestThreads:
             await self._send_pieces(content, send)
 
     async def render(self, environ: Environ) -> Response:
-        """The whole answer, for pages that are rendered without a visitor."""
+        """The whole response, for pages that are rendered without a visitor."""
         status, headers, content = await self.in_thread(self._begin, environ)
         return status, headers, content if isinstance(content, bytes) else await self.in_thread(_whole, content)
 

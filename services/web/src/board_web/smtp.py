@@ -17,7 +17,7 @@ from board_web.deployment import is_loopback
 URL_VARIABLE, SENDER_VARIABLE = "BOARD_SMTP_URL", "BOARD_MAIL_FROM"
 PLAIN, STARTTLS, TLS = "smtp", "smtp+starttls", "smtps"
 PORTS = {STARTTLS: 587, TLS: 465, PLAIN: 25}
-# For the connection, and for each answer of the server.
+# For the connection, and for each response of the server.
 TIMEOUT_SECONDS = 10
 
 

@@ -40,7 +40,7 @@ def mode() -> str:
 
 
 def set_mode(chosen: str) -> None:
-    """BadInput."""
+    """Raises BadInput if an argument is not valid."""
     if chosen not in MODES:
         raise BadInput("mode", f"one of {', '.join(MODES)} is needed")
     with unit_of_work():
@@ -60,7 +60,10 @@ def take_variable(*, apps: Any = None, **signal: Any) -> None:
 
 
 def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_staff: bool = False) -> str:
-    """The path of a new invitation; it cannot be read again. `by`: None for the operator. BadInput."""
+    """The path of a new invitation; it cannot be read again. `by`: None for the operator.
+
+    Raises BadInput if an argument is not valid.
+    """
     if not 1 <= days <= DAYS_MAX:
         raise BadInput("days", f"1 to {DAYS_MAX} days are allowed")
     if len(note) > NOTE_MAX:
@@ -86,7 +89,10 @@ def revoke(invitation_id: int) -> None:
 
 
 def admit(given: str) -> Invitation | None:
-    """The invitation with which this visitor may sign up; None when none is needed. It is not used up yet. NotAdmitted."""
+    """The invitation with which this visitor may sign up; None when none is needed. It is not used up yet.
+
+    Raises NotAdmitted if the visitor may not sign up.
+    """
     code = _CODE.search(given.lower())
     invitation = None if code is None else unused().filter(digest=_digest(code[0])).first()
     current = mode()
@@ -98,7 +104,10 @@ def admit(given: str) -> Invitation | None:
 
 
 def use_up(invitation: Invitation) -> None:
-    """In the transaction that makes the account: of two at the same time, one deletes the row. NotAdmitted."""
+    """In the transaction that makes the account: of two at the same time, one deletes the row.
+
+    Raises NotAdmitted if the visitor may not sign up.
+    """
     deleted, _ = Invitation.objects.filter(id=invitation.id).delete()
     if not deleted:
         raise _invalid()

@@ -55,7 +55,7 @@ class AccountsView(APIView):
 
     @extend_schema(request=SignUpInput, responses={201: TokenOutput})
     def post(self, request: Request) -> Response:
-        """Sign up. The answer holds a token.
+        """Sign up. The response holds a token.
 
         403 with the code `sign_up_closed`, `invitation_required` or `invitation_invalid` in `errors` when the board does not
         take this visitor.

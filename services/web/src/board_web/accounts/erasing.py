@@ -10,7 +10,7 @@ WAIT_SECONDS = 300.0
 
 
 def wait_for_departures(began: datetime) -> None:
-    """NotErased."""
+    """Raises NotErased if the work cannot be finished."""
     waiting = Departure.objects.filter(is_done=False, left_at__lte=began)
     why = f"the posts of a deleted account were not removed within {WAIT_SECONDS:.0f} s; see the log of web's worker"
     wait_until(lambda: not waiting.exists(), WAIT_SECONDS, why)

@@ -26,7 +26,7 @@ class Sweeper(Periodic):
 
 
 def sweep() -> None:
-    """DatabaseError."""
+    """Raises DatabaseError if the database fails."""
     import_module(settings.SESSION_ENGINE).SessionStore.clear_expired()
     Attempts.objects.filter(ends_at__lte=now()).delete()
     Invitation.objects.filter(expires_at__lte=now()).delete()

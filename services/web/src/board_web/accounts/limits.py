@@ -56,7 +56,7 @@ class LogIn:
 
 
 def begin_log_in(name: str, address: str) -> LogIn:
-    """Count an attempt. TooMany."""
+    """Count an attempt. Raises TooMany if a rate limit is reached."""
     network, who = _network(address), _digest(fold(name))
     limits = {f"{who} {network}": PER_NAME_AND_NETWORK, f"name:{who}": PER_NAME, f"network:{network}": PER_NETWORK}
     _count(limits, LOG_IN_WINDOW)
@@ -70,27 +70,33 @@ def forget(name: str) -> None:
 
 
 def count_reset_request(address: str) -> None:
-    """TooMany."""
+    """Raises TooMany if a rate limit is reached."""
     _count({f"reset:{_network(address)}": RESET_REQUESTS_PER_NETWORK}, HOUR)
 
 
 def count_mail(user: User) -> None:
-    """By the address, which nobody has confirmed: it may be a stranger's, in many accounts. TooMany."""
+    """By the address, which nobody has confirmed: it may be a stranger's, in many accounts.
+
+    Raises TooMany if a rate limit is reached.
+    """
     _count({f"mail:{_digest(user.email.lower())}": MAILS_PER_ADDRESS}, HOUR)
 
 
 def count_download(user: User) -> None:
-    """TooMany."""
+    """Raises TooMany if a rate limit is reached."""
     _count({f"download:{user.id}": DOWNLOADS_PER_ACCOUNT}, HOUR)
 
 
 def count_picture(user: User) -> None:
-    """Also one that is refused: decoding it has cost the same. TooMany."""
+    """Also one that is refused: decoding it has cost the same. Raises TooMany if a rate limit is reached."""
     _count({f"picture:{user.id}": PICTURES_PER_ACCOUNT}, HOUR)
 
 
 def count_sign_up(address: str) -> None:
-    """TooMany. The machine itself may fill a board: `manage.py tokens` could do that as well."""
+    """Raises TooMany if a rate limit is reached.
+
+    The machine itself may fill a board: `manage.py tokens` could do that as well.
+    """
     network = _network(address)
     if not network.is_loopback:
         _count({f"sign-up:{network}": SIGN_UPS_PER_NETWORK}, SIGN_UP_WINDOW)
@@ -98,7 +104,7 @@ def count_sign_up(address: str) -> None:
 
 @transaction.atomic
 def _count(limits: dict[str, int], window: timedelta) -> None:
-    """One more for each subject, or none when one has reached its limit. TooMany."""
+    """One more for each subject, or none when one has reached its limit. Raises TooMany if a rate limit is reached."""
     time = now()
     for subject, limit in limits.items():
         rows = Attempts.objects.filter(subject=subject)

@@ -20,7 +20,7 @@ class UserManager(BaseUserManager["User"]):
     """Finds people by any spelling of their name."""
 
     def get_by_natural_key(self, username: str | None) -> "User":
-        """User.DoesNotExist."""
+        """Raises User.DoesNotExist if there is no such account."""
         return self.get(folded_name=fold(username or ""))
 
 
@@ -94,7 +94,7 @@ class Departure(models.Model):
     left_at = models.DateTimeField()
     # Whether the worker has been through all posts, comments and likes once.
     is_done = models.BooleanField(default=False)
-    # When it looks next; None after the last time.
+    # When the account eraser runs next for this person; None after the last time.
     due_at = models.DateTimeField(null=True, db_index=True)
 
     class Meta:

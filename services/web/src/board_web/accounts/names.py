@@ -31,7 +31,7 @@ RESERVED_WORDS = {
 
 
 def parse_name(text: str) -> str:
-    """The name as it is shown. BadInput."""
+    """The name as it is shown. Raises BadInput if an argument is not valid."""
     name = unicodedata.normalize("NFKC", text.strip()[:TYPED_MAX])
     if not NAME_MIN <= len(name) <= NAME_MAX:
         raise BadInput("name", f"{NAME_MIN} to {NAME_MAX} characters are needed", "name_length")

@@ -44,12 +44,12 @@ def generation_of(user_id: int) -> int:
 
 
 def forget_expired() -> None:
-    """Delete the revocations whose tokens have all expired. DatabaseError."""
+    """Delete the revocations whose tokens have all expired. Raises DatabaseError if the database fails."""
     Revocation.objects.filter(revoked_at__lt=now() - LIFETIME_MAX - 2 * CLOCK_SKEW).delete()
 
 
 def announce() -> None:
-    """DatabaseError, RedisError."""
+    """Raises DatabaseError if the database fails, and RedisError if Valkey fails."""
     revocations.announce(dict(plain_sql.rows(f"SELECT user_id, generation FROM {Revocation._meta.db_table}")))  # noqa: S608 - a model's table
 
 

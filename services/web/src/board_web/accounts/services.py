@@ -35,14 +35,14 @@ class Suspended(WrongPassword):
 
 
 def check_new_name(name: str) -> None:
-    """BadInput when nobody can sign up with it."""
+    """Raises BadInput if nobody can sign up with it."""
     if is_reserved(name):
         raise FieldForbidden("name", f"{name} is reserved for staff", "name_reserved")
     _free_name(name)
 
 
 def _free_name(name: str) -> str:
-    """The name as it is shown, if nobody has it or one that looks like it. BadInput."""
+    """The name as it is shown, if nobody has it or one that looks like it. Raises BadInput if an argument is not valid."""
     shown = parse_name(name)
     if User.objects.filter(folded_name=fold(shown)).exists():
         raise _taken(shown)
@@ -54,7 +54,11 @@ def _free_name(name: str) -> str:
 def sign_up(
     *, name: str, password: str, address: str, first_is_staff: bool = False, invitation: str = "", email: str = ""
 ) -> User:
-    """A new person who came by themselves. admission.NotAdmitted, BadInput, ValidationError for the password, limits.TooMany."""
+    """A new person who came by themselves.
+
+    Raises admission.NotAdmitted if the visitor may not sign up, BadInput if an argument is not valid, ValidationError if the
+    password breaks a rule, and limits.TooMany if a rate limit is reached.
+    """
     invited = admission.admit(invitation)
     check_new_name(name)
     limits.count_sign_up(address)
@@ -80,7 +84,10 @@ def _make_staff_if_first(user: User) -> None:
 def account_create(
     *, name: str, password: str | None, is_staff: bool = False, invitation: Invitation | None = None, email: str = ""
 ) -> User:
-    """A new person; without a password nobody can log in as them. BadInput, ValidationError for the password."""
+    """A new person; without a password nobody can log in as them.
+
+    Raises BadInput if an argument is not valid, and ValidationError if the password breaks a rule.
+    """
     shown = _free_name(name)
     user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
     user.email = email
@@ -110,7 +117,11 @@ def check_password_rules(password: str, user: User) -> None:
 
 
 def log_in(*, name: str, password: str, address: str) -> User:
-    """The person with this name and password. WrongPassword, Suspended, limits.TooMany."""
+    """The person with this name and password.
+
+    Raises WrongPassword if the password is wrong, Suspended if the account is suspended, and limits.TooMany if a rate limit is
+    reached.
+    """
     attempt = limits.begin_log_in(name, address)
     # Django's default would not tell a suspended account from a wrong password.
     backend = AllowAllUsersModelBackend()
@@ -124,7 +135,10 @@ def log_in(*, name: str, password: str, address: str) -> User:
 
 
 def confirm_password(user: User, *, password: str, address: str) -> None:
-    """For somebody who is logged in; it counts as an attempt to log in. WrongPassword, limits.TooMany."""
+    """For somebody who is logged in; it counts as an attempt to log in.
+
+    Raises WrongPassword if the password is wrong, and limits.TooMany if a rate limit is reached.
+    """
     attempt = limits.begin_log_in(user.name, address)
     if not user.check_password(password):
         raise WrongPassword
@@ -132,7 +146,11 @@ def confirm_password(user: User, *, password: str, address: str) -> None:
 
 
 def password_change(user: User, *, password: str, new_password: str, address: str) -> None:
-    """Ends the person's tokens. WrongPassword, limits.TooMany, ValidationError for the new password."""
+    """Ends the person's tokens.
+
+    Raises WrongPassword if the password is wrong, limits.TooMany if a rate limit is reached, and ValidationError if the password
+    breaks a rule.
+    """
     confirm_password(user, password=password, address=address)
     check_password_rules(new_password, user)
     user.set_password(new_password)
@@ -142,7 +160,10 @@ def password_change(user: User, *, password: str, new_password: str, address: st
 
 
 def email_change(user: User, email: str) -> None:
-    """Empty for none. The event has no address; it tells the purge that there is an old one to erase. NotFound."""
+    """Empty for none. The event has no address; it tells the purge that there is an old one to erase.
+
+    Raises NotFound if the account does not exist.
+    """
     with standing.deciding(user, None):
         if user.email != email:
             user.email, user.version = email, user.version + 1
@@ -155,7 +176,10 @@ class NotOurs(Exception):
 
 
 def sample_account_ensure(*, name: str, is_staff: bool) -> User:
-    """An account that nobody can log in to, for sample data: `mina`, or `mina_2` when that name is a member's. BadInput."""
+    """An account that nobody can log in to, for sample data: `mina`, or `mina_2` when that name is a member's.
+
+    Raises BadInput if an argument is not valid.
+    """
     for spelling in (name, *(f"{name}_{number}" for number in range(2, SAMPLE_NAMES_MAX + 1))):
         user = User.objects.filter(folded_name=fold(spelling)).first()
         if user is None or not user.has_usable_password():
@@ -168,7 +192,8 @@ def sample_account_ensure(*, name: str, is_staff: bool) -> User:
 def account_ensure(*, name: str, is_staff: bool, is_known: bool = False) -> User:
     """The person with this name, made without a password when there is none; staff when that is asked for.
 
-    An account that somebody signed up for becomes staff only when it `is_known` whose it is. BadInput, NotOurs.
+    An account that somebody signed up for becomes staff only when it `is_known` whose it is. Raises BadInput if an argument is
+    not valid, and NotOurs if that is not known.
     """
     user = User.objects.filter(folded_name=fold(name)).first()
     if user is None:

@@ -32,7 +32,8 @@ class LastStaff(FieldConflict):
 def suspend(user: User, *, by: User | None, reason: str, until: datetime | None = None) -> None:
     """Keep a person out, for good unless `until` is given; ends their sessions and tokens. It replaces an earlier suspension.
 
-    BadInput for `reason` or `until`, LastStaff, PermissionDenied, NotFound.
+    Raises BadInput if an argument is not valid, LastStaff if no staff would be left, PermissionDenied if `by` may not do this,
+    and NotFound if the account does not exist.
     """
     decision = draft("suspend", user, by, reason)
     if not decision.reason:
@@ -50,7 +51,11 @@ def suspend(user: User, *, by: User | None, reason: str, until: datetime | None 
 
 
 def unsuspend(user: User, *, by: User | None, reason: str = "") -> None:
-    """Let a person log in again. BadInput for `reason`, PermissionDenied, NotFound."""
+    """Let a person log in again.
+
+    Raises BadInput if an argument is not valid, PermissionDenied if `by` may not do this, and NotFound if the account does not
+    exist.
+    """
     decision = draft("unsuspend", user, by, reason)
     with deciding(user, by):
         if user.is_suspended:
@@ -59,7 +64,11 @@ def unsuspend(user: User, *, by: User | None, reason: str = "") -> None:
 
 
 def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") -> None:
-    """Make a person staff, or a member again, which ends their tokens. BadInput, LastStaff, PermissionDenied, NotFound."""
+    """Make a person staff, or a member again, which ends their tokens.
+
+    Raises BadInput if an argument is not valid, LastStaff if no staff would be left, PermissionDenied if `by` may not do this,
+    and NotFound if the account does not exist.
+    """
     decision = draft("grant_staff" if is_staff else "revoke_staff", user, by, reason)
     with deciding(user, by) as is_last_staff:
         if user.is_staff == is_staff:
@@ -76,7 +85,7 @@ def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") 
 
 
 def draft(action: str, user: User, by: User | None, reason: str) -> Decision:
-    """With the reason on one line, and without what no database stores. BadInput."""
+    """With the reason on one line, and without what no database stores. Raises BadInput if an argument is not valid."""
     reason = " ".join(reason.replace("\0", " ").encode(errors="replace").decode().split())
     if len(reason) > REASON_MAX:
         raise BadInput("reason", f"at most {REASON_MAX} characters are allowed", "max_length")

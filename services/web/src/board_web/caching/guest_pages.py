@@ -1,6 +1,6 @@
-"""Lists as guests see them, kept while nothing changes: a thousand readers of one list cost little more than one.
+"""A cache of whole list pages for guests, emptied by each update from read-view (ADR 0024).
 
-Those who have a session see what they wrote themselves, and get a list of their own each time.
+Visitors with a session bypass it, because their lists include what they have just written.
 """
 
 import time
@@ -19,18 +19,18 @@ from board_web.site.current import current
 from board_web.ui.context import choices_of
 from board_web.ui.origin import origin_of
 
-# For what changes without news: names, views, popular articles, and by how much a list is behind.
+# Bounds the age of what changes without an update: names, views, popular articles, and by how much a list is behind.
 TTL_SECONDS = 1.0
 LISTS_MAX = 100
 View = Callable[..., HttpResponse]
 
 
 class PageCache:
-    """Those that were made since the latest news."""
+    """The pages that were rendered since the latest update. The argument `news` is the number of that update."""
 
     def __init__(self) -> None:
         self._version: int | None = None
-        # What was asked for -> until when it is kept, and the page.
+        # Maps a cache key to its expiry time and the page.
         self._lists: dict[Any, tuple[float, bytes]] = {}
 
     def find(self, key: Any, news: int) -> bytes | None:
@@ -47,13 +47,13 @@ _cache = PageCache()
 
 
 def cache_key(request: HttpRequest) -> tuple[Any, ...]:
-    """Equal for guests who get the same page, as long as what it is about stays the same."""
+    """Return a key that is equal for guests who get the same page, as long as the posts on it stay the same."""
     address = origin_of(request) + request.get_full_path()
     return address, get_language(), current.revision, board.boards.revision, *choices_of(request).items()
 
 
 def cached_for_guests(view: View) -> View:
-    """For a view with a list that depends on nothing but the address and the visitor's choices."""
+    """Decorate a view whose list depends on nothing but the address and the visitor's choices."""
 
     @wraps(view)
     def show(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:

@@ -1,8 +1,8 @@
-"""Posts that a crowd is reading: what the services answered to one reader serves the others for a second.
+"""A one-second cache for hot posts: the services' responses to one reader serve the others, and guests share the page.
 
-Services note each change of a post or its comments in Valkey before they answer its writer (`servicekit.outbox.changes`), and
-nothing is taken from here, or put here, while there is such a note or Valkey does not answer. Only what everybody may read is
-kept. Names, blocks and what a reader may do are added for each page.
+The services write a note to Valkey for each change of a post or its comments, before they respond to its writer
+(`servicekit.outbox.changes`). The cache is bypassed while there is such a note, or while Valkey is down. It holds only what
+everybody may read; names, blocks and a reader's rights are added for each view.
 """
 
 import threading
@@ -20,19 +20,19 @@ from board_web.clients.board import Json
 
 # Shorter than a note lasts (`changes.NOTED_SECONDS`), so that no note comes and goes unseen.
 TTL_SECONDS = 1.0
-# So many views within that time. Fewer cost little, and show at once when a service is down.
+# A post is hot from so many views within that time. Others cost little, and show at once when a service is down.
 HOT_VIEWS = 5
 PAGES_MAX = 16
 
 
 @dataclass
 class _Page:
-    """The views of a page within one TTL_SECONDS. `answers`: the article and its comments."""
+    """The views of a page within one TTL_SECONDS. `responses` holds the article and its comments."""
 
     until: float
-    is_crowded: bool
+    is_hot: bool
     views: int = 0
-    answers: tuple[Json, Json] | None = None
+    responses: tuple[Json, Json] | None = None
     # The page that the last guest got, and what else it was made of.
     for_guests: tuple[Hashable, bytes] | None = None
 
@@ -49,11 +49,11 @@ class PageView:
             page, now = _pages.get((article_id, cursor)), time.monotonic()
             if page is None or now >= page.until:
                 goes_on = page is not None and page.views >= HOT_VIEWS and now < page.until + TTL_SECONDS
-                page = _pages[article_id, cursor] = _Page(now + TTL_SECONDS, is_crowded=goes_on)
+                page = _pages[article_id, cursor] = _Page(now + TTL_SECONDS, is_hot=goes_on)
             page.views += 1
         self._page = page
-        self._is_shared = (page.is_crowded or page.views >= HOT_VIEWS) and changes.is_quiet(str(article_id))
-        self._responses = page.answers if self._is_shared and time.monotonic() < page.until else None
+        self._is_shared = (page.is_hot or page.views >= HOT_VIEWS) and changes.is_quiet(str(article_id))
+        self._responses = page.responses if self._is_shared and time.monotonic() < page.until else None
 
     def article(self, user: User | None) -> Json | None:
         """None when it has to be asked for: also for a member of whom it is not known whether they like it."""
@@ -71,16 +71,16 @@ class PageView:
 
     def share(self, article: Json, comments: Json, user: User | None) -> None:
         """Offer what the services answered to this reader, before anything is added to it."""
-        if not self._is_shared or self._page.answers is not None or article.get("event") is None:
+        if not self._is_shared or self._page.responses is not None or article.get("event") is None:
             return
         # They get the comments of a hidden post. While read-view is behind, that refusal is all that keeps others out.
         if user is not None and (user.is_staff or str(user.id) == article["writer_id"]):
             return
         if not any(one.get("hidden_reason") for one in (article, *comments["items"])):
-            self._page.answers = dict(article), _copy(comments)
+            self._page.responses = dict(article), _copy(comments)
 
     def page_for_guest(self, made_of: Hashable, render: Callable[[], HttpResponse]) -> HttpResponse:
-        """`made_of`: all that the page shows besides the services' answers."""
+        """`made_of`: all that the page shows besides the services' responses."""
         if self._responses is None:
             return render()
         cached = self._page.for_guests

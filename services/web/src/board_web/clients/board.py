@@ -1,6 +1,6 @@
 """What pages ask of the other services, in the board's words: boards, articles, comments, likes.
 
-Answers are the services' own JSON. Each function is one request. `user` is who asks, None for guests.
+Responses are the services' own JSON. Each function is one request. `user` is who asks, None for guests.
 """
 
 import json
@@ -47,7 +47,7 @@ def search(query: Json) -> Json:
 def _from_read_view(question: Callable[[], Json], instead: Callable[[], Json]) -> Json:
     """What read-view answers, or the article service while it does not: that has articles, but no numbers of comments.
 
-    Refused; Unavailable when neither answers.
+    Raises Refused if the request is rejected, and Unavailable if both services are down.
     """
     try:
         return question()
@@ -125,7 +125,7 @@ def outbox(service_url: str, key: int | None = None) -> Json:
 
 
 def replay(service_url: str, user: User, *, topic: str, partition: int, offset: int) -> None:
-    """The service's group handles a record again, for staff. Refused with 409 when it fails again."""
+    """The service's group handles a record again, for staff. Raises Refused with 409 if it fails again."""
     body = {"topic": topic, "partition": partition, "offset": offset}
     ask("POST", f"{service_url}/v1/replays", user=user, body=body)
 
@@ -185,7 +185,7 @@ def _write_once(url: str, user: User, body: Json, key: str) -> Json:
 
 
 def article_edit(user: User, article_id: int, *, title: str, content: str, version: int | None) -> Json:
-    """Refused with 409 when the article has another version by now."""
+    """Raises Refused with 409 if the article has another version by now."""
     body = {"title": title, "content": content} | ({} if version is None else {"version": version})
     found: Json = ask("PATCH", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, body=body).body
     return found
@@ -212,7 +212,7 @@ def like(user: User, article_id: int, *, liked: bool) -> Json:
 def comments(article_id: int, *, page_size: int, cursor: str | None, user: User | None = None) -> Json:
     """`{items, next_cursor, comment_count, comment_version}`, each comment followed by its replies.
 
-    Like all about comments: Refused when the article was deleted, or is hidden from this user.
+    Like all about comments, it raises Refused if the article was deleted, or is hidden from this user.
     """
     query = {"article_id": article_id, "page_size": page_size, "cursor": cursor}
     return comment_cache.fetch_page(f"{settings.COMMENT_URL}/v1/comments", user, query)
@@ -267,7 +267,7 @@ def comment_write(user: User, *, article_id: int | str, parent_id: str | None, c
 
 
 def comment_edit(user: User, comment_id: int, *, content: str, version: int | None) -> None:
-    """Refused with 409 when the comment has another text and version by now."""
+    """Raises Refused with 409 if the comment has another text and version by now."""
     body = {"content": content} | ({} if version is None else {"version": version})
     ask("PATCH", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user, body=body)
 
@@ -322,7 +322,7 @@ class Boards:
             self._ask_at = time.monotonic() + BOARDS_RETRY_SECONDS
 
     def by_slug(self, slug: str) -> Json | None:
-        """None when there is no such board. Unavailable before any are known."""
+        """None when there is no such board. Raises Unavailable if no boards are known yet."""
         known = self.all()
         if not known:
             raise Unavailable("the boards are not known yet")

@@ -1,7 +1,7 @@
-"""Pages of comments as the comment service last answered them.
+"""A cache of comment pages that is revalidated by ETag on every use.
 
-That service is asked every time, and decides whether this reader may have the kept page: so nothing that was edited, hidden or
-erased is ever shown from here. What is saved is reading, writing and parsing the same comments again.
+The comment service gets a conditional request each time, and decides whether this reader may have the cached page. So nothing
+that was edited, hidden or erased is shown from here. A 304 saves reading, serializing and parsing the same comments again.
 """
 
 import threading
@@ -25,12 +25,15 @@ class _Entry:
     size: int
 
 
-_cache = LRUCache[tuple[Any, ...], _Entry](CACHE_BYTES, getsizeof=lambda kept: kept.size)
+_cache = LRUCache[tuple[Any, ...], _Entry](CACHE_BYTES, getsizeof=lambda entry: entry.size)
 _lock = threading.Lock()
 
 
 def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> dict[str, Any]:
-    """The page as it is now; the caller may change it and its items. Refused, Unavailable."""
+    """The page as it is now; the caller may change it and its items.
+
+    Raises Refused if a service rejects a request, and Unavailable if a service is down.
+    """
     key = (url, *query.values())
     with _lock:
         cached = _cache.get(key)

@@ -1,6 +1,6 @@
-"""Asking the other services over HTTP: as a person, within a time, and several at once.
+"""Sends HTTP requests to the other services: with the member's token, timeouts and a circuit breaker, and concurrently.
 
-Not here: what there is to ask, which is `board.py`.
+The requests themselves are in `board.py`.
 """
 
 import json
@@ -25,7 +25,7 @@ from board_web.accounts.models import User
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
-# For one connection, and for one piece of an answer.
+# For one connection, and for one piece of a response.
 TIMEOUT = urllib3.Timeout(connect=1.0, read=2.5)
 # For all that a page waits for.
 PAGE_TIMEOUT_SECONDS = 3.0
@@ -33,7 +33,7 @@ CONNECTIONS = 32
 # Long enough for one request on machines whose clocks differ a little.
 TOKEN_LIFETIME = timedelta(minutes=1)
 REFUSALS = range(400, 500)
-# So many questions in a row without an answer, and the service is left alone for a while.
+# After so many requests in a row without a response, the circuit breaker opens for OPEN_SECONDS.
 FAILURES_MAX = 3
 OPEN_SECONDS = 2.0
 
@@ -57,9 +57,9 @@ class Refused(Exception):
 
 
 class CircuitBreaker:
-    """Which services do not answer. Pages do without them then: if each waited, no place would be left for the other pages.
+    """Makes reads fail at once while their service does not respond, so that waiting pages do not take all the threads.
 
-    After OPEN_SECONDS one question tries again, while the others still do without.
+    Once in OPEN_SECONDS it lets one request through (half-open), and any response closes it.
     """
 
     def __init__(self) -> None:
@@ -87,7 +87,7 @@ _breaker = CircuitBreaker()
 
 @dataclass(frozen=True)
 class Response:
-    """A good one; `body` is None when there is none."""
+    """A successful response. `body` is None when there is none."""
 
     body: Any
     headers: Any
@@ -102,9 +102,11 @@ def ask(
     body: dict[str, Any] | None = None,
     headers: dict[str, str] | None = None,
 ) -> Response:
-    """One request, signed for `user`; parameters that are None are left out. Refused, Unavailable.
+    """One request, signed for `user`; parameters that are None are left out.
 
-    A service that is silent is not asked at all; what somebody wrote is sent to it nevertheless.
+    Raises Refused if a service rejects a request, and Unavailable if a service is down.
+
+    While the circuit breaker is open, a GET fails at once. Writes are sent nevertheless.
     """
     service = url.partition("/v1/")[0]
     if method == "GET" and _breaker.is_open(service):
@@ -133,7 +135,10 @@ def ask(
 
 
 def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[dict[str, Any]]]:
-    """The items of a list, a page at a time. Refused, Unavailable."""
+    """The items of a list, a page at a time.
+
+    Raises Refused if a service rejects a request, and Unavailable if a service is down.
+    """
     cursor = None
     while True:
         page = ask("GET", url, user=user, query=query | {"cursor": cursor}).body
@@ -143,12 +148,15 @@ def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[dict[
 
 
 def part(question: Callable[[], T]) -> Future[T]:
-    """Ask in another thread, so that a page asks all its questions at the same time."""
+    """Ask in another thread, so that a page sends all its requests at the same time."""
     return _threads.submit(copy_context().run, question)
 
 
 def part_or_none(future: Future[T]) -> T | None:
-    """The answer; None when that service is down, which costs its part of the page and no more. Refused."""
+    """The response; None when that service is down, which costs its part of the page and no more.
+
+    Raises Refused if a service rejects a request.
+    """
     try:
         return future.result(PAGE_TIMEOUT_SECONDS)
     except (Unavailable, TimeoutError) as error:

@@ -1,7 +1,6 @@
-"""Whether readers liked an article when they last opened it, and how far its likes had been counted then.
+"""A cache of whether a member likes an article, with the `like_version` at which that was known.
 
-While that `like_version` stays, nobody has liked it or taken a like back, as far as the page's own number knows: so read-view
-need not ask the article service again.
+While read-view reports the same `like_version`, it has counted no like or unlike since, and need not ask the article service.
 """
 
 import threading
@@ -23,6 +22,6 @@ def find(user_id: int, article_id: int) -> tuple[int, bool] | None:
 
 
 def put(user_id: int, article_id: int, answer: dict[str, Any]) -> None:
-    """From an answer with `like_version` and `liked`."""
+    """From a response with `like_version` and `liked`."""
     with _lock:
         _cache[user_id, article_id] = answer["like_version"], answer["liked"]

@@ -1,4 +1,4 @@
-"""Questions of one request to the brokers, for what no look has: records, settings and sizes.
+"""Requests that a page sends to the brokers, for what no snapshot has: records, settings and sizes.
 
 They run in the request's thread, and a page waits TIMEOUT_SECONDS at most for each round of them. A broker that does not answer
 costs its part of the page.
@@ -35,7 +35,7 @@ def ask_leader(cluster: Cluster, partition: Partition, question: Query[T]) -> T 
 
 
 def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Query[T]]]) -> list[T | None]:
-    """Each question goes to the broker with this id, all at the same time; None where there is no answer."""
+    """Each request goes to the broker with this id, all at the same time; None where there is no response."""
 
     async def ask_all() -> list[T | None]:
         return await asyncio.gather(*(_maybe(cluster, node_id, request) for node_id, request in questions))
@@ -45,7 +45,7 @@ def ask_each(cluster: Cluster, questions: Iterable[tuple[int, Query[T]]]) -> lis
 
 async def _maybe(cluster: Cluster, node_id: int, request: Query[T]) -> T | None:
     broker = cluster.brokers.get(node_id)
-    # One that hung in the last look would cost the page its patience again.
+    # One that hung in the last snapshot would cost the page another timeout.
     if broker is None or broker.hangs:
         return None
     asked: Awaitable[T] = ask_once((broker.host, broker.port), request, TIMEOUT_SECONDS, security())

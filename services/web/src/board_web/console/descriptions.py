@@ -1,4 +1,4 @@
-"""What happened, in words: a line for each happening with its time, and the state of the cluster in a sentence."""
+"""What happened, in words: a line for each change with its time, and the state of the cluster in a sentence."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -15,13 +15,13 @@ from board_web.console.history import following
 from board_web.console.snapshots import Snapshot, TimedChange
 
 LINES_MAX = 8
-# What happens within this time of a happening shows its distance from it.
+# What happens within this time of a change shows its distance from it.
 TOGETHER_MS = 10_000
 
 
 @dataclass(frozen=True)
 class Line:
-    """A happening. `key` is the same while the line is; `time` is for people, `at` the same for programs."""
+    """One change, in words. `key` is the same while the line is; `time` is for people, `at` the same for programs."""
 
     key: str
     time: str

@@ -48,7 +48,7 @@ def show(request: HttpRequest, group: str) -> HttpResponse:
     snapshot = snapshots.shown(request)
     found = snapshot.cluster.groups.get(group) or snapshot.cluster.share_groups.get(group)
     if found is None and not snapshot.cluster.groups_complete:
-        # Nobody has seen it yet, and its coordinator may be moving. Open pages try again for a while after this answer.
+        # Nobody has seen it yet, and its coordinator may be moving. Open pages try again for a while after this response.
         raise Unavailable(f"the coordinator of {group} does not answer")
     if found is None:
         raise Http404

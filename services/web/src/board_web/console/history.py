@@ -1,4 +1,4 @@
-"""Makes looks of what the cluster says, one after another: each has what happened, and how far groups were behind."""
+"""Builds cluster snapshots, each with the recent changes and the lag history of the groups."""
 
 from collections import defaultdict
 from collections.abc import Iterable
@@ -20,12 +20,12 @@ from tinykraft_cluster.values import METADATA_LAG_MAX, Broker, Cluster, Quorum
 from board_web.console.snapshots import LAG_SECONDS, LAGS_MAX, Snapshot, TimedChange
 
 CHANGES_MAX = 30
-# Up to this number changes of a kind are happenings of their own; of others, the number says enough.
+# Up to this number changes of a kind are listed one by one; of others, the number says enough.
 ALIKE_MAX = 2
-# Replicas join the ISR one after another. Within this time it is one happening.
+# Replicas join the ISR one after another. Within this time it is one entry.
 TOGETHER_MS = 5000
 GAP_MS = 15_000
-# What happened is shown as long as looks are kept.
+# What happened is shown as long as snapshots are stored.
 CHANGES_MS = LAGS_MAX * LAG_SECONDS * 1000
 
 
@@ -96,7 +96,7 @@ def _brokers(before: Cluster, after: Cluster) -> dict[int, Broker]:
 
 
 def condensed(now_ms: int, found: Iterable[Change]) -> list[TimedChange]:
-    """Changes that are alike become one happening when there are many."""
+    """Changes that are alike become one entry when there are many."""
     alike: dict[object, list[Change]] = defaultdict(list)
     for change in found:
         # Other states of a group follow from what its members do.

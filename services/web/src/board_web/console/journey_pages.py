@@ -33,7 +33,7 @@ from board_web.ui.signed_in import user_of
 SKEW_MS = 1000
 # An article and its event are written together; later events of the article may be the oldest that the outbox still has.
 CREATION_MS = 60_000
-# There are two looks a second.
+# There are two snapshots a second.
 PRECISION_MS = 250
 CACHE_ENTRIES = 2048
 
@@ -144,7 +144,7 @@ def _position(cluster: Cluster, group: str, partition: TopicPartition) -> Positi
 
 
 def _read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int | None:
-    """When the first look showed that a group had read the record; None when nobody looked just before."""
+    """When the first snapshot showed that a group had read the record; None when nobody looked just before."""
     try:
         return _first_read_ms(group, partition, offset, written_ms)
     except LookupError:
@@ -153,7 +153,10 @@ def _read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int
 
 @lru_cache(CACHE_ENTRIES)
 def _first_read_ms(group: str, partition: TopicPartition, offset: int, written_ms: int) -> int:
-    """LookupError, which is not remembered, when no look says it. A search decodes a dozen looks, and open pages ask again."""
+    """Raises LookupError, which is not cached, if no snapshot shows it.
+
+    A search decodes a dozen snapshots, and open pages ask again.
+    """
 
     def is_unread(snapshot: Snapshot) -> bool:
         position = _position(snapshot.cluster, group, partition)

@@ -28,7 +28,7 @@ def show(request: HttpRequest) -> HttpResponse:
 
 
 def _page(request: HttpRequest, failed: letters.Letter | None = None, why: str = "", status: int = HTTPStatus.OK) -> HttpResponse:
-    """`failed` is the letter whose replay has just failed, `status` says how, and `why` is the answer of its service."""
+    """`failed` is the letter whose replay has just failed, `status` says how, and `why` is the response of its service."""
     found, is_complete = letters.newest(snapshots.shown(request).cluster)
     context = {
         "letters": found,

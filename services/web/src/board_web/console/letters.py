@@ -113,7 +113,7 @@ def newest(cluster: Cluster) -> tuple[list[Letter], bool]:
         for record in excerpt.records
         if isinstance(record, Record) and record.offset not in pile.done
     ]
-    # Where the look has no offsets, nobody was asked.
+    # Where the snapshot has no offsets, nobody was asked.
     ends = [one.log_end for one in cluster.partitions.values() if one.topic.endswith(SUFFIX)]
     is_complete = bool(cluster.alive) and None not in ends and None not in responses
     return sorted(found, key=lambda one: one.at_ms, reverse=True), is_complete
@@ -143,7 +143,7 @@ def letter_of(partition: Partition, record: Record, groups: Iterable[str]) -> Le
 
 
 def find(cluster: Cluster, address: Address) -> Letter | None:
-    """The letter at this address, whether it is open or not; None when there is none. Unavailable."""
+    """The letter at this address, whether it is open or not; None when there is none. Raises Unavailable if a service is down."""
     topic, number, offset = address
     partition = cluster.partitions.get((topic, number))
     if partition is None or not topic.endswith(SUFFIX):
@@ -156,7 +156,10 @@ def find(cluster: Cluster, address: Address) -> Letter | None:
 
 
 def replay(letter: Letter, user: User) -> None:
-    """The group handles the record again; done when that has succeeded. Refused with 409 when it fails again, Unavailable."""
+    """The group handles the record again; done when that has succeeded.
+
+    Raises Refused with 409 if it fails again, and Unavailable if its service is down.
+    """
     assert letter.origin is not None
     topic, partition, offset = letter.origin
     board.replay(services()[letter.group], user, topic=topic, partition=partition, offset=offset)

@@ -73,7 +73,7 @@ class Folded:
 
 @dataclass(frozen=True)
 class Map:
-    """See the module."""
+    """The table of the cluster: brokers as columns, and partitions as rows."""
 
     columns: tuple[Column, ...]
     groups: tuple[str, ...]

@@ -1,6 +1,6 @@
 """The Celery queues of the board and of the lessons, found by the names of their topics, and the counts of their tasks.
 
-No look has the counts: what is held or retried stands in records, which the transport reads when a page asks. Viewers who
+No snapshot has the counts: what is held or retried stands in records, which the transport reads when a page asks. Viewers who
 ask at the same time share one count, and a page waits TIMEOUT_SECONDS for it. No task's arguments leave this module.
 """
 

@@ -74,7 +74,7 @@ def _neighbours(cluster: Cluster, partition: Partition) -> list[int]:
 
 
 def _wanted(request: HttpRequest) -> Wanted:
-    """Http404 when the address says something else."""
+    """Raises Http404 if the address says something else."""
     offset, time = request.GET.get("offset"), request.GET.get("time")
     if offset:
         if not (offset.isascii() and offset.isdigit()) or len(offset) > OFFSET_DIGITS_MAX:

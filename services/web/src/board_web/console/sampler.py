@@ -1,4 +1,4 @@
-"""Looks at the cluster for all viewers of all web processes: a component of the worker (`docs/adr/0031`).
+"""Polls the cluster for all viewers of all web processes: a component of the worker (`docs/adr/0031`).
 
 Twice a second while somebody wants to see it, and once when nothing has changed for a while. While nobody looks it only says
 which brokers are up, for the line on top of every page: every second while a page is open, else every few.
@@ -24,7 +24,7 @@ from board_web.console.snapshots import Snapshot, decode, encode
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 0.5
-# After this time without news. A broker that ends its connection is noticed at once in any case.
+# After this time without a change. A broker that ends its connection is noticed at once in any case.
 QUIET_SECONDS, QUIET_INTERVAL_SECONDS = 5.0, 1.0
 # After a broker has ended its connection, until all partitions have a leader, but not for ever.
 HURRY_SECONDS, HURRY_SECONDS_MAX = 0.1, 3.0
@@ -65,7 +65,7 @@ class Sampler:
                     await asyncio.sleep(IDLE_SECONDS)
 
     async def _idle(self, watch: Watch) -> bool:
-        """Whether somebody wants a look. The next one is kept, whatever it shows: somebody waits for it."""
+        """Whether somebody wants a snapshot. The next one is stored, whatever it shows: somebody waits for it."""
         self._stored_ms = 0
         if time.monotonic() - self._asked_at < UNSEEN_SECONDS and not snapshot_store.has_viewers(self._valkey):
             return snapshot_store.sleep(self._valkey, IDLE_SECONDS, None)
@@ -102,7 +102,7 @@ class Sampler:
         return None
 
     async def _pause(self, watch: Watch, began: float, cluster: Cluster) -> None:
-        """Until the next look is due. It is sooner when a broker is lost, or partitions have just lost their leader."""
+        """Until the next snapshot is due. It is sooner when a broker is lost, or partitions have just lost their leader."""
         await asyncio.sleep(began + HURRY_SECONDS - time.monotonic())
         alive = cluster.alive
         if all(one.leader in alive for one in cluster.partitions.values()):

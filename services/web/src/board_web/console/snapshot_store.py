@@ -1,7 +1,7 @@
-"""Looks in Valkey: those of the last ten minutes, whether somebody wants more, and the bell that wakes the sampler.
+"""Stores the cluster snapshots of the last ten minutes in Valkey, and wakes the sampler up when a page wants more.
 
-All looks are in one stream, which is cut at its end. A look without a change is not kept, but one every HELD_MS is: so the age
-of the newest one says whether the sampler works.
+All snapshots are in one stream, which is cut at its end. A snapshot without a change is not stored, but one every HELD_MS is: so
+the age of the newest one says whether the sampler works.
 """
 
 import json
@@ -14,23 +14,23 @@ from board_web.live import presence
 from board_web.live.feed import CLUSTER_CHANNEL
 
 TIMEOUT_SECONDS = 2.0
-# Ten minutes of two looks a second.
+# Ten minutes of two snapshots a second.
 SNAPSHOTS_MAX = 1200
 HELD_MS = 6000
 # Pages ask again before this is over (`board_web.live.pages`).
 WANTED_SECONDS = 15
-# While the sampler works it renews this with each look.
+# While the sampler works it renews this with each snapshot.
 WORKING_MS = 2500
-# What a page waits for the first look when nobody has looked for a while.
+# What a page waits for the first snapshot when nobody has looked for a while.
 WAIT_MS = 1500
-# The number changes with the shape of looks: another release cannot read them.
+# The number changes with the shape of snapshots: another release cannot read them.
 PREFIX = "board_web:looks:2:"
 _SNAPSHOTS, _WANTED, _WORKING, _WAKE_UP = (f"{PREFIX}{name}" for name in ("kept", "wanted", "working", "bell"))
 
 
 @dataclass(frozen=True)
 class Stored:
-    """A look as it was kept, and when."""
+    """A snapshot as it was stored, and when."""
 
     at_ms: int
     data: bytes
@@ -40,11 +40,11 @@ def connect(url: str) -> Redis:
     return Redis.from_url(url, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
 
 
-# For pages. All raise RedisError.
+# For pages. All raise RedisError if Valkey fails.
 
 
 def newest(client: Redis) -> Stored | None:
-    """The present look. It is waited for when the sampler was asleep."""
+    """The present snapshot. It is waited for when the sampler was asleep."""
     with client.pipeline(transaction=False) as pipe:
         pipe.set(_WANTED, "", ex=WANTED_SECONDS)
         pipe.exists(_WORKING)
@@ -61,7 +61,7 @@ def newest(client: Redis) -> Stored | None:
 
 
 def at(client: Redis, moment_ms: int) -> Stored | None:
-    """The look of that moment, or else the first one."""
+    """The snapshot of that moment, or else the first one."""
     return _stored(client.xrevrange(_SNAPSHOTS, max=moment_ms, count=1) or client.xrange(_SNAPSHOTS, count=1))
 
 
@@ -72,16 +72,16 @@ def _stored(entries: Any) -> Stored | None:
     return Stored(int(entry_id.partition(b"-")[0]), fields[b"look"])
 
 
-# For the sampler. All raise RedisError.
+# For the sampler. All raise RedisError if Valkey fails.
 
 
 def last(client: Redis) -> Stored | None:
-    """What an earlier sampler has kept last."""
+    """What an earlier sampler stored last."""
     return _stored(client.xrevrange(_SNAPSHOTS, count=1))
 
 
 def store(client: Redis, data: bytes | None, brokers: dict[str, bool]) -> bool:
-    """A look, or none when it is no news. Whether somebody wants another one."""
+    """Store a snapshot (None if nothing has changed) and publish the brokers' state. Return whether somebody wants another."""
     with client.pipeline(transaction=False) as pipe:
         pipe.exists(_WANTED)
         pipe.set(_WORKING, "", px=WORKING_MS)
@@ -97,7 +97,7 @@ def has_viewers(client: Redis) -> bool:
 
 
 def sleep(client: Redis, seconds: float, brokers: dict[str, bool] | None) -> bool:
-    """Say which brokers are up, if anything, then wait until somebody wants a look. Whether somebody does."""
+    """Say which brokers are up, if anything, then wait until somebody wants a snapshot. Whether somebody does."""
     if brokers is not None:
         client.publish(CLUSTER_CHANNEL, json.dumps({"brokers": brokers, "look": False}))
     return client.blpop([_WAKE_UP], timeout=seconds) is not None or bool(client.exists(_WANTED))

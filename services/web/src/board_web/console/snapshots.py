@@ -1,6 +1,6 @@
 """The cluster as the pages show it: now, or at a moment of the last ten minutes.
 
-A look is complete by itself: it also has what happened before it, so that a page needs only one.
+A snapshot is complete by itself: it also has what happened before it, so that a page needs only one.
 """
 
 import json
@@ -24,7 +24,7 @@ from board_web.console import snapshot_store
 # Lags are kept as the most in each span of this length, for the last ten minutes.
 LAG_SECONDS = 5
 LAGS_MAX = 120
-# A look that is older than this is one of the past.
+# A snapshot that is older than this is one of the past.
 CURRENT_MS = 3000
 DECODED = 4
 
@@ -67,7 +67,7 @@ def encode(look: Snapshot) -> bytes:
 
 @lru_cache(DECODED)
 def decode(data: bytes) -> Snapshot:
-    """ValueError when it is something else."""
+    """Raises ValueError if it is something else."""
     try:
         seen_ms, cluster, timed_changes, lags = json.loads(zlib.decompress(data))
         found = tuple(TimedChange(at_ms, change_of(change), count) for at_ms, change, count in timed_changes)
@@ -84,7 +84,7 @@ def _valkey(url: str) -> Redis:
 def shown(request: HttpRequest) -> Snapshot:
     """What this request asks for: `?at=` a time in milliseconds, or, when it is negative, that much before now.
 
-    Unavailable when there is no look at all, BadRequest for another text.
+    Raises Unavailable if there is no snapshot at all, and BadRequest if `at` is no time.
     """
     now_ms = int(time.time() * 1000)
     at_ms = _moment(request.GET.get("at", ""), now_ms)
@@ -96,9 +96,9 @@ def shown(request: HttpRequest) -> Snapshot:
         snapshot = decode(found.data)
     except (RedisError, ValueError) as error:
         raise Unavailable(str(error)) from error
-    # Before the first look nobody knows anything, and nobody knows the future.
+    # Before the first snapshot nobody knows anything, and nobody knows the future.
     at_ms = max(now_ms if at_ms is None else min(at_ms, now_ms), found.at_ms)
-    # Without a change a look is good until the next one is due.
+    # Without a change a snapshot is good until the next one is due.
     held_ms = at_ms - found.at_ms
     return replace(snapshot, at_ms=at_ms, seen_ms=snapshot.seen_ms + (held_ms if held_ms <= snapshot_store.HELD_MS else 0))
 

@@ -15,7 +15,7 @@ ROWS_MAX, PARTITIONS_MAX = 100, 10
 
 @dataclass(frozen=True)
 class Row:
-    """A transaction at the moment of a look."""
+    """A transaction at the moment of a snapshot."""
 
     transaction: Transaction
     seen_ms: int

@@ -23,7 +23,10 @@ class ViewsInput(serializers.Serializer[Any]):
 
 
 def views_import(records: Iterable[dict[str, Any]]) -> int:
-    """All of them or none; how many. ValidationError; IntegrityError for an article that was read here."""
+    """All of them or none; how many.
+
+    Raises ValidationError if a row is not valid, and IntegrityError if an article was read here.
+    """
     counted: dict[int, Views] = {}
     count = 0
     with unit_of_work():

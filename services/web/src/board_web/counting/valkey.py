@@ -48,7 +48,7 @@ if redis.call('HGET', KEYS[1], 'id') == ARGV[1] then redis.call('DEL', KEYS[1]) 
 """
 # The batch that new views join, those that are full, and the one that is being written.
 _NEW, _FULL, _BATCH = "board_web:views:new", "board_web:views:full", "board_web:views:batch"
-# The channel on which open pages hear of new sums.
+# The channel on which open pages learn of new sums.
 UPDATES_CHANNEL = "board_web:news"
 
 
@@ -67,13 +67,13 @@ def connect() -> Redis:
 
 
 def see(client: Redis, article_id: int, reader: str) -> None:
-    """Count the view, unless this reader has been counted lately. RedisError."""
+    """Count the view, unless this reader has been counted lately. Raises RedisError if Valkey fails."""
     keys = (f"board_web:seen:{article_id}:{reader}", _NEW, _FULL)
     client.eval(_SEE, len(keys), *keys, str(SEEN_SECONDS), str(article_id), str(uuid.uuid4()), str(BATCH_ARTICLES))
 
 
 def take(client: Redis) -> Batch | None:
-    """The batch that was taken and not dropped, or a new one; None when there are no views. RedisError."""
+    """The batch that was taken and not dropped, or a new one; None when there are no views. Raises RedisError if Valkey fails."""
     response = client.eval(_TAKE, 3, _NEW, _BATCH, _FULL, str(uuid.uuid4()))
     assert isinstance(response, list)
     found = dict(zip(response[::2], response[1::2], strict=True))
@@ -84,12 +84,12 @@ def take(client: Redis) -> Batch | None:
 
 
 def drop(client: Redis, batch: Batch) -> None:
-    """It is written. RedisError."""
+    """It is written. Raises RedisError if Valkey fails."""
     client.eval(_DROP, 1, _BATCH, str(batch.id))
 
 
 def publish_counts(client: Redis, sums: Mapping[int, int]) -> None:
-    """How often articles have been read by now. RedisError."""
+    """How often articles have been read by now. Raises RedisError if Valkey fails."""
     pipe = client.pipeline(transaction=False)
     for article_id, count in sums.items():
         pipe.publish(UPDATES_CHANNEL, json.dumps({"id": str(article_id), "view_count": count}))

@@ -49,7 +49,7 @@ class ViewCounter:
         return self._problem
 
     def write_batch(self) -> bool:
-        """Whether there was one. RedisError, DatabaseError."""
+        """Whether there was one. Raises RedisError if Valkey fails, and DatabaseError if the database fails."""
         batch = valkey.take(self._client)
         if batch is None:
             return False
@@ -60,7 +60,7 @@ class ViewCounter:
 
 
 def write(batch: valkey.Batch) -> dict[int, int]:
-    """Once, however often it is called; the new sums. DatabaseError."""
+    """Once, however often it is called; the new sums. Raises DatabaseError if the database fails."""
     if CountedBatch.objects.filter(id=batch.id).exists():
         return {}
     time = now()

@@ -20,7 +20,7 @@ from board_web.caching.guest_pages import View, cached_for_guests
 # What XML 1.0 cannot hold, not even as a reference (section 2.2).
 _NO_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 DATED_MAX = 256
-# Path and language -> the hash of the last answer, and since when it is that one.
+# Path and language -> the hash of the last response, and since when it is that one.
 _dates = LRUCache[tuple[str, str | None], tuple[bytes, int]](DATED_MAX)
 _lock = threading.Lock()
 
@@ -58,13 +58,13 @@ def document(media_type: str) -> Callable[[View], View]:
 
 
 def _since(path: str, content: bytes) -> int | None:
-    """When this process first gave this answer. The time of the newest post would miss that one was hidden or deleted."""
+    """When this process first gave this response. The time of the newest post would miss that one was hidden or deleted."""
     key, digest = (path, get_language()), hashlib.sha256(content).digest()
     with _lock:
         known, since = _dates.get(key, (b"", 0))
         if digest != known:
             before, since = since, int(time.time())
-            # The header has whole seconds. Within one, only the first answer gets a date; the others have their ETag.
+            # The header has whole seconds. Within one, only the first response gets a date; the others have their ETag.
             if since <= before:
                 return None
             _dates[key] = digest, since

@@ -41,7 +41,7 @@ class NotPossible(Exception):
 
 
 def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> Any:
-    """Refused, Unavailable."""
+    """Raises Refused if the supervisor rejects a request, and Unavailable if the supervisor is down."""
     try:
         token = control.token_file.read_text("ascii").strip()
     except OSError as error:
@@ -51,7 +51,7 @@ def _ask(control: Control, method: str, body: dict[str, Any] | None = None) -> A
 
 
 def status() -> tuple[Run | None, list[str]]:
-    """The latest run, and the names of the drills that this board can run. Unavailable."""
+    """The latest run, and the names of the drills that this board can run. Raises Unavailable if the supervisor is down."""
     if settings.CONTROL is None:
         return None, []
     found = _ask(settings.CONTROL, "GET")
@@ -59,12 +59,18 @@ def status() -> tuple[Run | None, list[str]]:
 
 
 def latest() -> Run | None:
-    """The run that began last, on a page or in a shell; None before the first, and where no drill can be started. Unavailable."""
+    """The run that began last, on a page or in a shell; None before the first, and where no drill can be started.
+
+    Raises Unavailable if the supervisor is down.
+    """
     return status()[0]
 
 
 def start(name: str, replicas: int, by: str) -> Run:
-    """Start a drill. Busy, NotPossible, Unavailable."""
+    """Start a drill.
+
+    Raises Busy if another drill runs, NotPossible if this board cannot run it, and Unavailable if the supervisor is down.
+    """
     if settings.CONTROL is None:
         raise NotPossible("this board has no control port")
     try:

@@ -1,1 +1,1 @@
-"""What changes while pages are open: news of articles and brokers, sent to every browser that shows them."""
+"""What changes while pages are open: updates of articles and brokers, sent to every browser that shows them."""

@@ -1,4 +1,5 @@
-"""How many unseen notifications each member has, as this process has heard it: no page asks anybody for the number in its header.
+"""How many unseen notifications each member has, as this process last received it: no page asks anybody for the number in its
+header.
 
 The notification service keeps the counts in Valkey and publishes each change; the feed follows both.
 """
@@ -37,7 +38,7 @@ class Badges:
         return self._counts.get(member_id, 0)
 
     async def load(self) -> None:
-        """All counts. RedisError."""
+        """All counts. Raises RedisError if Valkey fails."""
         async with Redis.from_url(settings.VALKEY_URL, socket_timeout=LOAD_SECONDS) as client:
             self.replace({member_id: count async for member_id, count in client.hscan_iter(COUNTS, count=1000)})
 
@@ -45,7 +46,7 @@ class Badges:
         self._counts = {int(member_id): int(count) for member_id, count in counts.items()}
 
     def apply(self, news: bytes) -> int:
-        """Whose count it is. ValueError."""
+        """Whose count it is. Raises ValueError if the message is malformed."""
         member_id, count = map(int, news.split())
         if count:
             self._counts[member_id] = count
@@ -58,7 +59,10 @@ badges = Badges()
 
 
 async def member_of(scope: Scope) -> int | None:
-    """Who is logged in with the cookie of this request, right now; None for a guest. NotKnown."""
+    """Who is logged in with the cookie of this request, right now; None for a guest.
+
+    Raises NotKnown if the session cannot be read.
+    """
     cookies = b"; ".join(value for name, value in scope["headers"] if name == b"cookie")
     key = parse_cookie(cookies.decode("latin-1")).get(settings.SESSION_COOKIE_NAME)
     if not key:

@@ -1,4 +1,4 @@
-"""The newest facts about the articles that changed last, so that a page can hear what it has missed."""
+"""The newest facts about the articles that changed last, so that a page can get what it has missed."""
 
 from collections.abc import Iterable
 from typing import Any

@@ -1,9 +1,9 @@
-"""One subscription to the news for all viewers of this process.
+"""One subscription to the updates for all viewers of this process.
 
 It owns who looks right now, and what they are told: at most one message every INTERVAL_SECONDS, the same for all, and none when
-nothing has changed. A member's also has their own count of notifications. News is published in Valkey, by read-view after each
-event that it has taken, by this service's worker, and by the notification service.
-What is missed while Valkey is away is not repeated, so all viewers are sent away then: they come back and fetch their page.
+nothing has changed. A member's also has their own count of notifications. Updates are published in Valkey, by read-view after
+each event that it has taken, by this service's worker, and by the notification service. What is missed while Valkey is away is
+not repeated, so all viewers are sent away then: they come back and fetch their page.
 """
 
 import asyncio
@@ -69,7 +69,10 @@ class Viewer:
 
 
 class Feed:
-    """See the module. Everything runs in one event loop. `hear_look` is called when there is a new look at the cluster."""
+    """Subscribes to the updates in Valkey and sends them to all viewers, in one event loop.
+
+    Calls `hear_look` for each new snapshot.
+    """
 
     def __init__(self, viewers_max: int, hear_look: Callable[[], None] = lambda: None) -> None:
         self._viewers_max = viewers_max
@@ -87,7 +90,7 @@ class Feed:
         self._timer: asyncio.TimerHandle | None = None
 
     async def run(self) -> None:
-        """Follow the news until cancelled."""
+        """Follow the updates until cancelled."""
         while True:
             try:
                 async with Redis.from_url(settings.VALKEY_URL, socket_keepalive=True) as client, client.pubsub() as subscription:
@@ -102,7 +105,7 @@ class Feed:
                             await badges.load()
                             self._begin()
             except (RedisError, OSError, ValueError, LookupError, TypeError) as error:
-                # No Valkey, or news that another release has written.
+                # No Valkey, or an update that another release has written.
                 log.warning("open pages are not updated: %r", error)
             finally:
                 updates.disconnect()
@@ -181,7 +184,10 @@ class Feed:
 
     @contextmanager
     def viewer(self, age_seconds: float, member_id: int | None = None) -> Iterator[Viewer]:
-        """Somebody with a page of this age; the first message is what it lacks. TooMany."""
+        """Somebody with a page of this age; the first message is what it lacks.
+
+        Raises TooMany if there is no room for another viewer or page.
+        """
         if len(self._viewers) >= self._viewers_max:
             raise TooMany
         viewer = Viewer(member_id)

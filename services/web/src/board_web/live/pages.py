@@ -19,11 +19,11 @@ from board_web.live.parts import PARTS_ALONE, Parts, parts_of
 from board_web.request_threads import Environ, Response
 
 log = logging.getLogger(__name__)
-# Different ones: each is rendered after each look. Nobody opens all of them.
+# Different ones: each is rendered after each snapshot. Nobody opens all of them.
 PAGES_MAX, PAGES_OF_A_CLIENT_MAX = 100, 25
 # After renderings have failed for this long, viewers leave. Until they return, their page says that it is old.
 TROUBLE_SECONDS = 3.0
-# Without news pages are rendered as well: so the sampler hears that somebody still looks, and they say when it is gone.
+# Pages are also rendered without a new snapshot: so the sampler learns that somebody still looks, and they say when it is gone.
 RENEWAL_SECONDS = 5.0
 Render = Callable[[Environ], Awaitable[Response]]
 
@@ -62,7 +62,7 @@ class Pages:
         self._wake_up = asyncio.Event()
 
     async def run(self) -> None:
-        """Follow the looks until cancelled."""
+        """Render the pages after each snapshot, until cancelled."""
         while True:
             with suppress(TimeoutError):
                 async with asyncio.timeout(RENEWAL_SECONDS):
@@ -74,7 +74,7 @@ class Pages:
                     page.renewing = asyncio.create_task(self._renew(page))
 
     def wake_up(self) -> None:
-        """There is a new look."""
+        """There is a new snapshot."""
         self._wake_up.set()
 
     def end(self) -> None:
@@ -83,11 +83,11 @@ class Pages:
             _end(page)
 
     async def _renew(self, page: _Page) -> None:
-        """Once more when there was news meanwhile: a slow page misses looks, and holds no other one up."""
+        """Once more when a snapshot came meanwhile: a slow page misses snapshots, and holds no other one up."""
         while page.is_old and page.viewers:
             page.is_old = False
             viewer, environ = next(iter(page.viewers.items()))
-            # The next one has the next turn.
+            # Viewers rotate, so that the rights of each are checked now and then.
             page.viewers[viewer] = page.viewers.pop(viewer)
             try:
                 order, parts = await self._parts(environ)
@@ -121,7 +121,10 @@ class Pages:
 
     @asynccontextmanager
     async def viewer(self, environ: Environ) -> AsyncIterator[Viewer]:
-        """Somebody who has opened this page; the first message is the whole picture. TooMany, NoPage."""
+        """Somebody who has opened this page; the first message is the whole picture.
+
+        Raises TooMany if there is no room for another viewer or page, and NoPage if the address has no live page for this viewer.
+        """
         if self._viewers >= self._viewers_max:
             raise TooMany
         self._viewers += 1
@@ -143,7 +146,7 @@ class Pages:
             self._viewers -= 1
 
     def _new_page(self, key: object, client: str) -> _Page:
-        """TooMany."""
+        """Raises TooMany if there is no room for another viewer or page."""
         if len(self._pages) >= PAGES_MAX or sum(one.client == client for one in self._pages.values()) >= PAGES_OF_A_CLIENT_MAX:
             raise TooMany
         self._pages[key] = _Page(key, client)

@@ -15,7 +15,7 @@ RENEW_SECONDS, TTL_SECONDS = 5, 15
 
 
 class Presence:
-    """See the module. It runs in the event loop of its feed."""
+    """Renews a key in Valkey while the feed has viewers. It runs in the feed's event loop."""
 
     def __init__(self, feed: Feed) -> None:
         self._feed = feed

@@ -1,4 +1,4 @@
-"""Answers that stay open (server-sent events). They stand before Django, because they need no thread while they are open.
+"""Responses that stay open (server-sent events). They stand before Django, because they need no thread while they are open.
 
 - `GET /live?age=MS` tells a page of this age what has changed on the board, the same for everybody; and a member how many
   notifications they have not seen.
@@ -28,7 +28,7 @@ NOT_PASSED_ON = (b"accept-encoding", b"if-none-match", b"if-modified-since")
 
 
 class Streams:
-    """Answers at these paths; all else goes to the application behind."""
+    """Serves the two streams; all else goes to the application behind."""
 
     def __init__(self, application: Application, feed: Feed, pages: Pages) -> None:
         self._application = application

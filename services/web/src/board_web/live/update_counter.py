@@ -1,4 +1,4 @@
-"""How much of read-view's news this process has heard: while that stays the same, its lists do as well."""
+"""Counts the updates that this process has received from read-view. Cached lists are valid while the count stays the same."""
 
 
 class UpdateCounter:
@@ -6,7 +6,7 @@ class UpdateCounter:
 
     def __init__(self) -> None:
         self._total = 0
-        # Another number after each piece of news; None while they would not be heard.
+        # The count; None while there is no subscription, and updates would be missed.
         self.mark: int | None = None
 
     def increment(self) -> None:

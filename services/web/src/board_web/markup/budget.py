@@ -20,13 +20,13 @@ class Budget:
         self.html_max = HTML_FREE + HTML_PER_CHARACTER * len(text)
 
     def check_html(self, length: int) -> None:
-        """TooExpensive."""
+        """Raises TooExpensive if the text exceeds its budget."""
         if length > self.html_max:
             raise TooExpensive
 
 
 def spend(env: Mapping[str, Any], steps: int = 1) -> None:
-    """Of the budget in the parser's environment. TooExpensive."""
+    """Of the budget in the parser's environment. Raises TooExpensive if the text exceeds its budget."""
     budget: Budget = env["budget"]
     budget.steps -= steps
     if budget.steps < 0:

@@ -50,7 +50,7 @@ def render(text: str, *, top_heading: int = 2) -> SafeString:
 
 
 def _formatted(text: str, top_heading: int) -> str:
-    """TooExpensive."""
+    """Raises TooExpensive if the text exceeds its budget."""
     budget = Budget(text)
     html = _parser.render(masks.mask(text), {"budget": budget, "top_heading": top_heading})
     clean = nh3.clean(html, tags=TAGS, attributes=ATTRIBUTES, url_schemes=SCHEMES, link_rel="nofollow noopener ugc")

@@ -1,6 +1,6 @@
 """The address of a picture: `/pictures/ID-WIDTHxHEIGHT.jpg`, and `….page.jpg` for its smaller version.
 
-It has the size, so rendering a text asks no database, and its result can be kept for ever.
+It has the size, so rendering a text asks no database, and its result can be cached for ever.
 """
 
 import re

@@ -16,7 +16,7 @@ class TooManyBlocks(Exception):
 
 @transaction.atomic
 def block(user: User, person: User) -> None:
-    """Doing it twice changes nothing. TooManyBlocks."""
+    """Doing it twice changes nothing. Raises TooManyBlocks if the member has blocked too many people."""
     # The lock lets requests of one member count one after the other.
     User.objects.select_for_update(no_key=True).filter(id=user.id).first()
     if Block.objects.filter(user=user).exclude(blocked=person).count() >= BLOCKS_MAX:

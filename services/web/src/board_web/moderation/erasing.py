@@ -18,7 +18,10 @@ INTERVAL_SECONDS = 3600.0
 
 
 def erase_expired() -> None:
-    """DatabaseError, OSError. Files that a failure leaves behind are removed by the sweep of pictures."""
+    """Raises DatabaseError if the database fails, and OSError if a file operation fails.
+
+    Files that a failure leaves behind are removed by the sweep of pictures.
+    """
     for text_id in list(reports.expired_texts().filter(is_erased=False).values_list("id", flat=True)):
         pictures = ReportedPicture.objects.filter(text_id=text_id)
         released = list(pictures)
@@ -35,7 +38,10 @@ def needs_purge() -> bool:
 
 
 def purge_expired(began: datetime) -> None:
-    """In a purge, before the database's files are scrubbed. DatabaseError, OSError."""
+    """In a purge, before the database's files are scrubbed.
+
+    Raises DatabaseError if the database fails, and OSError if a file operation fails.
+    """
     erase_expired()
     with unit_of_work():
         ReportedText.objects.filter(is_erased=True).delete()

@@ -26,14 +26,14 @@ log = logging.getLogger(__name__)
 WATCH = timedelta(seconds=30)
 # No further batch is begun after so long: staff wait for their page, and the suspension may have been lifted.
 ROUND_SECONDS = 1.0
-# The worker leaves the first turn to the request.
+# The worker leaves the first round to the request.
 HEAD_START = timedelta(seconds=3)
 INTERVAL_SECONDS = 2.0
 _ANY_UNFINISHED = f"SELECT 1 FROM {Removal._meta.db_table} WHERE clean_at IS NULL OR clean_at < watch_until LIMIT 1"  # noqa: S608 - a model's table
 
 
 def start(person: User, *, by: User, reason: str) -> bool:
-    """For a suspended person: note it, so that it outlasts this process, and take the first turn. Whether posts were removed."""
+    """For a suspended person: note it, so that it outlasts this process, and run the first round. Whether posts were removed."""
     now = timezone.now()
     removal = Removal(user=person, staff=by, reason=reason, started_at=now, watch_until=now + WATCH)
     removal.save()
@@ -64,7 +64,10 @@ def run_round(removal: Removal) -> bool:
 
 
 def resume_all() -> bool:
-    """A turn for each removal that is not finished; whether one has more to remove at once. DatabaseError."""
+    """A round for each removal that is not finished; whether one has more to remove at once.
+
+    Raises DatabaseError if the database fails.
+    """
     unfinished = Removal.objects.filter(Q(clean_at=None) | Q(clean_at__lt=F("watch_until")))
     has_more = False
     for removal in unfinished.filter(started_at__lte=timezone.now() - HEAD_START).select_related("user", "staff"):

@@ -52,7 +52,10 @@ def _with_wording(among: QuerySet[Report], subject: dict[str, Any]) -> QuerySet[
 def report(
     user: User, kind: Kind, subject_id: int, *, writer_id: int, reason: str, note: str, subject: dict[str, Any] | None = None
 ) -> None:
-    """Keeps a copy of `subject`, the text as the member saw it. Repeating a report that is open changes nothing. TooMany."""
+    """Keeps a copy of `subject`, the text as the member saw it. Repeating a report that is open changes nothing.
+
+    Raises TooMany if a rate limit is reached.
+    """
     # The lock lets requests of one member count one after the other.
     User.objects.select_for_update(no_key=True).filter(id=user.id).first()
     if has_reported(user, kind, subject_id, subject):

@@ -24,7 +24,10 @@ def address_of(kind: str, subject_id: int | str) -> str:
 
 
 def read(kind: Kind, subject_id: int, user: User) -> Json:
-    """With the name of its writer. Refused when it is gone, or hidden from this user; Unavailable."""
+    """With the name of its writer.
+
+    Raises Refused if it is gone, or hidden from this user, and Unavailable if its service is down.
+    """
     subject = board.article_source(subject_id, user) if kind == Kind.ARTICLE else board.comment(subject_id, user)
     if subject.get("deleted"):
         raise Refused(HTTPStatus.NOT_FOUND, {})
@@ -33,7 +36,10 @@ def read(kind: Kind, subject_id: int, user: User) -> Json:
 
 
 def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, board_id: str | None = None) -> Json:
-    """One of ACTIONS; the subject as it is afterwards. `board_id` is where to move it. Refused, Unavailable."""
+    """One of ACTIONS; the subject as it is afterwards. `board_id` is where to move it.
+
+    Raises Refused if a service rejects a request, and Unavailable if a service is down.
+    """
     url = f"{settings.ARTICLE_URL}/v1/articles" if kind == Kind.ARTICLE else f"{settings.COMMENT_URL}/v1/comments"
     why = {"reason": reason} if reason else {}
     if action in SETS:

@@ -40,7 +40,7 @@ def changing(user: User) -> Iterator[None]:
 
 
 def send(user: User) -> None:
-    """Refused, Unavailable."""
+    """Raises Refused if a service rejects a request, and Unavailable if a service is down."""
     if not _sending.acquire(timeout=RETRY_SECONDS):
         raise Unavailable("the notification service is slow to take blocks")
     try:

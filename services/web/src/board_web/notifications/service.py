@@ -1,4 +1,7 @@
-"""What pages ask of the notification service, for one member. Each function is one request. Refused, Unavailable."""
+"""What pages ask of the notification service, for one member. Each function is one request.
+
+Raises Refused if a service rejects a request, and Unavailable if a service is down.
+"""
 
 from django.conf import settings
 
@@ -37,7 +40,7 @@ def mute(user: User, article_id: int) -> Json:
 
 
 def mute_set(user: User, article_id: int, *, muted: bool) -> None:
-    """Refused with 409 when too many are muted."""
+    """Raises Refused with 409 if too many are muted."""
     _ask(user, "PUT" if muted else "DELETE", f"mutes/{article_id}")
 
 

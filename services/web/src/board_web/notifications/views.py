@@ -47,7 +47,7 @@ def _of_the_service(view: Callable[..., HttpResponse]) -> Callable[..., HttpResp
 
 
 def _is_ahead(request: HttpRequest) -> bool:
-    """Whether nobody looks at the answer yet."""
+    """Whether nobody looks at the response yet."""
     return request.method == "HEAD" or "prefetch" in request.headers.get("Sec-Purpose", "")
 
 

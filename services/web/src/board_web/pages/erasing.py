@@ -28,7 +28,7 @@ def forget_writes(began: datetime) -> None:
 
 
 def _without_writes_before(session: dict[str, Any], time: float) -> dict[str, Any]:
-    """Writes have titles, and the last comment is remembered by a hash, from which a short text could be guessed."""
+    """Writes have titles, and the last comment is stored as a hash, from which a short text could be guessed."""
     kept = dict(session)
     if own_writes.KEY in kept:
         kept[own_writes.KEY] = {article_id: write for article_id, write in kept[own_writes.KEY].items() if write["at"] >= time}

@@ -1,4 +1,4 @@
-"""What every answer of the pages has in common, and what happens when another service refuses or is down."""
+"""What every response of the pages has in common, and what happens when another service refuses or is down."""
 
 from collections.abc import Callable
 
@@ -36,7 +36,7 @@ class PagesMiddleware:
         has_body = request.method == "POST" and request.META.get("CONTENT_LENGTH", "") not in ("", "0")
         response = errors.no_form(request) if has_body and request.content_type not in FORMS else self._get_response(request)
         response["Content-Security-Policy"] = POLICY
-        # A page kept by the browser is asked for again; when nothing has changed the answer is short.
+        # A page cached by the browser is asked for again; when nothing has changed the response is short.
         response.headers.setdefault("Cache-Control", "private, no-cache")
         return response
 

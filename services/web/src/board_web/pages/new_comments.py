@@ -26,7 +26,7 @@ def count(article: Json, seen: Seen) -> int:
 
 
 def leave_out(blocked: frozenset[str], articles: list[Json], reader: User | None) -> None:
-    """Count `new_comments` without blocked people. That takes a request; without its whole answer the totals stay."""
+    """Count `new_comments` without blocked people. That takes a request; without its whole response the totals stay."""
     marked = [one for one in articles if one.get("new_comments")]
     if reader is None or not blocked or not marked:
         return

@@ -26,7 +26,7 @@ class Place:
 
     @classmethod
     def of(cls, query: QueryDict) -> Self:
-        """Http404 for a number that no page has."""
+        """Raises Http404 if no page has this number."""
         cursor, number = query.get("before") or None, _number(query.get("page", "1"), range(1, NUMBERED_PAGES + 1))
         if cursor is None:
             return cls(number, None, number - 1)

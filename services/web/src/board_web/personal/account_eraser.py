@@ -50,7 +50,7 @@ class AccountEraser(Periodic):
             self.erase_due(stop)
 
     def erase_due(self, stop: threading.Event) -> None:
-        """One round for each. DatabaseError."""
+        """One round for each. Raises DatabaseError if the database fails."""
         for departure in Departure.objects.filter(due_at__lte=now()).order_by("due_at"):
             age = now() - departure.left_at
             try:
@@ -73,7 +73,10 @@ class AccountEraser(Periodic):
 
 
 def _round(departure: Departure) -> Iterator[None]:
-    """Yields after each step. Refused, Unavailable, OSError."""
+    """Yields after each step.
+
+    Raises Refused if a service rejects a request, Unavailable if a service is down, and OSError if a file operation fails.
+    """
     remove_files_of(departure.user_id)
     export_files.remove_strays()
     user = User(id=departure.user_id, name="-", token_generation=revoking.generation_of(departure.user_id))
@@ -109,7 +112,7 @@ def _remove_article(user: User, article_id: str, *, keeps_shell: bool) -> None:
 
 
 def _delete_sessions(user: User) -> None:
-    """They ended with the account, but their rows remember the titles of the last posts."""
+    """They ended with the account, but their rows hold the titles of the last posts."""
     theirs = [one.pk for one in Session.objects.iterator() if one.get_decoded().get(SESSION_KEY) == str(user.id)]
     for key in theirs:
         Session.objects.filter(pk=key).delete()

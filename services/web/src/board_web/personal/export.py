@@ -45,7 +45,7 @@ class TooLarge(Exception):
 
 
 def download(user: User) -> FileResponse:
-    """Written while the request waits. Unavailable, limits.TooMany."""
+    """Written while the request waits. Raises Unavailable if a service is down, and limits.TooMany if a rate limit is reached."""
     limits.count_download(user)
     with ExitStack() as until_complete:
         file = until_complete.enter_context(tempfile.TemporaryFile())
@@ -55,7 +55,10 @@ def download(user: User) -> FileResponse:
 
 
 def write(user: User, file: IO[bytes], bytes_max: float = math.inf) -> None:
-    """All that comes before the pictures; the file is then at its beginning. Unavailable, TooLarge."""
+    """All that comes before the pictures; the file is then at its beginning.
+
+    Raises Unavailable if a service is down, and TooLarge if the file would be too large.
+    """
     try:
         for piece in _pieces(user):
             file.write(piece)

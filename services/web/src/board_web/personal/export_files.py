@@ -36,7 +36,7 @@ ID_LENGTH = 32
 
 
 def request(user: User) -> None:
-    """A new file in place of the last one, unless one is being written. limits.TooMany."""
+    """A new file in place of the last one, unless one is being written. Raises limits.TooMany if a rate limit is reached."""
     # The latest visits are in this process's memory, which the task cannot see.
     visits.write()
     with unit_of_work():
@@ -67,7 +67,7 @@ def _unexpired() -> QuerySet[Export]:
 
 
 def prepare(wanted: Export) -> None:
-    """errands.TryAgain."""
+    """Raises task_rows.TryAgain if the attempt failed and may succeed later."""
     name, failed = f"{DIRECTORY}/{wanted.task_id.hex}.json", f"the data of user {wanted.user_id} was not exported"
     try:
         with tempfile.TemporaryFile() as file:
@@ -90,7 +90,7 @@ EXPORTS = task_rows.Kind("board_web.tasks.export_data", Export, prepare, RETRY_T
 
 
 def remove_expired() -> None:
-    """OSError."""
+    """Raises OSError if a file operation fails."""
     if (expired := Export.objects.filter(created_at__lte=now() - RETENTION)).exists():
         with unit_of_work():
             expired.delete()
@@ -98,7 +98,10 @@ def remove_expired() -> None:
 
 
 def remove_strays() -> None:
-    """The files of deleted accounts, of replaced exports and of attempts that were killed. OSError."""
+    """The files of deleted accounts, of replaced exports and of attempts that were killed.
+
+    Raises OSError if a file operation fails.
+    """
     # Before the rows: a file's row is older than the file.
     if not (paths := list(Path(settings.MEDIA_ROOT, DIRECTORY).glob("*"))):
         return
@@ -110,7 +113,10 @@ def remove_strays() -> None:
 
 
 def erase(began: datetime) -> None:
-    """In a purge: earlier files may have what was deleted since. One that is being written begins again. OSError."""
+    """In a purge: earlier files may have what was deleted since. One that is being written begins again.
+
+    Raises OSError if a file operation fails.
+    """
     EXPORTS.renew(created_at__lt=began)
     with unit_of_work():
         Export.objects.filter(created_at__lt=began, due_at__isnull=True).delete()

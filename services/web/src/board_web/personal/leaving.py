@@ -1,4 +1,4 @@
-"""Deleting an account: one transaction that needs no other service. `clearing` then removes what the person wrote.
+"""Deleting an account: one transaction that needs no other service. `account_eraser` then removes what the person wrote.
 
 Only the id stays, in a `Departure`. The name is free again, because keeping it from others would mean keeping it.
 """
@@ -14,7 +14,8 @@ from board_web.moderation import reports
 def account_delete(user: User, *, by: User | None, reason: str = "") -> None:
     """`by`: the person, a member of staff, or None for the operator. What others do is in the log of decisions.
 
-    standing.LastStaff, BadInput for `reason`, PermissionDenied, NotFound.
+    Raises standing.LastStaff if no staff would be left, BadInput if an argument is not valid, PermissionDenied if `by` may not do
+    this, and NotFound if the account does not exist.
     """
     user_id, is_own = user.id, by == user
     decision = standing.draft("delete_account", user, by, reason)

@@ -1,7 +1,8 @@
 """Sending reset links by e-mail.
 
-Every request writes one row and enqueues one task, so neither the answer nor its time tells whether a name or an address exists.
-The task makes link and mail, and tries for a day. A mail arrives twice if its worker dies just after the server has taken it.
+Every request writes one row and enqueues one task, so neither the response nor its time tells whether a name or an address
+exists. The task makes link and mail, and tries for a day. A mail arrives twice if its worker dies just after the server has taken
+it.
 """
 
 import logging
@@ -40,7 +41,7 @@ WAITING_MAX = 1000
 # A family may share an address. Each account gets a mail of its own.
 ACCOUNTS_MAX = 5
 RETRY_TIMEOUT = timedelta(days=1)
-# Answers from here on say that trying again will not help (RFC 5321, 4.2.1).
+# Reply codes from here on say that trying again will not help (RFC 5321, 4.2.1).
 PERMANENT = 500
 JOIN_PAUSE_SECONDS = 0.1
 
@@ -96,7 +97,7 @@ def _recipients(name_or_email: str) -> list[int]:
 
 
 def deliver(request: ResetMail) -> None:
-    """To the addresses that the accounts have by now. errands.TryAgain."""
+    """To the addresses that the accounts have by now. Raises task_rows.TryAgain if the attempt failed and may succeed later."""
     row, failure = ResetMail.objects.filter(task_id=request.task_id), None
     users = list(User.objects.filter(id__in=request.user_ids).exclude(email="").order_by("id"))
     if not request.is_counted:
@@ -164,7 +165,10 @@ class _Message(EmailMessage):
 
 
 def _send(user: User) -> None:
-    """Returns also when the server will never take this mail. errands.TryAgain."""
+    """Returns also when the server will never take this mail.
+
+    Raises task_rows.TryAgain if the attempt failed and may succeed later.
+    """
     failed = f"the reset link for user {user.id} was not sent through {URL_VARIABLE}"
     if settings.SMTP is None:
         raise task_rows.TryAgain(f"{failed}: the worker lacks that variable")

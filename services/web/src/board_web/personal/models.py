@@ -6,7 +6,7 @@ from board_web.accounts.models import User
 
 
 class TaskRow(models.Model):
-    """See `errands`."""
+    """The row that is written with a task, so that a lost task can be enqueued again (`task_rows.Kind`)."""
 
     task_id = models.UUIDField(unique=True)
     created_at = models.DateTimeField()

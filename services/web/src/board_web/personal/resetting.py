@@ -33,7 +33,10 @@ def link_for(user: User) -> str:
 
 
 def link_hand_out(user: User, *, by: User | None) -> str:
-    """A link from staff, or from the operator (None), and its entry in the log of decisions. PermissionDenied."""
+    """A link from staff, or from the operator (None), and its entry in the log of decisions.
+
+    Raises PermissionDenied if `by` may not do this.
+    """
     decision = standing.draft("reset_link", user, by, "")
     with standing.deciding(user, by):
         if by is not None and user.is_staff:
@@ -43,7 +46,7 @@ def link_hand_out(user: User, *, by: User | None) -> str:
 
 
 def owner_of(key: str) -> User:
-    """LinkEnded."""
+    """Raises LinkEnded if the link is no longer valid."""
     text, _, token = key.partition("-")
     user_id = parse_id(text)
     user = None if user_id is None else User.objects.filter(id=user_id).first()
@@ -53,7 +56,10 @@ def owner_of(key: str) -> User:
 
 
 def password_reset(key: str, *, new_password: str) -> User:
-    """Ends the person's sessions, tokens and limits on log-ins, but no suspension. LinkEnded, ValidationError."""
+    """Ends the person's sessions, tokens and limits on log-ins, but no suspension.
+
+    Raises LinkEnded if the link is no longer valid, and ValidationError if the password breaks a rule.
+    """
     user = owner_of(key)
     services.check_password_rules(new_password, user)
     unchanged = User.objects.filter(id=user.id, password=user.password)

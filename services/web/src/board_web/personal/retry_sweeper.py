@@ -1,4 +1,4 @@
-"""Looks after the rows of `errands`: renews lost tasks, and removes what has ended. A component of the worker."""
+"""Sweeps the task rows: enqueues lost tasks again, and removes what has ended. A component of the worker."""
 
 import logging
 import threading
@@ -21,7 +21,7 @@ KINDS = (RESET_MAILS, EXPORTS)
 
 
 class RetrySweeper(Periodic):
-    """It waits before its first turn, so that a worker that was stopped for long first does the tasks that it finds."""
+    """It waits before its first sweep, so that a worker that was stopped for long first does the tasks that it finds."""
 
     name = "errands"
 
@@ -33,7 +33,7 @@ class RetrySweeper(Periodic):
         self.sweep()
 
     def sweep(self) -> None:
-        """DatabaseError, OSError."""
+        """Raises DatabaseError if the database fails, and OSError if a file operation fails."""
         self._late_mails = ResetMail.objects.filter(due_at__isnull=False, created_at__lt=now() - OVERDUE).count()
         if (given_up := ResetMail.objects.filter(due_at__isnull=True)).exists():
             with unit_of_work():

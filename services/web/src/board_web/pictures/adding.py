@@ -34,7 +34,10 @@ _storing = threading.Lock()
 
 
 def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None) -> Picture:
-    """The same file with the same `key` is the same picture, as when a form is sent twice. NotTaken."""
+    """The same file with the same `key` is the same picture, as when a form is sent twice.
+
+    Raises NotTaken if the upload is refused.
+    """
     if (upload.size or 0) > picture_sizes.BYTES_MAX:
         raise NotTaken("too_large")
     assert upload.file is not None, "an upload is open until its request ends"
@@ -71,7 +74,10 @@ def quota_bytes() -> int:
 
 
 def _make_room(owner: User, needed: int) -> None:
-    """Who has just deleted a post has its room at once. NotTaken, OSError."""
+    """Who has just deleted a post has its room at once.
+
+    Raises NotTaken if the upload is refused, and OSError if a file operation fails.
+    """
     if used_bytes(owner) + needed > quota_bytes():
         with suppress(Refused, Unavailable):
             removing.remove_unused(owner, at_once=True)
@@ -107,7 +113,10 @@ def _store(owner: User, picture_id: str, made: converting.Converted) -> Picture:
 
 @transaction.atomic
 def _insert(picture: Picture) -> None:
-    """The uploads of one member take turns here, and so does the deletion of the account. NotTaken."""
+    """The uploads of one member are serialized here, and so does the deletion of the account.
+
+    Raises NotTaken if the upload is refused.
+    """
     if not User.objects.select_for_update().filter(id=picture.owner_id).exists():
         raise NotTaken("logged_out")
     _require_room(picture.owner, picture.stored_bytes)

@@ -48,7 +48,7 @@ class Converted:
 
 
 def kind_of(file: IO[bytes]) -> str:
-    """Pillow's name of its format. NotTaken."""
+    """Pillow's name of its format. Raises NotTaken if the upload is refused."""
     file.seek(0)
     head = file.read(12)
     for kind, signature in SIGNATURES.items():
@@ -59,7 +59,7 @@ def kind_of(file: IO[bytes]) -> str:
 
 @contextmanager
 def converted(file: IO[bytes], kind: str, user_id: int) -> Iterator[Converted]:
-    """Its files are gone after the block. NotTaken, OSError."""
+    """Its files are gone after the block. Raises NotTaken if the upload is refused, and OSError if a file operation fails."""
     with tempfile.TemporaryFile() as whole, tempfile.TemporaryFile() as page:
         with _queue.take(user_id):
             if not _decoder_lock.acquire(timeout=WAIT_SECONDS):

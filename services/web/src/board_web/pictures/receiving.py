@@ -1,7 +1,7 @@
 """Requests with pictures, before Django: the only ones that may be larger than 1 MiB. They go to a file, never into memory.
 
 One that is refused here is answered at once, and by Django all the same, which gets its beginning: a form's text stands before
-its files, so the answer has the reason in the reader's language, and the text.
+its files, so the response has the reason in the reader's language, and the text.
 """
 
 import asyncio
@@ -35,12 +35,12 @@ BEGINNING_BYTES = 1 << 20
 REQUEST_BYTES_MAX = picture_sizes.BYTES_MAX + BEGINNING_BYTES
 # A body gets a second more for each so many bytes that have come: a weak mobile connection.
 BYTES_PER_SECOND_MIN = 16_000
-# So much of a refused body is read and dropped. A browser shows no answer before it has sent everything.
+# So much of a refused body is read and dropped. A browser shows no response before it has sent everything.
 DROPPED_BYTES_MAX = 10 * picture_sizes.BYTES_MAX
 
 
 def require_whole(request: HttpRequest | Request) -> None:
-    """NotTaken when the request was cut off here."""
+    """Raises NotTaken if the request was cut off here."""
     if code := request.META.get(CUT):
         raise NotTaken(code, RETRY_SECONDS if code == "busy" else None)
 
@@ -73,7 +73,10 @@ class Uploads:
             await send({"type": "http.response.body"})
 
     async def _receive(self, pieces: AsyncIterator[bytes], declared: int, environ: Environ, stack: ExitStack) -> IO[bytes]:
-        """The body, or its beginning with CUT in `environ`. TimeoutError, ConnectionError."""
+        """The body, or its beginning with CUT in `environ`.
+
+        Raises TimeoutError if the client sends too slowly, and ConnectionError if the client disconnects.
+        """
         beginning = io.BytesIO()
         # A program has no text to be kept, and need not send anything to be told.
         if declared > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
@@ -114,7 +117,10 @@ def _declared_bytes(scope: Scope) -> int:
 
 
 def _sender(environ: Environ) -> int:
-    """The id of a member, by token or session: guests get no room on the disk. The view checks the rest. NotTaken."""
+    """The id of a member, by token or session: guests get no room on the disk. The view checks the rest.
+
+    Raises NotTaken if the upload is refused.
+    """
     request = WSGIRequest(dict(environ))
     with suppress(AuthenticationFailed):
         if (found := TokenAuthentication().authenticate(Request(request))) is not None:
@@ -127,7 +133,7 @@ def _sender(environ: Environ) -> int:
 
 
 async def _pieces(receive: Receive) -> AsyncIterator[bytes]:
-    """TimeoutError, ConnectionError."""
+    """Raises TimeoutError if the client sends too slowly, and ConnectionError if the client disconnects."""
     loop = asyncio.get_running_loop()
     deadline, has_more = loop.time() + BODY_SECONDS, True
     while has_more:
@@ -150,7 +156,7 @@ async def _copy(pieces: AsyncIterator[bytes], file: IO[bytes], most: int) -> boo
 
 
 def _unfinished(send: Send) -> Send:
-    """The client gets the whole answer, and the connection stays until the rest of its request has been dropped."""
+    """The client gets the whole response, and the connection stays until the rest of its request has been dropped."""
 
     async def send_part(message: Message) -> None:
         if message["type"] == "http.response.start":

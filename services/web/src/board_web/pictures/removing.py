@@ -33,7 +33,7 @@ FIRST_SECONDS, INTERVAL_SECONDS = 60.0, 3600.0
 
 
 def remove(picture: Picture) -> None:
-    """OSError."""
+    """Raises OSError if a file operation fails."""
     with transaction.atomic():
         Picture.objects.filter(id=picture.id).delete()
     if ReportedPicture.objects.filter(picture_id=picture.id).exists():
@@ -43,7 +43,10 @@ def remove(picture: Picture) -> None:
 
 
 def remove_unused(owner: User, *, at_once: bool = False) -> None:
-    """`at_once`: those that had been posted get no further time. Refused, Unavailable, OSError."""
+    """`at_once`: those that had been posted get no further time.
+
+    Raises Refused if a service rejects a request, Unavailable if a service is down, and OSError if a file operation fails.
+    """
     # Before the texts: what is posted meanwhile is not yet among those that had been posted.
     pictures = list(Picture.objects.filter(owner=owner))
     used = uses.ids_used_by(owner)
@@ -60,7 +63,10 @@ def _is_due(picture: Picture, *, at_once: bool) -> bool:
 
 
 def _require_whole_databases() -> None:
-    """To a service that has lost its database all pictures are unused, until the operator restores it. Unavailable."""
+    """To a service that has lost its database all pictures are unused, until the operator restores it.
+
+    Raises Unavailable if a service is down.
+    """
     for kind in uses.KINDS:
         state = board.outbox(uses.service_url(kind)).get("log")
         if state in (Fault.LOST_DATABASE, Fault.OLDER_DATABASE, NOT_EXAMINED):
@@ -68,7 +74,10 @@ def _require_whole_databases() -> None:
 
 
 def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime | None = None) -> None:
-    """All but those of the `kept` and the reported pictures; with `before`, only older ones. OSError."""
+    """All but those of the `kept` and the reported pictures; with `before`, only older ones.
+
+    Raises OSError if a file operation fails.
+    """
     directory = f"{DIRECTORY}/{owner_id}"
     kept = {*kept, *ReportedPicture.objects.filter(owner_id=owner_id).values_list("picture_id", flat=True)}
     for name in _listed(directory)[1]:
@@ -79,7 +88,10 @@ def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime
 
 
 def remove_released(owner_id: int, picture_ids: set[str]) -> None:
-    """A report no longer keeps these pictures: remove the files of those that were deleted meanwhile. OSError."""
+    """A report no longer keeps these pictures: remove the files of those that were deleted meanwhile.
+
+    Raises OSError if a file operation fails.
+    """
     directory = f"{DIRECTORY}/{owner_id}"
     kept = {
         *Picture.objects.filter(id__in=picture_ids).values_list("id", flat=True),
@@ -107,7 +119,7 @@ def _listed(directory: str) -> tuple[list[str], list[str]]:
 
 
 def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None:
-    """Refused, Unavailable, OSError."""
+    """Raises Refused if a service rejects a request, Unavailable if a service is down, and OSError if a file operation fails."""
     unsure = Q() if at_once else Q(seen_at=None) | Q(seen_at__lt=now() - uses.SEEN_PRECISION)
     for owner in User.objects.filter(id__in=Picture.objects.filter(unsure).values("owner_id")):
         if stop is not None and stop.is_set():
@@ -117,7 +129,10 @@ def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None
 
 
 def erase_unused(began: datetime) -> None:
-    """In a purge: the pictures of what was deleted or edited. NotErased, OSError."""
+    """In a purge: the pictures of what was deleted or edited.
+
+    Raises NotErased if the work cannot be finished, and OSError if a file operation fails.
+    """
     try:
         sweep(at_once=True)
     except (Refused, Unavailable) as error:

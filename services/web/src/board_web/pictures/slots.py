@@ -20,7 +20,7 @@ class Slots:
 
     @contextmanager
     def take(self, user_id: int) -> Iterator[None]:
-        """NotTaken."""
+        """Raises NotTaken if the upload is refused."""
         with self._lock:
             if self._taken.total() >= self._total or self._taken[user_id] >= self._each:
                 raise NotTaken("busy", RETRY_SECONDS)

@@ -30,7 +30,10 @@ _lock = threading.Lock()
 
 
 def may_see(picture: Picture, reader: User | None) -> bool:
-    """Whoever may read a text of the owner that has it; and the owner, until it has been posted. Unavailable."""
+    """Whoever may read a text of the owner that has it; and the owner, until it has been posted.
+
+    Raises Unavailable if a service is down.
+    """
     with _lock:
         known = _shown_in.get(picture.id)
     failure = None
@@ -50,7 +53,10 @@ def may_see(picture: Picture, reader: User | None) -> bool:
 
 
 def _search(kind: str, picture: Picture, reader: User | None) -> bool:
-    """Among the owner's newest texts that have it. Refused, Unavailable."""
+    """Among the owner's newest texts that have it.
+
+    Raises Refused if a service rejects a request, and Unavailable if a service is down.
+    """
     found = next(_pages(kind, picture.owner, picture.id))
     if found and picture.seen_at is None:
         note_seen(picture.owner, {picture.id})
@@ -63,7 +69,7 @@ def _search(kind: str, picture: Picture, reader: User | None) -> bool:
 
 
 def _shows(kind: str, text_id: int, picture: Picture, reader: User | None) -> bool:
-    """The text is asked for as the reader, so its service decides. Unavailable."""
+    """The text is asked for as the reader, so its service decides. Raises Unavailable if a service is down."""
     try:
         text = board.article_source(text_id, reader) if kind == ARTICLES else board.comment(text_id, reader)
     except Refused:
@@ -76,7 +82,10 @@ def ids_in(text: str) -> set[str]:
 
 
 def ids_used_by(owner: User) -> set[str]:
-    """The pictures in all texts of this person, hidden ones too. Refused, Unavailable."""
+    """The pictures in all texts of this person, hidden ones too.
+
+    Raises Refused if a service rejects a request, and Unavailable if a service is down.
+    """
     texts = (text for kind in KINDS for page in _pages(kind, owner, picture_addresses.PREFIX) for text in page)
     return {picture_id for text in texts for picture_id in ids_in(text["content"])}
 

@@ -42,7 +42,10 @@ def show(request: HttpRequest, name: str) -> HttpResponseBase:
 
 
 def _owner_if_visible(address: picture_addresses.Address, reader: User | None) -> int | None:
-    """The id of the picture's owner, if this reader may see it. Staff see a reported one after its deletion too. Unavailable."""
+    """The id of the picture's owner, if this reader may see it. Staff see a reported one after its deletion too.
+
+    Raises Unavailable if a service is down.
+    """
     if reader is not None and reader.is_staff and (reported := ReportedPicture.objects.filter(picture_id=address.id).first()):
         return reported.owner_id
     picture = Picture.objects.select_related("owner").filter(id=address.id).first()

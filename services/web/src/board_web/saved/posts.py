@@ -16,7 +16,7 @@ class TooManySaved(Exception):
 
 @transaction.atomic
 def save(user: User, article_id: int) -> None:
-    """Doing it twice changes nothing. TooManySaved."""
+    """Doing it twice changes nothing. Raises TooManySaved if the member has saved too many posts."""
     # The lock lets requests of one member count one after the other.
     User.objects.select_for_update(no_key=True).filter(id=user.id).first()
     if SavedPost.objects.filter(user=user).exclude(article_id=article_id).count() >= SAVED_MAX:

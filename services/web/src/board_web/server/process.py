@@ -1,6 +1,6 @@
-"""The web process: uvicorn, the static files, the stream of news, and Django in threads.
+"""The web process: uvicorn, the static files, the stream of updates, and Django in threads.
 
-ASGI, because answers that stay open (`board_web.live`) must not hold a thread each. The views themselves are plain functions.
+ASGI, because responses that stay open (`board_web.live`) must not hold a thread each. The views themselves are plain functions.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ from board_web.site.current import current
 
 log = logging.getLogger(__name__)
 CONNECTIONS_MAX = 800
-# Of these, pages that are open and hear what changes; some follow the cluster as well.
+# Of these, pages that are open and receive updates; some follow the cluster as well.
 VIEWERS_MAX, PAGE_VIEWERS_MAX = 300, 250
 # These are rendered again and again, and leave the other threads to people who open one. Some wait for a broker that is silent.
 PAGE_THREADS = 8
@@ -46,7 +46,7 @@ HASHED_NAME = r"\.[0-9a-f]{12}\."
 
 
 class _Server(uvicorn.Server):
-    """Uvicorn, which follows the news while it runs, and ends the streams before it waits for open answers."""
+    """Uvicorn, which follows the updates while it runs, and ends the streams before it waits for open responses."""
 
     def __init__(self, config: uvicorn.Config, *followers: Feed | Pages | Presence) -> None:
         super().__init__(config)
@@ -79,7 +79,10 @@ class _Server(uvicorn.Server):
 
 
 def serve(host: str, port: int) -> None:
-    """Serve the pages until SIGTERM or SIGINT; requests that have begun are finished. CannotListen."""
+    """Serve the pages until SIGTERM or SIGINT; requests that have begun are finished.
+
+    Raises CannotListen if the port cannot be bound.
+    """
     with bound(host, port):
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
         listener = socket.create_server((host, port), family=family, backlog=BACKLOG)

@@ -46,7 +46,7 @@ def _page(request: HttpRequest, status: int, title: str, text: str, *, alone: bo
 def _render(request: HttpRequest, template: str, context: dict[str, Any], status: int, *, alone: bool) -> HttpResponse:
     """`alone`: without what a database or a service is needed for, such as the menu. They may be the trouble.
 
-    So is every answer to a form that may be of another site: the menu has a token as well.
+    So is every response to a form that may be of another site: the menu has a token as well.
     """
     if alone or sender_of(request) != Sender.THIS_BOARD:
         page = render_to_string(template, context | {"language": get_language()})

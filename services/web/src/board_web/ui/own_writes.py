@@ -1,6 +1,6 @@
 """One's own writes are visible at once, although lists and numbers come from events that may still be on their way.
 
-Owns what a visitor's session remembers of their writes for TTL_SECONDS, and how lists and articles are completed with it, for
+Owns what a visitor's session stores of their writes for TTL_SECONDS, and how lists and articles are completed with it, for
 this visitor alone: a new article stands on top of its list and is marked, an edited one has its new title, a deleted one is left
 out, a like counts, and staff see what they have decided. Versions say which of the two is newer, so nothing is counted twice.
 Popular articles are never completed: their order is made of events.
@@ -123,7 +123,7 @@ class OwnWrites:
 
     def complete_list(self, items: list[Json], board_id: str | None) -> list[Json]:
         """The newest articles of a board, or of all boards. What is not among them yet comes first, and has `on_its_way`."""
-        # What is older than the last row belongs to another page, and is no news.
+        # What is older than the last row belongs to another page, and is not new.
         oldest = min((int(item["id"]) for item in items), default=0)
         waiting = [row for row in self._missing_from(items) if int(row["id"]) > oldest]
         return self.complete_items(waiting + items, board_id)

@@ -1,4 +1,4 @@
-"""The two answers of every form: on to the page that shows what was done, or back with what is wrong."""
+"""The two responses of every form: on to the page that shows what was done, or back with what is wrong."""
 
 from http import HTTPStatus
 from typing import Any

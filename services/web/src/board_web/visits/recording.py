@@ -18,7 +18,7 @@ from board_web.accounts.models import User
 from board_web.visits.models import Visit
 
 log = logging.getLogger(__name__)
-# After so long without news a thread counts as never opened.
+# After so long without a new visit a thread counts as never opened.
 RETENTION = timedelta(days=180)
 WAITING_MAX = 10_000
 # Visits that follow each other are written together.
@@ -26,14 +26,14 @@ PAUSE_SECONDS = 1.0
 
 
 class Seen(NamedTuple):
-    """See `Visit`."""
+    """How many comments a thread had at a member's last visit, and up to what time they have seen it."""
 
     comment_count: int
     until: str
 
 
 class Visits:
-    """See the module."""
+    """Buffers the visits of members, and writes them to the database from a thread of its own."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()

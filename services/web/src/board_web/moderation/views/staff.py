@@ -32,7 +32,7 @@ UNCHANGED, EDITED, GONE, UNKNOWN = "unchanged", "edited", "gone", "unknown"
 
 
 def page_number(request: HttpRequest) -> int:
-    """Http404."""
+    """Raises Http404 if the address names nothing that exists."""
     if not re.fullmatch("[1-9][0-9]{0,5}", page := request.GET.get("page", "1")):
         raise Http404
     return int(page)

@@ -79,7 +79,7 @@ def sign_up(request: HttpRequest) -> HttpResponse:
 
 
 def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
-    """admission.NotAdmitted when somebody else has just used the invitation."""
+    """Raises admission.NotAdmitted if somebody else has just used the invitation."""
     if form.is_valid():
         try:
             user = services.sign_up(

@@ -65,7 +65,7 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def invite(request: HttpRequest, user: User) -> HttpResponse:
-    """The link is in this answer alone: a redirect would have to store it."""
+    """The link is in this response alone: a redirect would have to store it."""
     if request.method != "POST":
         return see_other(PAGE)
     form = InvitationForm(request.POST)

@@ -79,7 +79,10 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
 def _read(
     visit: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
 ) -> tuple[board.Json, board.Json | None]:
-    """The article and a page of its comments, which is None while their service is down. Refused, Unavailable."""
+    """The article and a page of its comments, which is None while their service is down.
+
+    Raises Refused if a service rejects a request, and Unavailable if a service is down.
+    """
     comments = visit.comments()
     thread = part(lambda: board.comments(article_id, page_size=COMMENTS, cursor=cursor, user=user)) if comments is None else None
     version, moderation = own.version_of(article_id), own.version_of(article_id, "moderation_version")

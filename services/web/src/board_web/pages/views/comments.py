@@ -146,7 +146,7 @@ def write(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
 
 
 def _require_article(article_id: int, user: User) -> None:
-    """Refused when there is no such article, for which the comment service would take a comment."""
+    """Raises Refused if there is no such article, for which the comment service would take a comment."""
     try:
         board.article_source(article_id, user)
     except Refused as refusal:

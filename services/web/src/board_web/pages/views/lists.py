@@ -40,7 +40,7 @@ HIDDEN_AMONG = 50
 POPULAR_DAYS = 7
 # As the popular service counts; a view is one point.
 LIKE_POINTS, COMMENT_POINTS = 3, 2
-# What takes no longer is how the board works, and no news.
+# What takes no longer is how the board works, and not worth a notice.
 NOTICED_MS = 2000
 
 
@@ -79,12 +79,12 @@ def home(request: HttpRequest) -> HttpResponse:
 def _page_of_home(
     found: dict[str, Any], cursor: str | None, below: int, blocked: frozenset[str]
 ) -> tuple[list[dict[str, Any]], str | None]:
-    """The posts to show, and the address of the next page. Who has blocked somebody gets several pages out of one answer."""
+    """The posts to show, and the address of the next page. Who has blocked somebody gets several pages out of one response."""
     items = [item for item in _without(blocked, found["items"]) if int(item["id"]) < below]
     if len(items) > HOME_NEWEST:
         place = ({"before": cursor} if cursor else {}) | {"below": items[HOME_NEWEST - 1]["id"]}
     elif found["next_cursor"] is not None:
-        # So many posts may have come meanwhile that the whole answer was read already.
+        # So many posts may have come meanwhile that the whole response was read already.
         is_read = bool(found["items"]) and int(found["items"][-1]["id"]) > below
         place = {"before": found["next_cursor"]} | ({"below": below} if is_read else {})
     else:

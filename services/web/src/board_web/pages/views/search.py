@@ -79,7 +79,7 @@ def _periods(since: str) -> dict[str, Any]:
 
 
 def _filters(typed: dict[str, str]) -> Json:
-    """As the service takes them. BadFilter, Unavailable."""
+    """As the service takes them. Raises BadFilter if a filter is not valid, and Unavailable if a service is down."""
     filters: Json = {}
     if typed["in"]:
         if (chosen := board.boards.by_slug(typed["in"])) is None:
@@ -95,7 +95,7 @@ def _filters(typed: dict[str, str]) -> Json:
 
 
 def _since(typed: str) -> datetime:
-    """BadFilter."""
+    """Raises BadFilter if a filter is not valid."""
     if typed in PERIODS:
         return timezone.now() - PERIODS[typed][1]
     try:

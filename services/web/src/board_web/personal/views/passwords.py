@@ -28,7 +28,7 @@ KEY = "reset_key"
 
 @require_http_methods(["GET", "HEAD", "POST"])
 def forgot(request: HttpRequest) -> HttpResponse:
-    """The same answer, whether or not there is such a person."""
+    """The same response, whether or not there is such a person."""
     form = ForgotForm(request.POST or None)
     if settings.SMTP is not None and form.is_valid():
         try:
@@ -73,7 +73,7 @@ def reset(request: HttpRequest) -> HttpResponse:
 
 
 def _choose_password(request: HttpRequest, key: str) -> HttpResponse:
-    """LinkEnded."""
+    """Raises LinkEnded if the link is no longer valid."""
     person, form = resetting.owner_of(key), ResetForm(request.POST or None)
     if form.is_valid():
         try:
@@ -104,7 +104,7 @@ def ended(request: HttpRequest) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def hand_out(request: HttpRequest, user: User, name: str) -> HttpResponse:
-    """Asks first. The link is in this answer and nowhere else."""
+    """Asks first. The link is in this response and nowhere else."""
     person = user_by_name(name)
     if person is None:
         return nobody(request)

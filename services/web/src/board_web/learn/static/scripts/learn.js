@@ -19,8 +19,8 @@ async function followRun() {
 }
 
 async function renewRun() {
-  const answer = await fetch(location.pathname);
-  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  const response = await fetch(location.pathname);
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
   for (const id of ["press", "run"]) {
     const now = page.getElementById(id);
     if (now) renew(document.getElementById(id), now, new Set());

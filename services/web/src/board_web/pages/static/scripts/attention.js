@@ -7,7 +7,7 @@ const RETRY_MS_MAX = 60_000;
 // Calls `begin` when the page is seen, and `end` when it is not. After `failed` it begins again later, and not all pages at once.
 function whileSeen(begin, end) {
   let retry = 0;
-  let patience = RETRY_MS;
+  let backoffMs = RETRY_MS;
   const rest = () => {
     clearTimeout(retry);
     end();
@@ -17,12 +17,12 @@ function whileSeen(begin, end) {
   addEventListener("pageshow", begin);
   return {
     worked: () => {
-      patience = RETRY_MS;
+      backoffMs = RETRY_MS;
     },
     failed: () => {
       rest();
-      retry = setTimeout(begin, patience * (1 + Math.random()));
-      patience = Math.min(2 * patience, RETRY_MS_MAX);
+      retry = setTimeout(begin, backoffMs * (1 + Math.random()));
+      backoffMs = Math.min(2 * backoffMs, RETRY_MS_MAX);
     },
   };
 }

@@ -102,8 +102,8 @@ async function showPreview(button) {
   const { form } = button;
   const body = new URLSearchParams([...new FormData(form, button)].filter(([, value]) => typeof value === "string"));
   try {
-    const answer = await fetch(form.action, { method: "POST", body });
-    const made = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("preview");
+    const response = await fetch(form.action, { method: "POST", body });
+    const made = new DOMParser().parseFromString(await response.text(), "text/html").getElementById("preview");
     if (!made) throw new Error("no preview came back");
     document.getElementById("preview")?.remove();
     form.append(made);

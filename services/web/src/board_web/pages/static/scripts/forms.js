@@ -152,10 +152,10 @@ document.getElementById("like")?.addEventListener("submit", async (event) => {
   event.preventDefault();
   const form = event.target;
   try {
-    const answer = await fetch(form.action, { method: "POST", body: new FormData(form) });
-    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    const response = await fetch(form.action, { method: "POST", body: new FormData(form) });
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const changed = page.querySelector(`#like form[action="${form.getAttribute("action")}"]`);
-    if (!answer.ok || !changed) throw new Error("no article came back");
+    if (!response.ok || !changed) throw new Error("no article came back");
     form.replaceWith(changed);
     changed.querySelector("button").focus({ preventScroll: true });
   } catch {

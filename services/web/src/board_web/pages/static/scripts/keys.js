@@ -24,7 +24,7 @@ function search() {
 const comment = () => document.activeElement.closest(".thread li[id]");
 
 // How the cluster's map looks (console.css). It is noted on the page, because the map itself is renewed.
-function toggleLook(name, value) {
+function toggleMapStyle(name, value) {
   const { dataset } = document.documentElement;
   if (dataset[name] === value) delete dataset[name];
   else dataset[name] = value;
@@ -46,10 +46,10 @@ const KEYS = {
   KeyP: () => open("[data-key=pause]"),
   Comma: () => open("[data-key=earlier]"),
   Period: () => open("[data-key=later]"),
-  Digit1: () => toggleLook("marked", "1"),
-  Digit2: () => toggleLook("marked", "2"),
-  Digit3: () => toggleLook("marked", "3"),
-  KeyT: () => toggleLook("tiles", "numbers"),
+  Digit1: () => toggleMapStyle("marked", "1"),
+  Digit2: () => toggleMapStyle("marked", "2"),
+  Digit3: () => toggleMapStyle("marked", "3"),
+  KeyT: () => toggleMapStyle("tiles", "numbers"),
 };
 
 addEventListener("keydown", (event) => {

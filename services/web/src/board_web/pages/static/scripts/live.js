@@ -3,7 +3,7 @@
 "use strict";
 
 // A busy thread is not fetched more often.
-const LOOK_MS = 5000;
+const REFETCH_MS = 5000;
 // As in _row.html.
 const HOT = 10;
 const CHANGED = [{ backgroundColor: "var(--mark)" }, {}];
@@ -15,7 +15,7 @@ const attention = whileSeen(listen, rest);
 let current = performance.getEntriesByType("navigation")[0]?.type === "back_forward" ? 0 : performance.timeOrigin;
 
 // A browser has six connections to a server, for all of its windows. So the page that has the lock keeps its stream and tells the
-// others, which use theirs only to hear what they have missed. Browsers have locks over HTTPS, and for their own machine.
+// others, which use theirs only to get what they have missed. Browsers have locks over HTTPS, and for their own machine.
 // A stream has its member's notifications, so only the pages of one member share it.
 const member = document.documentElement.dataset.user;
 const SHARED = member ? `live ${member}` : "live";
@@ -42,7 +42,7 @@ function connect() {
   if (stream) return;
   stream = new EventSource(`/live?age=${Math.max(0, Math.round(Date.now() - current))}`);
   stream.addEventListener("message", ({ data }) => {
-    hear(data);
+    applyUpdate(data);
     if (hasLock) others.postMessage(data);
     else if (navigator.locks) disconnect();
   });
@@ -54,15 +54,15 @@ function disconnect() {
   stream = null;
 }
 
-others.addEventListener("message", ({ data }) => watching && hear(data));
+others.addEventListener("message", ({ data }) => watching && applyUpdate(data));
 
-function hear(data) {
+function applyUpdate(data) {
   current = Date.now();
   const { brokers, articles, ...own } = JSON.parse(data);
   // Somebody else may have logged in since this page was made.
   if (member && own.member === member) showBadge(own.unseen);
   showBrokers(brokers);
-  if (!articles) return look();
+  if (!articles) return refetchSoon();
   attention.worked();
   Object.entries(articles).forEach(([id, facts]) => take(id, facts));
 }
@@ -100,12 +100,12 @@ function take(id, facts) {
     // A hidden post counts as deleted, and may be shown again.
     if ("is_deleted" in facts) place.classList.toggle("gone", facts.is_deleted);
     // The text that somebody reads right now is another one, or gone.
-    if (Number(place.dataset.text) < facts.version) look();
-    // Views are counted before read-view knows the article; its own news name the board.
+    if (Number(place.dataset.text) < facts.version) refetchSoon();
+    // Views are counted before read-view knows the article; its own updates name the board.
     if (facts.board_id && !facts.is_on_its_way) showArrival(place);
   }
   if (!places.length) announce(id, facts);
-  if (Number(document.querySelector(`#comments[data-of="${id}"]`)?.dataset.version) < facts.comment_version) look();
+  if (Number(document.querySelector(`#comments[data-of="${id}"]`)?.dataset.version) < facts.comment_version) refetchSoon();
 }
 
 // The event of an own post has come. What the page says about late posts goes with the last mark.
@@ -143,35 +143,35 @@ function announce(id, facts) {
 }
 
 // The page as it is now, when the stream cannot tell: it was away for too long, or there are other comments.
-let lookedAt = -LOOK_MS;
-let looking = 0;
+let refetchedAt = -REFETCH_MS;
+let refetchTimer = 0;
 let isStale = false;
 
-function look() {
+function refetchSoon() {
   isStale = true;
-  if (looking || !document.querySelector("[data-article], .news")) return;
-  looking = setTimeout(async () => {
-    lookedAt = performance.now();
+  if (refetchTimer || !document.querySelector("[data-article], .news")) return;
+  refetchTimer = setTimeout(async () => {
+    refetchedAt = performance.now();
     isStale = false;
     const page = await fetchPage();
-    looking = 0;
+    refetchTimer = 0;
     if (!page) return;
     takePage(page);
-    // There was more news while it was on its way.
-    if (isStale) look();
-  }, Math.max(0, lookedAt + LOOK_MS - performance.now()));
+    // There were more updates while it was on its way.
+    if (isStale) refetchSoon();
+  }, Math.max(0, refetchedAt + REFETCH_MS - performance.now()));
 }
 
 // Null when there is none, as when the article was deleted. While the board is in trouble the stream begins anew, which leads here
 // again.
 async function fetchPage() {
   try {
-    const answer = await fetch(location.href);
-    const text = await answer.text();
+    const response = await fetch(location.href);
+    const text = await response.text();
     const page = new DOMParser().parseFromString(text, "text/html");
     document.querySelectorAll(".strip.gone").forEach((strip) => strip.remove());
-    if (answer.ok) return page;
-    if (answer.status < 500) return sayGone(page);
+    if (response.ok) return page;
+    if (response.status < 500) return sayGone(page);
   } catch {
     // The network is away, or the web process.
   }
@@ -226,7 +226,7 @@ function takeThread(page) {
     else change(known, item);
   }
   for (const item of here.querySelectorAll(".thread li[id]")) {
-    // Nobody loses the answer that is being written below it.
+    // Nobody loses the reply that is being written below it.
     if (!page.getElementById(item.id) && !item.querySelector("#composer")) item.remove();
   }
   // A new comment can move the last one to the next page: it begins there now, or there was none before.

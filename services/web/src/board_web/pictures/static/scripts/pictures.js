@@ -31,7 +31,7 @@ document.querySelectorAll(".attach").forEach((box) => {
   const form = box.closest("form");
   const { content, pictures, picture_alt: alt } = form.elements;
   const [status, problems] = box.querySelectorAll("[aria-live]");
-  // All uploads of this page, each { name, placeholder, before, answer }. `before` is the text as it was when the file was chosen.
+  // All uploads of this page, each { name, placeholder, before, response }. `before` is the text as it was when the file was chosen.
   const uploads = [];
   // Those that the status line counts. It is emptied when the last of them has its place.
   let batch = [];
@@ -70,14 +70,14 @@ document.querySelectorAll(".attach").forEach((box) => {
     const body = new FormData();
     body.append("csrfmiddlewaretoken", form.elements.csrfmiddlewaretoken.value);
     body.append("pictures", file);
-    upload.answer = await fetch("/pictures", { method: "POST", body }).then((one) => one.json()).catch(() => ({}));
-    if (!upload.answer.markdown) complain(upload, upload.answer.problem ?? box.dataset.failed);
+    upload.response = await fetch("/pictures", { method: "POST", body }).then((one) => one.json()).catch(() => ({}));
+    if (!upload.response.markdown) complain(upload, upload.response.problem ?? box.dataset.failed);
     showProgress();
     settle();
   }
 
   function showProgress() {
-    const current = batch.findIndex(({ answer }) => !answer) + 1;
+    const current = batch.findIndex(({ response }) => !response) + 1;
     if (current) status.textContent = box.dataset.sending.replace("{number}", current).replace("{count}", batch.length);
   }
 
@@ -88,9 +88,9 @@ document.querySelectorAll(".attach").forEach((box) => {
   // Puts every finished upload in its place. While an IME composes a syllable, the text is left alone until that has ended.
   function settle() {
     if (isComposing) return;
-    uploads.filter(({ answer, placeholder }) => answer && content.value.includes(placeholder)).forEach(place);
-    if (!batch.length || batch.some(({ answer }) => !answer)) return;
-    batch.filter(({ answer, isPlaced }) => answer.markdown && !isPlaced).forEach((one) => complain(one, box.dataset.removed));
+    uploads.filter(({ response, placeholder }) => response && content.value.includes(placeholder)).forEach(place);
+    if (!batch.length || batch.some(({ response }) => !response)) return;
+    batch.filter(({ response, isPlaced }) => response.markdown && !isPlaced).forEach((one) => complain(one, box.dataset.removed));
     status.textContent = batch.some(({ isPlaced }) => isPlaced) ? box.dataset.added : "";
     const submit = held;
     [batch, held] = [[], null];
@@ -98,7 +98,7 @@ document.querySelectorAll(".attach").forEach((box) => {
   }
 
   function place(upload) {
-    const { markdown, url } = upload.answer;
+    const { markdown, url } = upload.response;
     if (!markdown) return replaceAround(content, "", ...placeholderRange(content.value, upload));
     const start = content.value.indexOf(upload.placeholder);
     replaceAround(content, markdown, start, start + upload.placeholder.length);
@@ -110,7 +110,7 @@ document.querySelectorAll(".attach").forEach((box) => {
 
   // A saved draft outlives the uploads, so it has no placeholders (forms.js).
   content.draftValue = () =>
-    uploads.reduce((text, { placeholder, answer }) => text.replace(placeholder, () => answer?.markdown ?? ""), content.value);
+    uploads.reduce((text, { placeholder, response }) => text.replace(placeholder, () => response?.markdown ?? ""), content.value);
 
   form.querySelector("[value=picture]").addEventListener("click", () => pictures.click());
   pictures.addEventListener("change", () => {
