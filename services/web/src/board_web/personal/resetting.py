@@ -5,7 +5,6 @@ The key is in the query, because the paths of requests are logged.
 
 from django.contrib.auth.tokens import PasswordResetTokenGenerator
 from django.core.exceptions import PermissionDenied
-from django.urls import reverse_lazy
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.fields import parse_id
 
@@ -13,7 +12,8 @@ from board_web import deployment
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 
-PATH = reverse_lazy("personal:reset")
+# Not reversed from its name: the worker that sends the link would have to import the URLconf, and with it every view.
+PATH = "/reset"
 
 
 class LinkEnded(Exception):
