@@ -4,6 +4,10 @@ A change is accepted only if its leader epoch and partition epoch are current, a
 unfenced, not shutting down, and fetching under its current broker epoch. This corresponds to Kafka's
 ``ReplicationControlManager.alterPartition``, with one addition: a leader may leave itself out of the ISR to hand over to another
 member, which Kafka rejects (docs/adr/0017).
+
+The three epochs detect different kinds of stale request. The leader epoch grows when the partition's leader changes. The
+partition epoch grows with every change of the partition, also of its ISR. A broker gets a new broker epoch when it registers
+after a restart, in which it may have lost records.
 """
 
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -62,6 +66,7 @@ def _alter(
         records.append(record)
         after = _after(context.image, topic, data.partition_index, record)
         if after.leader != leader_id:
+            # The leader has left itself out of the ISR. The change is made, and this code tells it that it no longer leads.
             return ResponsePartitionData(partition_index=data.partition_index, error_code=ErrorCode.NEW_LEADER_ELECTED)
     return ResponsePartitionData(
         partition_index=data.partition_index,
@@ -79,6 +84,7 @@ def _members(data: PartitionData) -> list[BrokerState]:
 
 
 def _after(image: MetadataImage, topic: TopicImage, index: int, record: Record) -> PartitionImage:
+    """Return the partition as it will be once `record` is applied. The image itself is not changed."""
     return image.apply([record], image.offset + 1).topics[topic.name].partitions[index]
 
 
@@ -99,11 +105,15 @@ def _refusal(leader_id: int, partition: PartitionImage | None, data: PartitionDa
 
 
 def _refusal_of_members(partition: PartitionImage, data: PartitionData, context: DecisionContext) -> ErrorCode:
-    """Return why the proposed members are refused, or NONE. A leader that is still recovering must be the only member."""
+    """Return why the proposed members are refused, or NONE.
+
+    After an unclean election a partition is RECOVERING, until its leader reports RECOVERED in such a request (KIP-704).
+    """
     members = _members(data)
     ids = [member.broker_id for member in members]
     valid = bool(ids) and len(set(ids)) == len(ids) and all(one in partition.replicas for one in ids)
     state = data.leader_recovery_state
+    # A request may say RECOVERING only if its ISR has one member, and the partition has not already become RECOVERED.
     recovers = state == RECOVERING and (len(ids) > 1 or partition.leader_recovery_state == RECOVERED)
     if not valid or recovers or state not in (RECOVERED, RECOVERING):
         return ErrorCode.INVALID_REQUEST

@@ -1,8 +1,8 @@
 """Tracks how much of one log is durable, and runs its fsyncs on a worker thread.
 
 One fsync is in flight, and the next covers all callers that came meanwhile (group commit). `persisted_end_offset` says how far
-the records are fsynced. The recovery point advances only when their indexes and leader epochs are fsynced too, because recovery
-after a crash does not check what lies below it. A truncation lowers both.
+the records are fsynced. The recovery point is the offset below which recovery after a crash checks nothing, so it advances only
+when the records' indexes and leader epochs are fsynced too. A truncation lowers both.
 
 Only a few logs fsync at a time (`open_files`), so a thousand logs that have grown need neither a thousand file descriptors nor
 one long job. This corresponds to Kafka's ``UnifiedLog.flush`` and the flushing in ``LogManager``.

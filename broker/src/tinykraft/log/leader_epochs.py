@@ -1,8 +1,8 @@
 """Caches the first offset of each leader epoch of a log, and encodes that as the file `leader-epoch-checkpoint`.
 
-Followers use it to find where their log diverges (KIP-101), and clients to detect a truncation (KIP-320). The file is made
-durable before the recovery point passes an epoch's start; later epochs are recovered from the batch headers. This corresponds to
-Kafka's ``LeaderEpochFileCache``.
+Followers use it to find where their log diverges (KIP-101), and clients to detect a truncation (KIP-320). After a crash, only the
+batches past the recovery point are read again, and their headers give their epochs. So the file is made durable before the
+recovery point passes an epoch's start (see `durability`). This corresponds to Kafka's ``LeaderEpochFileCache``.
 """
 
 from itertools import pairwise
@@ -14,7 +14,11 @@ UNDEFINED_OFFSET = -1
 
 
 class LeaderEpochs:
-    """A list of (epoch, start offset), both strictly increasing. `dirty` means that the file differs from it."""
+    """A list of (epoch, start offset). `dirty` means that the list has changed and the file must be written again.
+
+    The epochs strictly increase, and the start offsets never decrease. Two equal ones can only come from a parsed file, because
+    `assign` drops an epoch that has no records.
+    """
 
     __slots__ = ("dirty", "entries")
 
@@ -41,6 +45,7 @@ class LeaderEpochs:
 
     def assign(self, epoch: int, start_offset: int) -> bool:
         """Note that `epoch` begins at `start_offset`, dropping entries that contradict this. Return whether it was new."""
+        # The usual case is one more batch of the latest epoch, which changes nothing. A negative epoch means that there is none.
         if epoch < 0 or (self.entries and self.entries[-1][0] == epoch and self.entries[-1][1] <= start_offset):
             return False
         kept = [entry for entry in self.entries if entry[0] < epoch and entry[1] < start_offset]
@@ -57,7 +62,11 @@ class LeaderEpochs:
         return found
 
     def end_offset(self, epoch: int, log_end_offset: int) -> tuple[int, int]:
-        """Return the largest known epoch not above `epoch` and its end offset; (-1, -1) if `epoch` is -1 or above them all."""
+        """Return the largest known epoch not above `epoch`, and its end offset.
+
+        An epoch ends where the next one begins, and the latest one ends at `log_end_offset`. If `epoch` is older than all known
+        ones, it is returned itself. The result is (-1, -1) if `epoch` is -1 or newer than all known ones, or if none is known.
+        """
         if epoch == UNDEFINED_EPOCH or not self.entries or epoch > self.latest:
             return UNDEFINED_EPOCH, UNDEFINED_OFFSET
         if epoch == self.latest:

@@ -4,6 +4,9 @@ A segment appends batches, finds them by offset or timestamp, truncates a torn t
 batch gets an index entry if it begins more than `index_interval_bytes` after the last indexed one, so a rebuilt index equals the
 original. An index is only a hint: it is rebuilt if it disagrees with the log, when it is opened or used.
 
+Only a log's last segment, the active one, is appended to. To roll is to seal it (see `seal`) and begin a new one. A torn tail is
+what a crash in the middle of a write leaves at the end of the file. Positions count bytes, and offsets count records.
+
 `local_log` decides which segment is active, and `partition_log` assigns offsets and checks producers. This corresponds to Kafka's
 ``LogSegment``.
 """
@@ -83,8 +86,9 @@ class Segment:
         path = self._path(TIME_INDEX)
         self.time_index = TimeIndex(files, path, base_offset, exists=TIME_INDEX in existing)
         self.aborted = AbortedIndex(files, self._path(TXN_INDEX), exists=True) if TXN_INDEX in existing else None
+        # The position of the last batch that has an entry in the offset index, or 0.
         self._indexed_position = 0
-        # The byte range that follows a read error, and is read one batch at a time.
+        # The byte range that follows a read error. It is read one batch at a time, so that only the damaged batches fail.
         self.suspect = range(0)
         self.max_timestamp, self.max_timestamp_offset = NO_TIMESTAMP, base_offset
         # The max timestamp of the first batch, from which rolling by time counts. None if not read yet, or there is no batch.
@@ -100,6 +104,7 @@ class Segment:
     def create(self) -> None:
         """Create the files, so that even an empty segment is found after a restart."""
         for file in (self.log, self.offset_index.file, self.time_index.file):
+            # Opening a file creates it. The indexes are not needed yet, so they give their file descriptors back.
             file.get()
             if file is not self.log:
                 file.close()
@@ -144,19 +149,25 @@ class Segment:
         segment_ms: int,
         index_bytes: int,
     ) -> bool:
-        """Return whether `size` more bytes need a new segment: by size, age, a full index, or a relative offset overflow."""
+        """Return whether `size` more bytes need a new segment: by size, age, a full index, or a relative offset overflow.
+
+        The bytes end with the batch `first`, which would be the first of the new segment. The indexes store offsets relative to
+        `base_offset` in 32 bits, so a segment cannot span more than RELATIVE_OFFSET_MAX.
+        """
         if not self.log.size and size <= first.size:
-            # Do not roll an empty segment, unless a gap makes this batch's relative offset overflow.
+            # Do not roll an empty segment, unless a gap in the offsets makes this batch's relative offset overflow.
             return first.base_offset > self.base_offset and last_offset - self.base_offset > RELATIVE_OFFSET_MAX
         if self.log.size + size > segment_bytes:
             return True
         began = self.first_batch_timestamp()
+        # The age is measured between record timestamps. The clock is used only if the segment's first batch has none.
         waited = first.max_timestamp - began if began >= 0 else now_ms - self.created_ms
         return (
             waited > segment_ms
             or last_offset - self.base_offset > RELATIVE_OFFSET_MAX
+            # An entry of the offset index has 8 bytes.
             or self.offset_index.size_bytes + 8 > index_bytes
-            # Keep the last slot for the entry that `seal` adds.
+            # An entry of the time index has 12 bytes. There must be room for two, because `seal` adds one more.
             or self.time_index.size_bytes + 24 > index_bytes
         )
 
@@ -206,6 +217,7 @@ class Segment:
         indexed, position = self.offset_index.entry_before(offset)
         headers = scan_headers(self.log, position, self.log.size)
         if indexed < 0:
+            # No entry is that early, so the scan starts at the beginning of the file, and there is no entry to verify.
             return headers
         first = next(headers, None)
         if first is None or first[1].last_offset != indexed:
@@ -290,11 +302,13 @@ class Segment:
                 found = header.last_offset
             if position - indexed_position > self.index_interval_bytes or _time_of(header) > timestamp:
                 return False
+        # Unless the offset index is empty, its last entry must name the batch that was found at its position.
         if last_offset not in (NO_OFFSET, found):
             return False
         return not self.time_index.count or self._is_time_of(timestamp, timestamp_offset)
 
     def _is_time_of(self, timestamp: int, last_offset: int) -> bool:
+        """Return whether a batch ends at `last_offset` and has this max timestamp, as an entry of the time index claims."""
         for _, header in scan_headers(self.log, self.offset_index.entry_before(last_offset)[1], self.log.size):
             if header.last_offset >= last_offset:
                 return header.last_offset == last_offset and header.max_timestamp == timestamp
@@ -336,6 +350,7 @@ class Segment:
         self.reset_aborted()
         end, next_offset = 0, self.base_offset
         for number, (position, header, batch) in enumerate(scan_batches(self.log, 0, self.log.size), start=1):
+            # The CRC does not cover a batch's base offset, so that is checked separately. Compaction may have left gaps.
             in_range = next_offset <= header.base_offset and header.last_offset - self.base_offset <= RELATIVE_OFFSET_MAX
             if not in_range or header.last_offset_delta < 0 or not crc_is_right(batch, header):
                 break
@@ -343,12 +358,14 @@ class Segment:
             if on_batch is not None:
                 on_batch(header)
             end, next_offset = position + header.size, header.next_offset
+            # End the step after enough batches, or when this batch has crossed a multiple of BYTES_PER_STEP.
             if number % BATCHES_PER_STEP == 0 or position // BYTES_PER_STEP != end // BYTES_PER_STEP:
                 yield
         cut = self.log.size - end
         if cut:
             self.log.truncate(end)
-            # Otherwise the next power cut could restore the tail, below a recovery point that says it needs no check.
+            # Without this fsync, a power cut could bring the tail back. By then it could lie below the recovery point, where
+            # nothing is checked after a crash.
             self.log.get().fsync()
         self.seal()
         return next_offset, cut

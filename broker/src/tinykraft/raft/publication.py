@@ -51,6 +51,7 @@ class Publication:
         self._log = log
         self._listeners: list[MetadataListener] = []
         self._pending: deque[tuple[int, Done]] = deque()
+        # The leader's id and the epoch that the listeners were last told.
         self._told = (NOBODY, -1)
         # The next offset to deliver, the bytes delivered so far, and the largest timestamp among them (wall time).
         self.delivered = 0
@@ -75,10 +76,12 @@ class Publication:
                     self.delivered = header.next_offset
                     self.delivered_bytes += header.size
                     self.last_timestamp = max(self.last_timestamp, header.max_timestamp)
+                    # Control batches, such as LeaderChange, belong to Raft itself and hold no metadata.
                     if not header.is_control:
                         values = [record.value or b"" for record in iter_records(batch, header)]
                         for listener in self._listeners:
                             listener.handle_commit(values, header.last_offset)
+            # The log has nothing at a committed offset, so it is damaged. Without this check the loop would never end.
             if self.delivered == before:
                 raise KafkaError(ErrorCode.CORRUPT_MESSAGE, "there is no batch")
 
@@ -91,12 +94,17 @@ class Publication:
             raise
 
     def announce(self, leader_id: int, epoch: int, epoch_start_offset: int) -> None:
-        """Tell the listeners of a changed leader. If it is this node, wait until they have reached `epoch_start_offset`."""
+        """Tell the listeners of a changed leader or epoch.
+
+        If this node is the leader, nothing happens until they have all records before `epoch_start_offset`, the first offset of
+        its epoch. The driver calls this again after each delivery.
+        """
         own = leader_id == self._node_id
         if (leader_id, epoch) == self._told or (own and self.delivered < epoch_start_offset):
             return
         if own and self._told[0] == self._node_id:
-            # Re-elected without a change in between: the controller must still see its previous epoch end.
+            # This node was re-elected, and the listeners never heard that it had stopped leading. Tell them that first, so that
+            # the controller discards the uncommitted state of its previous epoch.
             self._tell(NOBODY, epoch)
         self._tell(leader_id, epoch)
 

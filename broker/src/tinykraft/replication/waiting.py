@@ -1,7 +1,8 @@
 """A partition's queue of requests that wait until an offset, such as the high watermark, has passed theirs.
 
-Each entry is completed exactly once, in the order of the offsets, and at the latest one sweep (`purgatory`) after its timeout. A
-connection has at most queued.max.requests entries. This corresponds to Kafka's ``DelayedProduce``.
+Each entry is completed exactly once. Entries succeed in the order of their arrival. `purgatory` looks for expired ones every
+SWEEP_MS, so a timeout can be that much late. The queue needs no limit of its own for requests, because a connection has at most
+queued.max.requests in progress. This corresponds to Kafka's ``DelayedProduce``.
 """
 
 from collections import deque
@@ -19,7 +20,8 @@ class ProduceWaiters:
     __slots__ = ("_entries",)
 
     def __init__(self) -> None:
-        # (offset to reach, deadline, callback), in ascending order of offsets.
+        # (offset to reach, deadline, callback), in the order of arrival. The offsets ascend, except that an idempotent producer's
+        # retry has the offset of its original batch. Such an entry also waits for those in front of it.
         self._entries: deque[tuple[int, int, OnResponse]] = deque()
 
     def __len__(self) -> int:
@@ -29,8 +31,11 @@ class ProduceWaiters:
         self._entries.append((end_offset, deadline_ms, answer))
 
     def advance(self, high_watermark: int, code: ErrorCode) -> None:
-        """Complete with `code` the entries whose offset is at or below `high_watermark`."""
-        # A callback may call `fail` or `expire`, which replace the deque.
+        """Complete with `code` the leading entries whose offset is at or below `high_watermark`.
+
+        A queue that waits for another kind of offset, such as the fsynced one, is given that offset instead.
+        """
+        # A callback may call `fail` or `expire`, which replace the deque, so it is not kept in a local variable.
         while self._entries and self._entries[0][0] <= high_watermark:
             self._entries.popleft()[2](code)
 

@@ -2,6 +2,9 @@
 
 That repairs a log that was lost, and lets the older part of the log be deleted. `servicekit.upkeep.republishing` reads the log
 first, and calls `fact` for each event. Then it calls `restate` for batches of ids, with what the log has about each.
+
+"The log" means this service's events in Kafka. A tombstone is the row that records an article's deletion, and not a Kafka record
+without a value.
 """
 
 from collections.abc import Iterator, Mapping
@@ -30,23 +33,26 @@ class Articles(Table):
     def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
         """Reduce an event to the values that are compared, so that two events about the same state give equal facts."""
         article_id = int(data["article_id"])
+        # LIKED, UNLIKED and LIKES_COUNTED all carry the resulting count.
         if "like_count" in data:
             return Fact(article_id, types.LIKES, data["like_count"], is_count=True)
         if event_type == types.MODERATED:
             return Fact(article_id, types.MODERATION, [data["locked"], data["pinned"]])
+        # The event of a hidden article has a `reason` and no texts. A deletion has nothing to compare, so its value is None.
         said = [data.get(name) for name in ("board_id", *POST_TEXTS, "modified_at", "reason")]
         # If the database has lost the article, its deletion is built from these two values.
         keep = {"board_id": data["board_id"], "created_at": data["created_at"]}
         return Fact(article_id, types.ARTICLE, None if event_type == types.DELETED else said, keep)
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
-        """Lock these articles, and yield the events for their current state. For a deleted one that is its deletion."""
+        """Lock these articles, and yield the events for their current state. A deleted article yields `article.deleted`."""
         articles = {one.id: one for one in Article.objects.select_for_update().filter(id__in=logged).order_by("id")}
         tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
         for article_id, in_log in logged.items():
             if article_id in articles:
                 yield from _present(articles[article_id], in_log)
             elif tombstone := tombstones.get(article_id) or _tombstone_from(article_id, in_log):
+                # Note whether the log still shows the article, and raise the deletion's version above the log's if necessary.
                 in_log.note_deletion(events.deleted(tombstone))
                 set_versions(tombstone, version=in_log.version_for(events.deleted(tombstone)))
                 yield Restated(events.deleted(tombstone))
@@ -65,10 +71,12 @@ def _present(article: Article, in_log: Logged) -> Iterator[Restated]:
         moderation_version=in_log.version_for(events.moderated(article)),
     )
     yield Restated(events.updated(article))
+    # A version of 0 means that the article was never locked or pinned, or never liked, so there is nothing to publish.
     if article.moderation_version:
         yield Restated(events.moderated(article))
     if article.like_version:
-        # The popular list ranks an article by the likes of its first day, so a recent article gets that count as well.
+        # The popular list ranks an article by the likes of the day of its creation, and goes by the events' times. So a recent
+        # article first gets its count at the end of the first day with a like, dated back to that day.
         times = article.likes.order_by("created_at").values_list("created_at", flat=True)
         if first := in_log.first(types.LIKES, first_count(times) if is_recent(article.created_at) else None):
             yield Restated(events.likes_counted(article.id, first.number, first.version), first.time)

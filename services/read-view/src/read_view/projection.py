@@ -289,7 +289,7 @@ def summary(article_id: str, document: Document, writer: Document | None) -> dic
     return {
         "id": article_id,
         **_content_fields(content),
-        # A document of the oldest shape has no excerpt, and its whole text in this part. It is read until the rebuild ends.
+        # A document in the oldest format has no excerpt, and its whole text in this part. It is read until the rebuild ends.
         "excerpt": content["excerpt"] if "excerpt" in content else excerpt(content["content"]),
         "writer_name": writer["account"]["name"] if writer is not None else None,
         "version": content["version"],

@@ -3,6 +3,9 @@
 The projection is eventually consistent, so every result says where it came from and how far the projection is behind
 (`Provenance`). A caller who has just written can ask for a minimum version, and so read their own write. Every public function
 raises Unavailable, which becomes a 503, if Valkey is down.
+
+The owning services are article and comment (see `owners`). A document consists of parts, each with its own version, and a
+tombstone is the part that a deletion leaves (see `projection`). To save memory, `tasks.prune` drops the texts of old articles.
 """
 
 import logging
@@ -148,11 +151,13 @@ def article_get(
 ) -> Result:
     """Return one article with its text and its counts.
 
-    If the projection lacks it, or has lower versions than `at_least` and `moderation_at_least`, the owning services are asked.
+    If the projection lacks it, or has lower versions than `at_least` and `moderation_at_least`, the owning services are asked. If
+    they are down, the result can have lower versions than those requested.
 
-    `authorization` is the reader's header. With it, `liked` says whether the reader likes the article, which takes a request to
-    the article service. A caller who knows that for the `like_version` in `liked_known_at` saves the request while that version
-    holds, and gets None.
+    `authorization` is the reader's Authorization header. With it, `liked` says whether the reader likes the article, which takes
+    a request to the article service. A caller who has `liked` from an earlier response can pass that response's `like_version` as
+    `liked_known_at`. If the version is still the same, the request is skipped and `liked` is None. It is also None if the request
+    fails or is slow.
 
     Raises Missing if there is no such article, Deleted if it is deleted or hidden, and Unavailable if the projection lacks its
     text and the article service does not respond.
@@ -173,6 +178,7 @@ def article_get(
     body = _summary(found, found.document)
     del body["excerpt"]
     body["content"] = projection.text(found.document)
+    # The likes have changed since the caller's earlier response, so the request that was skipped above is needed after all.
     if authorization is not None and liked_known_at not in (None, body["like_version"]):
         liked = _owners().request_liked(article_id, authorization)
     body["liked"] = _owners().wait_for_liked(liked) if liked is not None else None
@@ -200,14 +206,17 @@ def _fetch(found: Found, versions: dict[str, int]) -> tuple[Found, str]:
     try:
         document = _owners().articles([found.id])[0]
         if document is not None and not _has_versions(document, versions):
-            # We may have joined a request that was sent before this version was written. A second one is new enough.
+            # Concurrent reads share one request (see `owners`), which may have been sent before this version was written. A
+            # second request is sent after that one has ended, so it sees the write.
             document = _owners().articles([found.id])[0]
     except Unavailable:
         if known is None or (projection.text(known) is None and not projection.is_deleted(known)):
             raise
         return found, PROJECTION
+    # The projection has the article but its owner does not: it was deleted or hidden, and that event has not arrived yet.
     if document is None and known is not None:
         document = GONE
+    # If the projection lacked the article, the first read could not know its writer.
     writer = found.other
     if document is not None and writer is None and not projection.is_deleted(document):
         writer = _store().documents(USER, [document["content"]["writer_id"]])[0]
@@ -223,7 +232,10 @@ def _summary(found: Found, document: Document) -> dict[str, Any]:
 
 
 def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result:
-    """Return those of the articles that exist, in the order of the ids, and the ids of the deleted or hidden ones."""
+    """Return those of the articles that exist, in the order of the ids, and the ids of the deleted or hidden ones.
+
+    Articles that the projection lacks are fetched from the owning services, and are left out if those are down.
+    """
     with _needing_the_store():
         read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
         missing = [found.id for found in read.found if not projection.is_known(found.document)]
@@ -246,14 +258,16 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
     """Return a page of one board, or of all boards. The first page of a board also has its pinned articles.
 
     Until the consumer has reached the end of the log once, the projection may lack articles. The article service's list is used
-    then, which is always newest first. If that service is down too, the incomplete list is returned, and if there is none,
-    Unavailable is raised.
+    then, which is always newest first. If that service is down, the projection's incomplete page is returned. Raises Unavailable
+    if that page is empty, or if the projection has no such list yet.
     """
     pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
     with _needing_the_store():
         read = _read_page(projection.index(f"board:{board_id}" if board_id is not None else ALL_BOARDS, sort), page, pinned)
-        # A projection of an older shape is read while it is rebuilt. It is only sure to have each board's list by age.
+        # After an upgrade, the projection in the older document format is read until its rebuild ends. The only lists that every
+        # older format has are those of single boards, newest first.
         has_list = read.is_current or (board_id is not None and sort == NEW)
+        # The order ACTIVE also depends on the events of comments. The others need only the article topic.
         if not has_list or not read.has_seen_end(ALL_PARTITIONS if sort == ACTIVE else ARTICLE_PARTITIONS):
             try:
                 return _list_from_owner(board_id, read, page)
@@ -268,7 +282,7 @@ def articles_of_writer(writer_id: str, page: Page) -> Result:
     """Return a page of one writer's articles, newest first.
 
     No other service has this list for guests, so an incomplete projection returns what it has. Raises Unavailable if that is
-    nothing, or if the projection has an older shape.
+    nothing, or if the projection still has an older document format.
     """
     with _needing_the_store():
         read = _read_page(f"writer:{writer_id}", page)
@@ -297,7 +311,11 @@ def _page_result(read: ReadResult, page: Page, sort: str, *, with_pinned: bool =
 
 
 def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Result:
-    """Build a page from the article service's list. That service does not count, so `total` is a lower bound."""
+    """Build a page from the article service's list.
+
+    That service does not count, so `total` is an estimate that takes all earlier pages to be full. It is usually too low, but too
+    high for a page number past the end.
+    """
     if page.behind is not None and page.behind.sort != NEW:
         raise Unavailable(f"the next page of the order {page.behind.sort} is not known yet; try again soon")
     cursor = page.behind.cursor() if page.behind is not None else None

@@ -1,5 +1,7 @@
-"""Reads the log outside of a consumer group: a client for that, the offsets of partitions, and whether a projection has caught
-up.
+"""Reads Kafka's topics without joining a consumer group, for example to rebuild a projection.
+
+`reader` creates the client, `log_ranges` finds the offsets of each partition, and `is_read` says whether a projection has caught
+up with them.
 """
 
 import time
@@ -16,7 +18,8 @@ from servicekit.runtime.project import kafka_options
 TIMEOUT_SECONDS = 2.0
 POLL_SECONDS = 0.1
 READ_AHEAD_KB = 2048
-# The client looks up its group's coordinator, which needs DESCRIBE on that group. With one name for all, one ACL is enough.
+# Even a client that never joins looks up its group's coordinator, which needs the permission DESCRIBE on that group. All readers
+# use this group id, so that one ACL is enough.
 READER_GROUP = "board-reader"
 
 
@@ -42,7 +45,7 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
             # Otherwise the client fetches 64 MB ahead, and pauses for a second when it has them.
             "queued.max.messages.kbytes": READ_AHEAD_KB,
             "fetch.queue.backoff.ms": 10,
-            # A new assignment waits for the Fetch that is still pending at the end of the previous one.
+            # After `assign`, the client first waits for its pending Fetch of the previous partitions, so keep that wait short.
             "fetch.wait.max.ms": 100,
             **kafka_config.for_consumer(),
             **({"log_level": 0} if is_quiet else {}),
@@ -51,7 +54,10 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
 
 
 def is_end(message: Message) -> bool:
-    """Return whether the message reports the end of a partition. The last record cannot, as transaction markers may follow it."""
+    """Return whether the message reports the end of a partition.
+
+    Waiting for the record just before the end offset would not work: it may be a transaction marker, which is never delivered.
+    """
     error = message.error()
     return error is not None and error.code() == KafkaError._PARTITION_EOF
 
@@ -72,7 +78,10 @@ def log_ranges(consumer: Consumer, topics: Sequence[str], timeout_seconds: float
 
 
 def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStore) -> bool:
-    """Return whether the projection has applied all events in the log, or False if the end offsets are not available."""
+    """Return whether the projection has applied all events that were in the log when this call began.
+
+    It waits up to TIMEOUT_SECONDS for the consumer to get there. Returns False if the end offsets are not available.
+    """
     consumer = reader(bootstrap_servers, "comparison")
     try:
         ranges = log_ranges(consumer, topics, TIMEOUT_SECONDS)

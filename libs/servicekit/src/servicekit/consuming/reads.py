@@ -1,7 +1,10 @@
-"""Reads from a projection in Valkey all that one response needs, atomically and in one round trip.
+"""Reads everything that one HTTP response needs from a projection in Valkey, atomically and in one round trip.
 
 A Lua script finds the live generation, the ids on a page of an index, their documents, and the documents that those refer to. It
 returns one string: a JSON header and the stored documents, joined by SEPARATOR.
+
+A generation is one build of the projection, and its shape is the version of its document format (see `generations`). An index is
+a sorted set of ids. `store` writes all of these.
 """
 
 import hashlib
@@ -22,6 +25,10 @@ from servicekit.consuming.generations import Generation
 from servicekit.consuming.positions import Partition
 
 Document = dict[str, Any]
+# `ProjectionStore.read` builds the script's argument, `ask`. It has either `ids`, or an `index` with the fields of a `Ranking`.
+# `field` and `other` are a `Reference`, `parts` names the separately stored parts to read, and `fresh` is the generation to use
+# if none is live yet. The members of an index are ids padded with zeros, which `take` strips. After the header, the reply has one
+# column of texts for the documents, one for those that they refer to, and one for each part.
 SCRIPT = """
 local ask = cjson.decode(ARGV[1])
 local label = redis.call('GET', ask.name .. ':live') or ask.fresh
@@ -142,7 +149,7 @@ class ReadResult:
     found: Sequence[Found]
     # The number of documents in the whole index, or 0 for a read by ids.
     total: int
-    # False while the projection has an older shape and waits for its rebuild.
+    # False while the projection has an older document format than this release writes, and waits for its rebuild.
     is_current: bool
     last_event_ms: int | None
     # When the consumer was last at the end of each partition, in milliseconds since the Unix epoch.
@@ -213,7 +220,11 @@ def _exchange(connection: Any, command: Sequence[str | int]) -> Any:
 
 @lru_cache(CACHE_SIZE)
 def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool) -> ReadResult:
-    """Parse the script's reply. `parts` are the requested parts, and `refers` says whether the read had a `Reference`."""
+    """Parse the script's reply. The result is cached and shared, so do not modify it.
+
+    `shape` is this release's version of the document format. `parts` are the separately stored parts that were requested, and
+    `refers` says whether the read had a `Reference`.
+    """
     head, *texts = answer.split(SEPARATOR)
     # Lua encodes an empty list as `{}`, so every object here stands for an empty list. A missing value is false or an empty
     # string.
@@ -227,6 +238,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         Found(one, complete(document, parts, rest), other, _event(event), int(float(score)))
         for one, document, other, event, score, *rest in rows
     ]
+    # The first `wanted` items are the page. The rest come from the index `Ranking.beside`.
     return ReadResult(
         found[:wanted],
         total,
@@ -244,6 +256,7 @@ def parse(texts: Sequence[str | None]) -> list[Document | None]:
         found = json.loads(f"[{','.join(text or 'null' for text in texts)}]")
     except ValueError:
         found = []
+    # A damaged text can also leave the array valid but change its length, which would shift the documents after it.
     if len(found) != len(texts):
         return [None] if len(texts) == 1 else [document for text in texts for document in parse([text])]
     return [one if isinstance(one, dict) else None for one in found]

@@ -237,7 +237,10 @@ class Filling:
 
 
 class Renewal:
-    """The component of a worker that rebuilds the projection if it has an older shape. Readers use the old one meanwhile."""
+    """The component of a worker that rebuilds the projection if it has an older shape, which is its document format's version.
+
+    Readers use the old generation meanwhile.
+    """
 
     def __init__(self, bootstrap_servers: str, projection: DocumentProjection, store: ProjectionStore) -> None:
         self.name = "renewal of the projection"

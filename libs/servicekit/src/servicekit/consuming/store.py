@@ -5,7 +5,7 @@ if the stored position is the expected one. So two consumers cannot both apply a
 its positions back along with its documents.
 
 These keys belong to a generation, and the key `NAME:live` points to the live one. A rebuild fills a new generation, and then
-switches to it with a single write of that pointer.
+switches to it with a single write of that pointer. A generation's shape is the version of its document format.
 """
 
 import json

@@ -16,7 +16,7 @@ from servicekit.outbox.models import RelayLease
 
 log = logging.getLogger(__name__)
 NAME = "relay"
-# After a relay was killed, no event is sent for this long. A relay that stalls for longer than its lease is replaced.
+# How long a lease lasts after its last renewal. If its holder is killed or stalls, another relay can take over after that time.
 LEASE_MS = 8_000
 RENEW_AFTER_MS = 2_000
 # When this process last renewed its lease, so that not every batch needs a query.
@@ -26,6 +26,7 @@ _renewed_ms: dict[uuid.UUID, int] = {}
 def hold(holder: uuid.UUID, using: str | None = None) -> bool:
     """Acquire or renew the lease if possible, and return whether `holder` has it now."""
     now = time.time_ns() // 1_000_000
+    # A lease that was just renewed is still held. A negative age means that the clock was set back, so the database decides.
     if 0 <= now - _renewed_ms.get(holder, 0) < RENEW_AFTER_MS:
         return True
     alias = using or databases.main()
@@ -43,7 +44,7 @@ def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
 
     One UPDATE both checks and writes, because SQLite fails a transaction that reads first if another one writes in between.
     """
-    # An idle relay does little else, so the ORM would take most of its CPU time.
+    # This is plain SQL because an idle relay does little else, so the ORM would take most of its CPU time.
     with connections[alias].cursor() as cursor:
         cursor.execute(
             "UPDATE relay_lease SET holder = %s, expires_ms = %s WHERE name = %s AND (holder = %s OR expires_ms < %s)",
@@ -51,12 +52,14 @@ def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
         )
         if cursor.rowcount:
             return True
+    # No row was updated: either another relay holds the lease, or the row has yet to be created.
     if RelayLease.objects.using(alias).filter(name=NAME).exists():
         return False
     try:
         with transaction.atomic(alias):
             RelayLease.objects.using(alias).create(name=NAME, holder=holder, expires_ms=now + LEASE_MS)
     except IntegrityError:
+        # Another relay has created the row first.
         return False
     return True
 
