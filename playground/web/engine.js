@@ -85,8 +85,8 @@ class Clock {
     // Whole milliseconds pass; the rest of one is kept for the next time.
     const whole = Math.floor(this.due);
     this.due -= whole;
-    const hasNews = whole > 0 && this.tab.advance(whole, BUDGET_MS);
-    if (hasNews || now - this.told >= POLL_MS) this.report(now);
+    const hasChanged = whole > 0 && this.tab.advance(whole, BUDGET_MS);
+    if (hasChanged || now - this.told >= POLL_MS) this.report(now);
     const took = performance.now() - now;
     this.busy += took;
     setTimeout(() => this.tick(), Math.max(0, STEP_MS - took));
