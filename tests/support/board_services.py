@@ -17,6 +17,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+from board_events.fields import POST_TEXTS
 from servicekit.envelope import format_time
 
 Json = dict[str, Any]
@@ -428,7 +429,7 @@ class BoardServices:
         if asked.method == "PATCH":
             if asked.body.get("version", article["version"]) != article["version"]:
                 raise Refusal(409, "conflict", current=article)
-            article |= {"title": asked.body["title"], "content": asked.body["content"], "version": article["version"] + 1}
+            article |= asked.body | {"version": article["version"] + 1}
             article["modified_at"] = format_time(datetime.now(UTC))
         if asked.method == "DELETE":
             self.now.deleted.add(article["id"])
@@ -438,7 +439,7 @@ class BoardServices:
     def _empty(self, article: Json, user_id: str) -> None:
         if user_id != article["writer_id"]:
             raise Refusal(403, "permission_denied")
-        article |= {"title": "[deleted]", "content": "", "pinned": False, "version": article["version"] + 1}
+        article |= dict.fromkeys(POST_TEXTS, "") | {"title": "[deleted]", "pinned": False, "version": article["version"] + 1}
 
     def _once(self, asked: Question, make: Callable[[], Json]) -> Json:
         if asked.key is None:

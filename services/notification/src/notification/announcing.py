@@ -93,7 +93,7 @@ class Announcer:
         if not was_alive or self._beat_at - self._compared_at >= COMPARE_SECONDS:
             badges.announce_all()
             self._compared_at = self._beat_at
-        self._pruning.turn()
+        self._pruning.prune_if_due()
 
     def problem(self) -> str | None:
         return None

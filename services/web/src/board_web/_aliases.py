@@ -1,6 +1,8 @@
 """Former import paths of this package, and where each leads today. `tinykraft_wire.aliases` explains the rows."""
 
 ALIASES = {
+    "board_web.console.contents:Json": "board_web.clients.board:Json",
+    "board_web.console.contents:Texts": "board_web.clients.board:Json",
     # Modules.
     "board_web.console.chronicle": "board_web.console.history",
     "board_web.console.kept": "board_web.console.snapshot_store",

@@ -16,7 +16,7 @@ from servicekit.outbox.changes import changes
 
 from board_web.accounts.models import User
 from board_web.clients import like_cache
-from board_web.clients.board import Json
+from board_web.clients.schemas import Article, ThreadPage
 
 # Shorter than a note lasts (`changes.NOTED_SECONDS`), so that no note comes and goes unseen.
 TTL_SECONDS = 1.0
@@ -32,7 +32,7 @@ class _Page:
     until: float
     is_hot: bool
     views: int = 0
-    responses: tuple[Json, Json] | None = None
+    responses: tuple[Article, ThreadPage] | None = None
     # The page that the last guest got, and what else it was made of.
     for_guests: tuple[Hashable, bytes] | None = None
 
@@ -55,7 +55,7 @@ class PageView:
         self._is_shared = (page.is_hot or page.views >= HOT_VIEWS) and changes.is_quiet(str(article_id))
         self._responses = page.responses if self._is_shared and time.monotonic() < page.until else None
 
-    def article(self, user: User | None) -> Json | None:
+    def article(self, user: User | None) -> Article | None:
         """None when it has to be asked for: also for a member of whom it is not known whether they like it."""
         if self._responses is None:
             return None
@@ -65,11 +65,11 @@ class PageView:
         known = like_cache.find(user.id, int(article["id"]))
         return article | {"liked": known[1]} if known is not None and known[0] == article["like_version"] else None
 
-    def comments(self) -> Json | None:
+    def comments(self) -> ThreadPage | None:
         """None when they have to be asked for."""
         return _copy(self._responses[1]) if self._responses is not None else None
 
-    def share(self, article: Json, comments: Json, user: User | None) -> None:
+    def share(self, article: Article, comments: ThreadPage, user: User | None) -> None:
         """Offer what the services answered to this reader, before anything is added to it."""
         if not self._is_shared or self._page.responses is not None or article.get("event") is None:
             return
@@ -77,7 +77,7 @@ class PageView:
         if user is not None and (user.is_staff or str(user.id) == article["writer_id"]):
             return
         if not any(one.get("hidden_reason") for one in (article, *comments["items"])):
-            self._page.responses = dict(article), _copy(comments)
+            self._page.responses = article.copy(), _copy(comments)
 
     def page_for_guest(self, made_of: Hashable, render: Callable[[], HttpResponse]) -> HttpResponse:
         """`made_of`: all that the page shows besides the services' responses."""
@@ -89,5 +89,5 @@ class PageView:
         return HttpResponse(cached[1])
 
 
-def _copy(comments: Json) -> Json:
-    return comments | {"items": [dict(item) for item in comments["items"]]}
+def _copy(comments: ThreadPage) -> ThreadPage:
+    return {**comments, "items": [item.copy() for item in comments["items"]]}

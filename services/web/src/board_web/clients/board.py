@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Callable
 from datetime import date, datetime
 from http import HTTPStatus
-from typing import Any
+from typing import Any, TypeVar
 
 from django.conf import settings
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
@@ -19,9 +19,25 @@ from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 from board_web.accounts.models import User
 from board_web.clients import comment_cache, like_cache
 from board_web.clients.http import Refused, ask
+from board_web.clients.schemas import (
+    Article,
+    ArticlePage,
+    Board,
+    Comment,
+    CommentPage,
+    CommentPlace,
+    FirstComment,
+    Likes,
+    NewCommentCounts,
+    Outbox,
+    PopularArticle,
+    SearchPage,
+    ThreadPage,
+)
 
 log = logging.getLogger(__name__)
 Json = dict[str, Any]
+T = TypeVar("T")
 # Lists show excerpts, so they do not ask for whole texts.
 SHORT_VIEW = {"view": "short"}
 # The order that lists have when no other is named.
@@ -32,19 +48,19 @@ BOARDS_RETRY_SECONDS = 2.0
 MACHINES = ("drills", "load")
 
 
-def popular(day: date | None = None) -> list[Json]:
+def popular(day: date | None = None) -> list[PopularArticle]:
     """The popular articles of a day, today's when none is named."""
-    items: list[Json] = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"date": day}).body["items"]
+    items: list[PopularArticle] = ask("GET", f"{settings.POPULAR_URL}/v1/popular", query={"date": day}).body["items"]
     return items
 
 
-def search(query: Json) -> Json:
-    """`{items, next_cursor, count, has_more, index}`, the same for everybody."""
-    found: Json = ask("GET", f"{settings.SEARCH_URL}/v1/search", query=query).body
+def search(query: Json) -> SearchPage:
+    """The results are the same for everybody."""
+    found: SearchPage = ask("GET", f"{settings.SEARCH_URL}/v1/search", query=query).body
     return found
 
 
-def _from_read_view(question: Callable[[], Json], instead: Callable[[], Json]) -> Json:
+def _from_read_view(question: Callable[[], T], instead: Callable[[], T]) -> T:
     """What read-view answers, or the article service while it does not: that has articles, but no numbers of comments.
 
     Raises Refused if the request is rejected, and Unavailable if both services are down.
@@ -57,28 +73,30 @@ def _from_read_view(question: Callable[[], Json], instead: Callable[[], Json]) -
 
 def articles(
     *, board_id: str | None, page_size: int, sort: str = NEWEST, page: int | None = None, cursor: str | None = None
-) -> Json:
-    """`{items, next_cursor, total, sort, lag_ms}` of a board, or of all.
+) -> ArticlePage:
+    """A page of the articles of a board, or of all.
 
     `sort` is the order they have: the newest come first while another order is not known. While read-view is down there is the
     first page alone.
     """
     query = {"board_id": board_id, "page_size": page_size}
 
-    def newest() -> Json:
+    def newest() -> ArticlePage:
         if cursor is not None or page not in (None, 1):
             raise Unavailable("further pages need read-view")
-        found: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/articles", query=query | SHORT_VIEW).body
+        found: ArticlePage = ask("GET", f"{settings.ARTICLE_URL}/v1/articles", query=query | SHORT_VIEW).body
         items = [item | {"event": None, "comment_count": 0} for item in found["items"]]
         return {"items": items, "next_cursor": None, "total": len(items), "sort": NEWEST, "lag_ms": 0}
 
     return _from_read_view(lambda: _listed(query | {"sort": sort, "page": page, "cursor": cursor}), newest)
 
 
-def _listed(query: Json, path: str = "articles") -> Json:
+def _listed(query: Json, path: str = "articles") -> ArticlePage:
     """Articles as read-view has them, and how far it is behind."""
     answer = ask("GET", f"{settings.READ_VIEW_URL}/v1/{path}", query=query | SHORT_VIEW)
-    return {"lag_ms": int(answer.headers.get("X-Projection-Lag-Ms", 0)), **answer.body}
+    page: ArticlePage = answer.body
+    page["lag_ms"] = int(answer.headers.get("X-Projection-Lag-Ms", 0))
+    return page
 
 
 def article_cursors(every: int) -> list[str]:
@@ -87,40 +105,40 @@ def article_cursors(every: int) -> list[str]:
     return found
 
 
-def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:
+def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> ArticlePage:
     """As `articles`, of one writer. Nobody but read-view can tell them."""
     return _listed({"page_size": page_size, "cursor": cursor}, f"writers/{writer_id}/articles")
 
 
-def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Json]:
+def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Article]:
     """Those of a writer's newest articles that staff have hidden. For that writer and staff."""
     url = f"{settings.ARTICLE_URL}/v1/writers/{writer_id}/articles"
     return [one for one in ask("GET", url, user=user, query={"page_size": among}).body["items"] if one["hidden_reason"]]
 
 
-def articles_by_id(article_ids: list[str]) -> list[Json]:
+def articles_by_id(article_ids: list[str]) -> list[Article]:
     """Those of them that can be read, as lists show them."""
-    items: list[Json] = _listed({"ids": ",".join(article_ids)})["items"]
+    items: list[Article] = _listed({"ids": ",".join(article_ids)})["items"]
     return items
 
 
-def article_states(article_ids: list[str]) -> list[Json]:
+def article_states(article_ids: list[str]) -> list[Article]:
     """Those of them that everybody can read, whole, as the article service has them."""
     query = {"ids": ",".join(article_ids)}
-    items: list[Json] = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/states", query=query).body["items"]
+    items: list[Article] = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/states", query=query).body["items"]
     return items
 
 
-def comment_states(comment_ids: list[str], user: User | None = None) -> list[Json]:
+def comment_states(comment_ids: list[str], user: User | None = None) -> list[Comment]:
     """Those of them that are not deleted."""
     query = {"ids": ",".join(comment_ids)}
-    items: list[Json] = ask("GET", f"{settings.COMMENT_URL}/v1/comments/states", user=user, query=query).body["items"]
+    items: list[Comment] = ask("GET", f"{settings.COMMENT_URL}/v1/comments/states", user=user, query=query).body["items"]
     return items
 
 
-def outbox(service_url: str, key: int | None = None) -> Json:
-    """`{unsent, oldest_at, events}`; `events` are the latest ones of this key."""
-    found: Json = ask("GET", f"{service_url}/v1/outbox", query={"key": key}).body
+def outbox(service_url: str, key: int | None = None) -> Outbox:
+    """With `key`, the response also has the latest events of that key."""
+    found: Outbox = ask("GET", f"{service_url}/v1/outbox", query={"key": key}).body
     return found
 
 
@@ -130,11 +148,13 @@ def replay(service_url: str, user: User, *, topic: str, partition: int, offset: 
     ask("POST", f"{service_url}/v1/replays", user=user, body=body)
 
 
-def article(article_id: int, *, user: User | None, at_least: int | None = None, moderation_at_least: int | None = None) -> Json:
+def article(
+    article_id: int, *, user: User | None, at_least: int | None = None, moderation_at_least: int | None = None
+) -> Article:
     """One article with its content, and `liked` for a user; of these versions or later ones."""
     query = {"at_least": at_least, "moderation_at_least": moderation_at_least}
 
-    def source() -> Json:
+    def source() -> Article:
         return article_source(article_id, user) | {"event": None, "liked": None}
 
     try:
@@ -151,10 +171,10 @@ def article(article_id: int, *, user: User | None, at_least: int | None = None, 
         raise
 
 
-def _projected(article_id: int, user: User | None, query: Json) -> Json:
+def _projected(article_id: int, user: User | None, query: Json) -> Article:
     known = like_cache.find(user.id, article_id) if user is not None else None
     url = f"{settings.READ_VIEW_URL}/v1/articles/{article_id}"
-    found: Json = ask("GET", url, user=user, query=query | {"liked_known_at": known and known[0]}).body
+    found: Article = ask("GET", url, user=user, query=query | {"liked_known_at": known and known[0]}).body
     if user is not None and found["liked"] is not None:
         like_cache.put(user.id, article_id, found)
     elif known is not None and known[0] == found["like_version"]:
@@ -162,32 +182,32 @@ def _projected(article_id: int, user: User | None, query: Json) -> Json:
     return found
 
 
-def article_source(article_id: int, user: User | None) -> Json:
+def article_source(article_id: int, user: User | None) -> Article:
     """The article as its own service has it: what its author edits. A hidden one is for its author and staff alone."""
-    found: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user).body
+    found: Article = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user).body
     return found
 
 
-def article_write(user: User, *, board_id: str, title: str, content: str, key: str) -> Json:
-    """`key` makes a second click the same article."""
-    body = {"board_id": board_id, "title": title, "content": content}
-    return _write_once(f"{settings.ARTICLE_URL}/v1/articles", user, body, key)
+def article_write(user: User, *, board_id: str, title: str, content: str, key: str, **optional_texts: str) -> Article:
+    """`key` makes a second click the same article. `optional_texts` are any others that `board_events.fields` declares."""
+    body = {"board_id": board_id, "title": title, "content": content, **optional_texts}
+    written: Article = _write_once(f"{settings.ARTICLE_URL}/v1/articles", user, body, key)
+    return written
 
 
-def _write_once(url: str, user: User, body: Json, key: str) -> Json:
+def _write_once(url: str, user: User, body: Json, key: str) -> Any:
     """What was written, now or before with the same text in the same form.
 
     Another text is a new one: somebody went back to a form that was sent, and wrote on.
     """
     text_key = uuid.uuid5(uuid.UUID(key), json.dumps(body))
-    found: Json = ask("POST", url, user=user, body=body, headers={IDEMPOTENCY_HEADER: str(text_key)}).body
-    return found
+    return ask("POST", url, user=user, body=body, headers={IDEMPOTENCY_HEADER: str(text_key)}).body
 
 
-def article_edit(user: User, article_id: int, *, title: str, content: str, version: int | None) -> Json:
+def article_edit(user: User, article_id: int, *, title: str, content: str, version: int | None, **optional_texts: str) -> Article:
     """Raises Refused with 409 if the article has another version by now."""
-    body = {"title": title, "content": content} | ({} if version is None else {"version": version})
-    found: Json = ask("PATCH", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, body=body).body
+    body = {"title": title, "content": content, **optional_texts} | ({} if version is None else {"version": version})
+    found: Article = ask("PATCH", f"{settings.ARTICLE_URL}/v1/articles/{article_id}", user=user, body=body).body
     return found
 
 
@@ -201,16 +221,15 @@ def article_empty(user: User, article_id: int) -> None:
     ask("DELETE", f"{settings.ARTICLE_URL}/v1/articles/{article_id}/text", user=user)
 
 
-def like(user: User, article_id: int, *, liked: bool) -> Json:
-    """`{article_id, like_count, like_version, liked}`."""
+def like(user: User, article_id: int, *, liked: bool) -> Likes:
     url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me"
-    found: Json = ask("PUT" if liked else "DELETE", url, user=user).body
+    found: Likes = ask("PUT" if liked else "DELETE", url, user=user).body
     like_cache.put(user.id, article_id, found)
     return found
 
 
-def comments(article_id: int, *, page_size: int, cursor: str | None, user: User | None = None) -> Json:
-    """`{items, next_cursor, comment_count, comment_version}`, each comment followed by its replies.
+def comments(article_id: int, *, page_size: int, cursor: str | None, user: User | None = None) -> ThreadPage:
+    """A page of an article's comments, each comment followed by its replies.
 
     Like all about comments, it raises Refused if the article was deleted, or is hidden from this user.
     """
@@ -218,10 +237,10 @@ def comments(article_id: int, *, page_size: int, cursor: str | None, user: User 
     return comment_cache.fetch_page(f"{settings.COMMENT_URL}/v1/comments", user, query)
 
 
-def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> Json:
-    """`{items, next_cursor}` of one writer, newest first."""
+def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> CommentPage:
+    """The comments of one writer, newest first."""
     url = f"{settings.COMMENT_URL}/v1/writers/{writer_id}/comments"
-    found: Json = ask("GET", url, query={"page_size": page_size, "cursor": cursor}).body
+    found: CommentPage = ask("GET", url, query={"page_size": page_size, "cursor": cursor}).body
     return found
 
 
@@ -230,10 +249,10 @@ def last_comment_id(article_id: int, user: User | None) -> str | None:
     return found
 
 
-def comment_counts_since(since: dict[str, str], user: User) -> Json:
-    """`{items: [{article_id, writer_id, count}], has_more}` of up to 100 articles, each with its own time."""
+def comment_counts_since(since: dict[str, str], user: User) -> NewCommentCounts:
+    """How many comments each person wrote below up to 100 articles, since a time for each article."""
     query = {"since": ",".join(f"{article_id}-{_milliseconds(at)}" for article_id, at in since.items())}
-    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts/new", user=user, query=query).body
+    found: NewCommentCounts = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts/new", user=user, query=query).body
     return found
 
 
@@ -241,29 +260,32 @@ def _milliseconds(at: str) -> int:
     return round(datetime.fromisoformat(at).timestamp() * 1000)
 
 
-def first_comment_since(article_id: int, user: User, *, since: str, cursor: str | None, page_size: int) -> Json:
-    """`{article_id, comment_id, cursor}` of the first in thread order, behind `cursor`, that another wrote after `since`."""
+def first_comment_since(article_id: int, user: User, *, since: str, cursor: str | None, page_size: int) -> FirstComment:
+    """The first comment in thread order, behind `cursor`, that another wrote after `since`."""
     query = {"since": _milliseconds(since), "cursor": cursor, "page_size": page_size}
-    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/first-comment", user=user, query=query).body
+    found: FirstComment = ask(
+        "GET", f"{settings.COMMENT_URL}/v1/articles/{article_id}/first-comment", user=user, query=query
+    ).body
     return found
 
 
-def comment(comment_id: int, user: User | None = None) -> Json:
-    found: Json = ask("GET", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user).body
+def comment(comment_id: int, user: User | None = None) -> Comment:
+    found: Comment = ask("GET", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user).body
     return found
 
 
-def comment_place(comment_id: int, *, page_size: int, user: User | None = None) -> Json:
-    """`{article_id, cursor}`: where its thread has to be opened for it to be seen."""
+def comment_place(comment_id: int, *, page_size: int, user: User | None = None) -> CommentPlace:
+    """Where its thread has to be opened for it to be seen."""
     url = f"{settings.COMMENT_URL}/v1/comments/{comment_id}/place"
-    found: Json = ask("GET", url, user=user, query={"page_size": page_size}).body
+    found: CommentPlace = ask("GET", url, user=user, query={"page_size": page_size}).body
     return found
 
 
-def comment_write(user: User, *, article_id: int | str, parent_id: str | None, content: str, key: str) -> Json:
+def comment_write(user: User, *, article_id: int | str, parent_id: str | None, content: str, key: str) -> Comment:
     """`key` makes a second click the same comment."""
     body = {"article_id": str(article_id), "content": content} | ({} if parent_id is None else {"parent_id": parent_id})
-    return _write_once(f"{settings.COMMENT_URL}/v1/comments", user, body, key)
+    written: Comment = _write_once(f"{settings.COMMENT_URL}/v1/comments", user, body, key)
+    return written
 
 
 def comment_edit(user: User, comment_id: int, *, content: str, version: int | None) -> None:
@@ -276,7 +298,7 @@ def comment_delete(user: User, comment_id: int, reason: str = "") -> None:
     ask("DELETE", f"{settings.COMMENT_URL}/v1/comments/{comment_id}", user=user, query={"reason": reason or None})
 
 
-def may_write(user: User | None, shown: Json) -> bool:
+def may_write(user: User | None, shown: Board) -> bool:
     """Whether this person may write articles on a board; its service decides, and pages offer nothing that it would refuse."""
     return not shown["staff_only"] or (user is not None and user.is_staff)
 
@@ -286,12 +308,12 @@ class Boards:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._items: list[Json] = []
+        self._items: list[Board] = []
         self._ask_at = 0.0
         # Another number whenever they were asked for.
         self.revision = 0
 
-    def all(self) -> list[Json]:
+    def all(self) -> list[Board]:
         """In their order; the last known ones while their service is down, none before it was ever up."""
         if time.monotonic() >= self._ask_at and self._lock.acquire(blocking=not self._items):
             try:
@@ -300,7 +322,7 @@ class Boards:
                 self._lock.release()
         return self._items
 
-    def for_people(self) -> list[Json]:
+    def for_people(self) -> list[Board]:
         """Those that the menu shows."""
         return [board for board in self.all() if board["slug"] not in MACHINES and board.get("listed", True)]
 
@@ -321,14 +343,14 @@ class Boards:
             log.warning("the boards are not known: %s", error)
             self._ask_at = time.monotonic() + BOARDS_RETRY_SECONDS
 
-    def by_slug(self, slug: str) -> Json | None:
+    def by_slug(self, slug: str) -> Board | None:
         """None when there is no such board. Raises Unavailable if no boards are known yet."""
         known = self.all()
         if not known:
             raise Unavailable("the boards are not known yet")
         return next((board for board in known if board["slug"] == slug), None)
 
-    def by_id(self, board_id: str) -> Json | None:
+    def by_id(self, board_id: str) -> Board | None:
         return next((board for board in self.all() if board["id"] == board_id), None)
 
 

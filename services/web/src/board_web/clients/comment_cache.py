@@ -12,6 +12,7 @@ from cachetools import LRUCache
 
 from board_web.accounts.models import User
 from board_web.clients.http import ask
+from board_web.clients.schemas import ThreadPage
 
 CACHE_BYTES = 4 << 20
 # Parsed JSON takes about so many times the room of its text.
@@ -21,7 +22,7 @@ GROWTH = 4
 @dataclass(frozen=True)
 class _Entry:
     tag: str
-    page: dict[str, Any]
+    page: ThreadPage
     size: int
 
 
@@ -29,7 +30,7 @@ _cache = LRUCache[tuple[Any, ...], _Entry](CACHE_BYTES, getsizeof=lambda entry: 
 _lock = threading.Lock()
 
 
-def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> dict[str, Any]:
+def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> ThreadPage:
     """The page as it is now; the caller may change it and its items.
 
     Raises Refused if a service rejects a request, and Unavailable if a service is down.
@@ -45,4 +46,4 @@ def fetch_page(url: str, user: User | None, query: dict[str, Any]) -> dict[str, 
             _cache.pop(key, None)
             if cached.tag and size <= CACHE_BYTES:
                 _cache[key] = cached
-    return cached.page | {"items": [dict(item) for item in cached.page["items"]]}
+    return {**cached.page, "items": [item.copy() for item in cached.page["items"]]}

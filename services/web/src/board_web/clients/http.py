@@ -134,7 +134,7 @@ def ask(
     return Response(found, response.headers)
 
 
-def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[dict[str, Any]]]:
+def pages_of(user: User, url: str, query: dict[str, Any]) -> Iterator[list[Any]]:
     """The items of a list, a page at a time.
 
     Raises Refused if a service rejects a request, and Unavailable if a service is down.

@@ -4,9 +4,10 @@ While read-view reports the same `like_version`, it has counted no like or unlik
 """
 
 import threading
-from typing import Any
 
 from cachetools import TTLCache
+
+from board_web.clients.schemas import Article, Likes
 
 ENTRIES_MAX = 5000
 # A like that is sent by REST while events are held up shows after this time at the latest.
@@ -21,7 +22,7 @@ def find(user_id: int, article_id: int) -> tuple[int, bool] | None:
         return _cache.get((user_id, article_id))
 
 
-def put(user_id: int, article_id: int, answer: dict[str, Any]) -> None:
+def put(user_id: int, article_id: int, answer: Article | Likes) -> None:
     """From a response with `like_version` and `liked`."""
     with _lock:
-        _cache[user_id, article_id] = answer["like_version"], answer["liked"]
+        _cache[user_id, article_id] = answer["like_version"], bool(answer["liked"])

@@ -13,17 +13,18 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients.board import Json
 from board_web.clients.http import Refused, ask, pages_of
+from board_web.clients.schemas import Article, Comment
 
 # A page of the longest posts has about 5 MB.
 ARTICLES_PAGE, PAGE = 25, 100
 
 
-def articles(user: User) -> Iterator[list[Json]]:
+def articles(user: User) -> Iterator[list[Article]]:
     """Hidden ones too."""
     return pages_of(user, f"{settings.ARTICLE_URL}/v1/writers/{user.id}/articles", {"page_size": ARTICLES_PAGE})
 
 
-def comments(user: User) -> Iterator[list[Json]]:
+def comments(user: User) -> Iterator[list[Comment]]:
     """Also hidden ones, and those below posts that are hidden or deleted."""
     return pages_of(user, f"{settings.COMMENT_URL}/v1/writers/{user.id}/comments", {"page_size": PAGE, "scope": "all"})
 

@@ -10,10 +10,11 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, TypeVar
 
 from board_events import article as article_types
 from board_events import comment as comment_types
+from board_events.fields import COMMENT_TEXTS, POST_TEXTS
 from servicekit.envelope import KINDS, BadEvent, Envelope, NewerVersion, UnknownType, decode, format_time
 from servicekit.rest.fields import parse_id
 from tinykraft_cluster.records import Marker, Outcome, Unreadable
@@ -21,16 +22,16 @@ from tinykraft_wire.record.records import Record
 
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
+from board_web.clients.schemas import Article, Comment
 from board_web.markup.direction import with_visible_controls
 
-Json = dict[str, Any]
-Texts = Mapping[str, Json]
+T = TypeVar("T", Article, Comment)
 # Of a value or a key; the rest is left out.
 SHOWN_MAX = 2000
 BYTES_SHOWN_MAX = 64
 HEADERS_SHOWN_MAX = 32
 
-_ARTICLE = ("article_id", "board_id", "title", "content", "writer_id", "created_at", "modified_at", "version")
+_ARTICLE = ("article_id", "board_id", *POST_TEXTS, "writer_id", "created_at", "modified_at", "version")
 _LIKES = ("article_id", "like_count", "like_version")
 _COUNTS = ("comment_count", "comment_version")
 # Type -> the fields of its data that everybody may read.
@@ -42,12 +43,12 @@ PUBLIC: Mapping[str, tuple[str, ...]] = {
     article_types.UNLIKED: _LIKES,
     article_types.LIKES_COUNTED: _LIKES,
     article_types.VIEWED: ("article_id", "view_count", "view_version"),
-    comment_types.CREATED: ("comment_id", "article_id", "parent_id", "writer_id", "content", "created_at", *_COUNTS),
-    comment_types.UPDATED: ("comment_id", "article_id", "content", "modified_at", *_COUNTS),
+    comment_types.CREATED: ("comment_id", "article_id", "parent_id", "writer_id", *COMMENT_TEXTS, "created_at", *_COUNTS),
+    comment_types.UPDATED: ("comment_id", "article_id", *COMMENT_TEXTS, "modified_at", *_COUNTS),
     comment_types.COUNTED: ("article_id", *_COUNTS),
 }
 # What people write. It has to be the same on the board.
-WRITTEN = ("title", "content")
+WRITTEN = tuple(dict.fromkeys(POST_TEXTS + COMMENT_TEXTS))
 
 
 @dataclass(frozen=True)
@@ -62,7 +63,7 @@ class Entry:
     type: str | None = None
     value: str | None = None
     headers: Sequence[tuple[str, str]] = ()
-    article: Json | None = None
+    article: Article | None = None
     comment_id: str | None = None
     last: int | None = None
     problem: str | None = None
@@ -75,13 +76,13 @@ class Entry:
 class Readable:
     """The posts and comments that everybody can read right now, by their ids."""
 
-    articles: Texts = field(default_factory=dict)
-    comments: Texts = field(default_factory=dict)
+    articles: Mapping[str, Article] = field(default_factory=dict)
+    comments: Mapping[str, Comment] = field(default_factory=dict)
 
-    def article_of(self, event: Envelope | None) -> Json | None:
+    def article_of(self, event: Envelope | None) -> Article | None:
         return None if event is None else self.articles.get(event.data.get("article_id", ""))
 
-    def comment_of(self, event: Envelope | None) -> Json | None:
+    def comment_of(self, event: Envelope | None) -> Comment | None:
         found = None if event is None else self.comments.get(event.data.get("comment_id", ""))
         return found if found is not None and event is not None and found["article_id"] == event.subject else None
 
@@ -119,7 +120,7 @@ def _readable(events: Sequence[Envelope]) -> Readable:
     return Readable(_answer(articles), _answer(comments))
 
 
-def _answer(asked: Future[Texts]) -> Texts:
+def _answer(asked: Future[dict[str, T]]) -> dict[str, T]:
     try:
         return part_or_none(asked) or {}
     except Refused:
@@ -130,7 +131,7 @@ def _ids(events: Sequence[Envelope], name: str) -> list[str]:
     return sorted({str(event.data[name]) for event in events if parse_id(event.data.get(name)) is not None})
 
 
-def _by_id(request: Callable[[list[str]], list[Json]], ids: list[str]) -> Texts:
+def _by_id(request: Callable[[list[str]], list[T]], ids: list[str]) -> dict[str, T]:
     return {item["id"]: item for item in request(ids)} if ids else {}
 
 
@@ -153,12 +154,12 @@ def _entry(record: Record, event: Envelope | None, readable: Readable, *, for_st
     return replace(shown, key=_text(record.key), value=_pretty(record.value), headers=tuple(headers))
 
 
-def _public_text(event: Envelope, article: Json | None, comment: Json | None) -> str | None:
+def _public_text(event: Envelope, article: Article | None, comment: Comment | None) -> str | None:
     """What everybody may read of an event; None when that is nothing."""
     source = comment if event.type in (comment_types.CREATED, comment_types.UPDATED) else article
     if event.type not in PUBLIC or article is None or source is None:
         return None
-    if any(event.data[name] != source[name] for name in WRITTEN if name in event.data):
+    if any(event.data[name] != source.get(name) for name in WRITTEN if name in event.data):
         return None
     shown = {
         "type": event.type,

@@ -19,8 +19,8 @@ from tinykraft_wire.client.partitioner import partition_for_key
 from tinykraft_wire.record.records import Record
 
 from board_web.clients import board
-from board_web.clients.board import Json
 from board_web.clients.http import part, part_or_none
+from board_web.clients.schemas import Article, Outbox, OutboxEvent
 from board_web.console import snapshots
 from board_web.console.access import readable
 from board_web.console.brokers import ask_leader
@@ -75,9 +75,9 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     return render(request, "console/journey.html", context)
 
 
-def _creation(article: Json, outbox: Json | None) -> Json:
+def _creation(article: Article, outbox: Outbox | None) -> OutboxEvent:
     """The event of the new article as the outbox has it; that forgets sent ones after a while."""
-    events: list[Json] = outbox["events"] if outbox is not None else []
+    events: list[OutboxEvent] = outbox["events"] if outbox is not None else []
     if events and _ms(events[0]["created_at"]) - _ms(article["created_at"]) <= CREATION_MS:
         return events[0]
     return {"created_at": article["created_at"], "sent_at": None, "is_forgotten": True}
@@ -112,7 +112,9 @@ def _type(record: Record) -> object:
     return found.get("type") if isinstance(found, dict) else None
 
 
-def _steps(cluster: Cluster, partition: Partition | None, created: Json, found: tuple[Record, ...] | None) -> Iterator[Step]:
+def _steps(
+    cluster: Cluster, partition: Partition | None, created: OutboxEvent, found: tuple[Record, ...] | None
+) -> Iterator[Step]:
     """Where it waits, the steps after that wait as well. `found` is None when nobody could be asked for its record."""
     written_ms = _ms(created["created_at"])
     yield Step("written", is_done=True, at_ms=written_ms)

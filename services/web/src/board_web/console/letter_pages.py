@@ -74,7 +74,7 @@ def show_outbox(request: HttpRequest) -> HttpResponse:
     }
     own = backlog.waiting()
     found = {name: part_or_none(one) for name, one in asked.items()}
-    found["web"] = {"unsent": own.unsent, "oldest_at": None if own.oldest_at is None else own.oldest_at.isoformat()}
+    found["web"] = {"unsent": own.unsent, "oldest_at": None if own.oldest_at is None else own.oldest_at.isoformat(), "events": []}
     states = {name: one.get("log") for name, one in found.items() if one is not None} | {"web": position_table.state()}
     faulty = [name for name, state in states.items() if state in list(Fault)]
     is_empty = all(one is not None and one["unsent"] == 0 for one in found.values())

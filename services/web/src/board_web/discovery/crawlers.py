@@ -10,6 +10,7 @@ from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
 
 from board_web.clients import board
+from board_web.clients.schemas import Article
 from board_web.discovery.documents import add, document, xml_response
 from board_web.ui.origin import origin_of
 from board_web.ui.reversing import cached_reverse
@@ -70,7 +71,7 @@ def _part(origin: str, cursor: str | None) -> HttpResponse:
     return xml_response(urls)
 
 
-def _posts(cursor: str | None) -> Iterator[board.Json]:
+def _posts(cursor: str | None) -> Iterator[Article]:
     for _ in range(SITEMAP_PAGES):
         page = board.articles(board_id=None, page_size=PAGE_SIZE_MAX, cursor=cursor)
         yield from page["items"]

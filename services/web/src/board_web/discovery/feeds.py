@@ -11,7 +11,7 @@ from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 
 from board_web.clients import board
-from board_web.clients.board import Json
+from board_web.clients.schemas import Article
 from board_web.discovery.documents import add, document, xml_response
 from board_web.markup import markdown
 from board_web.markup.direction import isolated, one_line
@@ -48,7 +48,7 @@ def popular(request: HttpRequest) -> HttpResponse:
     return _feed(request, _("Popular"), reverse("pages:popular"), [found[one] for one in ids if one in found])
 
 
-def _feed(request: HttpRequest, title: str, page: str, items: list[Json]) -> HttpResponse:
+def _feed(request: HttpRequest, title: str, page: str, items: list[Article]) -> HttpResponse:
     """`page`: the path of the list that people read."""
     people.add_names(items)
     origin, site = origin_of(request), current.site
@@ -66,7 +66,7 @@ def _feed(request: HttpRequest, title: str, page: str, items: list[Json]) -> Htt
     return xml_response(feed)
 
 
-def _fill(entry: Element, item: Json, origin: str) -> None:
+def _fill(entry: Element, item: Article, origin: str) -> None:
     address = origin + cached_reverse("pages:article", item["id"])
     add(entry, "id", address)
     add(entry, "title", one_line(item["title"]))

@@ -1,11 +1,13 @@
 """Reports: making one with a copy of the reported text, the queue of those that are open, and closing them (ADR 0079)."""
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
 from board_events import user as types
+from board_events.fields import COMMENT_TEXTS, POST_TEXTS
 from board_rules.decisions import log
 from django.db import transaction
 from django.db.models import Count, F, Max, Min, Q, QuerySet, Window
@@ -38,19 +40,26 @@ class Case:
     texts: list[ReportedText] = field(default_factory=list)
 
 
-def has_reported(user: User, kind: Kind, subject_id: int, subject: dict[str, Any] | None = None) -> bool:
+def has_reported(user: User, kind: Kind, subject_id: int, subject: Mapping[str, Any] | None = None) -> bool:
     """Whether this member has an open report about it; with `subject`, about that wording."""
     found = _open().filter(reporter=user, kind=kind, subject_id=subject_id)
     return (found if subject is None else _with_wording(found, subject)).exists()
 
 
-def _with_wording(among: QuerySet[Report], subject: dict[str, Any]) -> QuerySet[Report]:
-    return among.filter(text__title=subject.get("title", ""), text__content=subject["content"])
+def wording_of(subject: Mapping[str, Any]) -> tuple[str, str]:
+    """Return the `title` and the `content` of a post's or comment's copy. The title has all its texts besides the content."""
+    others = (subject.get(name) for name in dict.fromkeys(POST_TEXTS + COMMENT_TEXTS) if name != "content")
+    return " / ".join(filter(None, others)), subject["content"]
+
+
+def _with_wording(among: QuerySet[Report], subject: Mapping[str, Any]) -> QuerySet[Report]:
+    title, content = wording_of(subject)
+    return among.filter(text__title=title, text__content=content)
 
 
 @transaction.atomic
 def report(
-    user: User, kind: Kind, subject_id: int, *, writer_id: int, reason: str, note: str, subject: dict[str, Any] | None = None
+    user: User, kind: Kind, subject_id: int, *, writer_id: int, reason: str, note: str, subject: Mapping[str, Any] | None = None
 ) -> None:
     """Keeps a copy of `subject`, the text as the member saw it. Repeating a report that is open changes nothing.
 
@@ -76,11 +85,12 @@ def report(
     )
 
 
-def _copy(kind: Kind, subject_id: int, subject: dict[str, Any]) -> ReportedText | None:
+def _copy(kind: Kind, subject_id: int, subject: Mapping[str, Any]) -> ReportedText | None:
     """Only the writer's own pictures are kept: a link to another's picture must not reveal it or keep it from deletion."""
     if same := _with_wording(_open().filter(kind=kind, subject_id=subject_id), subject).first():
         return same.text
-    text = ReportedText.objects.create(title=subject.get("title", ""), content=subject["content"])
+    title, content = wording_of(subject)
+    text = ReportedText.objects.create(title=title, content=content)
     ids = {address.id for address in picture_addresses.find(text.content)}
     pictures = Picture.objects.filter(owner_id=subject["writer_id"], id__in=ids)
     ReportedPicture.objects.bulk_create(ReportedPicture(text=text, picture_id=one.id, owner_id=one.owner_id) for one in pictures)

@@ -3,8 +3,11 @@
 The report then keeps what the member saw, even if the author edits or deletes it while the member fills in the form.
 """
 
+from collections.abc import Mapping
 from datetime import timedelta
+from typing import Any
 
+from board_events.fields import COMMENT_TEXTS, POST_TEXTS
 from django.core import signing
 
 from board_web.accounts.models import User
@@ -14,10 +17,10 @@ from board_web.moderation.models import Kind
 FIELD = "shown"
 # An older form reports the present text, so that a page left open cannot bring back what was erased long ago.
 MAX_AGE = timedelta(hours=1)
-_FIELDS = ("title", "content", "writer_id", "created_at")
+_FIELDS = (*POST_TEXTS, *COMMENT_TEXTS, "writer_id", "created_at")
 
 
-def sign(subject: Json, user: User, kind: Kind, subject_id: int) -> str:
+def sign(subject: Mapping[str, Any], user: User, kind: Kind, subject_id: int) -> str:
     kept = {name: subject[name] for name in _FIELDS if name in subject}
     return signing.dumps(kept, salt=_salt(user, kind, subject_id), compress=True)
 

@@ -6,8 +6,8 @@ from django.conf import settings
 
 from board_web.accounts.models import User
 from board_web.clients import board
-from board_web.clients.board import Json
 from board_web.clients.http import Refused, ask
+from board_web.clients.schemas import Article, Comment
 from board_web.moderation.models import Kind
 from board_web.ui import people
 from board_web.ui.reversing import cached_reverse
@@ -23,7 +23,7 @@ def address_of(kind: str, subject_id: int | str) -> str:
     return cached_reverse("pages:article" if kind == Kind.ARTICLE else "pages:comment", subject_id)
 
 
-def read(kind: Kind, subject_id: int, user: User) -> Json:
+def read(kind: Kind, subject_id: int, user: User) -> Article | Comment:
     """With the name of its writer.
 
     Raises Refused if it is gone, or hidden from this user, and Unavailable if its service is down.
@@ -35,7 +35,7 @@ def read(kind: Kind, subject_id: int, user: User) -> Json:
     return subject
 
 
-def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, board_id: str | None = None) -> Json:
+def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, board_id: str | None = None) -> Article | Comment:
     """One of ACTIONS; the subject as it is afterwards. `board_id` is where to move it.
 
     Raises Refused if a service rejects a request, and Unavailable if a service is down.
@@ -48,5 +48,5 @@ def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, b
         response = ask("DELETE", f"{url}/{subject_id}/{CLEARS[action]}", user=by, query=why)
     else:
         response = ask("PUT", f"{url}/{subject_id}/board", user=by, body=why | {"board_id": board_id})
-    found: Json = response.body
+    found: Article | Comment = response.body
     return found

@@ -3,40 +3,40 @@
 Raises Refused if a service rejects a request, and Unavailable if a service is down.
 """
 
+from typing import Any, cast
+
 from django.conf import settings
 
 from board_web.accounts.models import User
 from board_web.clients.board import Json
 from board_web.clients.http import ask
+from board_web.clients.schemas import Mute, MutePage, Notification, NotificationCounts, NotificationPage
 
 
-def _ask(user: User, method: str, path: str, *, query: Json | None = None, body: Json | None = None) -> Json:
-    found: Json = ask(method, f"{settings.NOTIFICATION_URL}/v1/{path}", user=user, query=query, body=body).body
-    return found
+def _ask(user: User, method: str, path: str, *, query: Json | None = None, body: Json | None = None) -> Any:
+    return ask(method, f"{settings.NOTIFICATION_URL}/v1/{path}", user=user, query=query, body=body).body
 
 
-def entries(user: User, *, page_size: int, cursor: str | None) -> Json:
-    """`{items, next_cursor, unseen, unread, up_to, delayed}`."""
-    return _ask(user, "GET", "notifications", query={"page_size": page_size, "cursor": cursor})
+def entries(user: User, *, page_size: int, cursor: str | None) -> NotificationPage:
+    return cast("NotificationPage", _ask(user, "GET", "notifications", query={"page_size": page_size, "cursor": cursor}))
 
 
-def mark(user: User, state: str, up_to: str) -> Json:
+def mark(user: User, state: str, up_to: str | None) -> NotificationCounts:
     """`state`: "seen" or "read". The counts afterwards."""
-    return _ask(user, "POST", f"notifications/{state}", body={"up_to": up_to})
+    return cast("NotificationCounts", _ask(user, "POST", f"notifications/{state}", body={"up_to": up_to}))
 
 
-def read(user: User, notification_id: int) -> Json:
+def read(user: User, notification_id: int) -> Notification:
     """Its entry."""
-    return _ask(user, "PUT", f"notifications/{notification_id}/read")
+    return cast("Notification", _ask(user, "PUT", f"notifications/{notification_id}/read"))
 
 
-def mutes(user: User, *, page_size: int, cursor: str | None) -> Json:
-    return _ask(user, "GET", "mutes", query={"page_size": page_size, "cursor": cursor})
+def mutes(user: User, *, page_size: int, cursor: str | None) -> MutePage:
+    return cast("MutePage", _ask(user, "GET", "mutes", query={"page_size": page_size, "cursor": cursor}))
 
 
-def mute(user: User, article_id: int) -> Json:
-    """`{article_id, title, article_shown, muted}`."""
-    return _ask(user, "GET", f"mutes/{article_id}")
+def mute(user: User, article_id: int) -> Mute:
+    return cast("Mute", _ask(user, "GET", f"mutes/{article_id}"))
 
 
 def mute_set(user: User, article_id: int, *, muted: bool) -> None:

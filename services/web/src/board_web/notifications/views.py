@@ -17,8 +17,8 @@ from servicekit.rest.fields import parse_id
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
-from board_web.clients.board import Json
 from board_web.clients.http import Refused
+from board_web.clients.schemas import Notification
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.moderation.views.modlog import ACTIONS
 from board_web.notifications import blocks, service
@@ -63,14 +63,17 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     if found["unseen"] and cursor is None and not _is_ahead(request):
         with suppress(Unavailable):
             found["unseen"] = service.mark(user, "seen", found["up_to"])["unseen"]
-    items = [item | {"what": _what(item), "actor": {"writer_id": item["actor_id"]}} for item in found["items"]]
+    items: list[dict[str, Any]] = [
+        {**item, "what": _what(item), "address": _address(item, item["comment_id"]), "actor": {"writer_id": item["actor_id"]}}
+        for item in found["items"]
+    ]
     people.add_names(item["actor"] for item in items)
     # The service may not have heard yet that somebody has left.
-    items = [item | {"address": _address(item, item["comment_id"])} for item in items if not item["actor"].get("deleted")]
-    return render(request, "notifications/list.html", found | {"items": items, "is_later_page": cursor is not None})
+    items = [item for item in items if not item["actor"].get("deleted")]
+    return render(request, "notifications/list.html", {**found, "items": items, "is_later_page": cursor is not None})
 
 
-def _what(item: Json) -> str:
+def _what(item: Notification) -> str:
     """A kind or an action of a later release is shown by its name."""
     count = item["count"]
     match item["kind"]:
@@ -84,7 +87,7 @@ def _what(item: Json) -> str:
     return _("Staff: %(decision)s") % {"decision": ACTIONS.get((about, item["action"]), item["action"] or item["kind"])}
 
 
-def _address(item: Json, comment_id: str | None) -> str | None:
+def _address(item: Notification, comment_id: str | None) -> str | None:
     """None for a decision that has left nothing to look at."""
     if item["action"] == "delete" or item["article_id"] is None:
         return None

@@ -3,6 +3,7 @@
 import uuid
 from typing import Any
 
+from board_events.fields import POST_HEADINGS
 from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from django import forms
 from django.conf import settings
@@ -95,12 +96,21 @@ class KeyField(forms.UUIDField):
             return str(uuid.uuid4())
 
 
-class ArticleForm(Form):
+class PostForm(Form):
+    """The texts of a post, which the forms for writing and for editing share."""
+
+    title = WholeField(label=_("Title"), max_length=TITLE_MAX, widget=forms.TextInput({"autocomplete": "off"}))
+    content = ContentField(label=_("Text"), max_length=CONTENT_MAX, rows=14)
+
+    def headings(self) -> list[forms.BoundField]:
+        """The one-line fields that the templates show above the editor."""
+        return [self[name] for name in POST_HEADINGS]
+
+
+class ArticleForm(PostForm):
     # Django's own message repeats what was sent, however long it is.
     board = forms.ChoiceField(label=_("Board"), error_messages={"invalid_choice": _("Choose one of these boards.")})
     key = KeyField()
-    title = WholeField(label=_("Title"), max_length=TITLE_MAX, widget=forms.TextInput({"autocomplete": "off"}))
-    content = ContentField(label=_("Text"), max_length=CONTENT_MAX, rows=14)
 
     def __init__(self, data: Any, boards: list[tuple[str, str]], chosen: str) -> None:
         super().__init__(data, initial={"board": chosen})
@@ -109,10 +119,8 @@ class ArticleForm(Form):
         field.choices = boards
 
 
-class EditForm(Form):
+class EditForm(PostForm):
     version = forms.IntegerField(widget=forms.HiddenInput, min_value=1)
-    title = WholeField(label=_("Title"), max_length=TITLE_MAX, widget=forms.TextInput({"autocomplete": "off"}))
-    content = ContentField(label=_("Text"), max_length=CONTENT_MAX, rows=14)
 
 
 class CommentForm(Form):

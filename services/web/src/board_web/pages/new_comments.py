@@ -11,6 +11,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused
+from board_web.clients.schemas import Article, ThreadPage
 from board_web.visits.recording import Seen, visits
 
 Json = dict[str, Any]
@@ -19,13 +20,13 @@ SINCE = "since"
 _TIME = re.compile(r"2\d{3}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
 
 
-def count(article: Json, seen: Seen) -> int:
+def count(article: Article, seen: Seen) -> int:
     """For a list, which knows only totals: when some were deleted as well, it says too few."""
     has_newer = (article.get("last_comment_at") or "") > seen.until and article["comment_count"] > 0
     return max(1, article["comment_count"] - seen.comment_count) if has_newer else 0
 
 
-def leave_out(blocked: frozenset[str], articles: list[Json], reader: User | None) -> None:
+def leave_out(blocked: frozenset[str], articles: list[Article], reader: User | None) -> None:
     """Count `new_comments` without blocked people. That takes a request; without its whole response the totals stay."""
     marked = [one for one in articles if one.get("new_comments")]
     if reader is None or not blocked or not marked:
@@ -51,7 +52,7 @@ def since_of(request: HttpRequest) -> str | None:
     return found if _TIME.fullmatch(found) else None
 
 
-def visit(request: HttpRequest, user: User, article: Json, comments: Json) -> Json:
+def visit(request: HttpRequest, user: User, article: Article, comments: ThreadPage) -> Json:
     """Put `is_new` into the comments of a page, and note the visit. The article has passed `read_counts.add_views`.
 
     Returns `since` when they are new, those that are `here`, and whether `more` may be on later pages; nothing without any.

@@ -1,16 +1,15 @@
 """Who has read articles, from this service's own rows: one query however many there are."""
 
-from typing import Any
-
 from servicekit.db.plain_sql import places, rows
 
 from board_web.accounts.models import User
+from board_web.clients.schemas import Article
 from board_web.counting import selectors
 from board_web.pages import new_comments
 from board_web.visits.recording import Seen, visits
 
 
-def add_views(articles: list[dict[str, Any]], reader: User | None = None) -> None:
+def add_views(articles: list[Article], reader: User | None = None) -> None:
     """Put `view_count` into each; and into those that the reader has opened, what they have `seen` and the `new_comments`."""
     if not articles:
         return

@@ -22,8 +22,8 @@ from servicekit.runtime.periodic import Periodic
 from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User
 from board_web.clients import writings
-from board_web.clients.board import Json
 from board_web.clients.http import Refused, ask
+from board_web.clients.schemas import Article
 from board_web.personal import export_files
 from board_web.pictures.removing import remove_files_of
 
@@ -95,7 +95,7 @@ def _round(departure: Departure) -> Iterator[None]:
         _delete_sessions(user)
 
 
-def _commented(user: User, articles: list[Json]) -> set[str]:
+def _commented(user: User, articles: list[Article]) -> set[str]:
     query = {"ids": ",".join(article["id"] for article in articles)}
     counts = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts", user=user, query=query).body["items"]
     return {one["article_id"] for one in counts if one["comment_count"] or one.get("withheld")}

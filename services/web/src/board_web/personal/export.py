@@ -8,11 +8,12 @@ import base64
 import json
 import math
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack
 from itertools import chain
 from typing import IO, Any
 
+from board_events.fields import COMMENT_TEXTS, OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS, POST_TEXTS
 from django.conf import settings
 from django.core.files.storage import default_storage
 from django.http import FileResponse
@@ -33,8 +34,8 @@ from board_web.saved.models import SavedPost
 from board_web.visits.models import Visit
 from board_web.visits.recording import visits
 
-POST = ("id", "board_id", "title", "content", "created_at", "modified_at", "like_count", "hidden_reason")
-COMMENT = ("id", "article_id", "parent_id", "content", "created_at", "modified_at", "hidden_reason")
+POST = ("id", "board_id", *POST_TEXTS, "created_at", "modified_at", "like_count", "hidden_reason")
+COMMENT = ("id", "article_id", "parent_id", *COMMENT_TEXTS, "created_at", "modified_at", "hidden_reason")
 LIKE = ("article_id", "created_at")
 NOTIFICATION = ("kind", "created_at", "article_id", "comment_id", "actor_id", "action", "reason", "seen", "read")
 PIECE_BYTES = 1 << 16
@@ -138,12 +139,15 @@ def _json(item: Json, *, depth: int) -> str:
     return json.dumps(item, ensure_ascii=False, indent=2).replace("\n", "\n" + "  " * depth)
 
 
-def _fields(pages: Iterable[list[Json]], names: tuple[str, ...]) -> Iterator[Json]:
-    return ({name: item[name] for name in names} for item in chain.from_iterable(pages))
+def _fields(pages: Iterable[Iterable[Mapping[str, Any]]], names: tuple[str, ...]) -> Iterator[Json]:
+    """Pick these fields of every item. An optional text is empty if a service that is not upgraded yet does not send it."""
+    missing = dict.fromkeys(OPTIONAL_POST_TEXTS + OPTIONAL_COMMENT_TEXTS, "")
+    return ({name: item[name] if name in item else missing[name] for name in names} for item in chain.from_iterable(pages))
 
 
 def _slug(board_id: str) -> str | None:
-    return (board.boards.by_id(board_id) or {}).get("slug")
+    found = board.boards.by_id(board_id)
+    return None if found is None else found["slug"]
 
 
 def _account(user: User) -> Json:

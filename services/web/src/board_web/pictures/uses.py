@@ -17,6 +17,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused, pages_of
+from board_web.clients.schemas import Article, Comment
 from board_web.markup import picture_addresses
 from board_web.pictures.models import Picture
 
@@ -94,7 +95,7 @@ def service_url(kind: str) -> str:
     return str(settings.ARTICLE_URL if kind == ARTICLES else settings.COMMENT_URL)
 
 
-def _pages(kind: str, owner: User, containing: str) -> Iterator[list[board.Json]]:
+def _pages(kind: str, owner: User, containing: str) -> Iterator[list[Article | Comment]]:
     query = {"containing": containing, "page_size": PAGE_SIZE, "scope": "all" if kind == COMMENTS else None}
     return pages_of(owner, f"{service_url(kind)}/v1/writers/{owner.id}/{kind}", query)
 

@@ -9,10 +9,13 @@ Popular articles are never completed: their order is made of events.
 import json
 import time
 import uuid
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, cast
 
+from board_events.fields import POST_HEADINGS
 from django.contrib.sessions.backends.base import SessionBase
 
+from board_web.clients.schemas import Article, Likes
 from board_web.ui.people import EMPTY_TITLE
 
 Json = dict[str, Any]
@@ -25,12 +28,12 @@ SAME_COMMENT_SECONDS = 600
 LATE_SECONDS = 5
 WRITES_MAX = 20
 LIKES = ("like_count", "like_version", "liked")
-ROW = ("id", "board_id", "title", "writer_id", "created_at", "version", "like_count", "like_version")
+ROW = ("id", "board_id", *POST_HEADINGS, "writer_id", "created_at", "version", "like_count", "like_version")
 # What staff decide without a new version of the article.
 MODERATION = ("locked", "pinned", "moderation_version")
 
 
-def _row(article: Json) -> Json:
+def _row(article: Mapping[str, Any]) -> Json:
     row = {name: article[name] for name in (*ROW, *MODERATION) if name in article}
     return row | {"is_hidden": bool(article.get("hidden_reason"))}
 
@@ -50,11 +53,11 @@ class OwnWrites:
             article_id: write for article_id, write in session.get(KEY, {}).items() if write["at"] > oldest
         }
 
-    def wrote(self, article: Json) -> None:
+    def wrote(self, article: Article) -> None:
         """An article as its own service answered it."""
         self._note(article["id"], row=_row(article))
 
-    def decided(self, article: Json) -> None:
+    def decided(self, article: Article) -> None:
         """An article as its own service answered it to staff who have hidden, shown, locked, pinned or moved it."""
         self._note(article["id"], row=_row(article), is_decision=True)
 
@@ -64,9 +67,9 @@ class OwnWrites:
     def deleted(self, article_id: int) -> None:
         self._note(str(article_id), row=None, is_deleted=True)
 
-    def liked(self, likes: Json) -> None:
+    def liked(self, likes: Likes) -> None:
         """What the article service answered to a like."""
-        self._note(likes["article_id"], likes={name: likes[name] for name in LIKES})
+        self._note(likes["article_id"], likes={name: likes.get(name) for name in LIKES})
 
     def comment_key(self, said: list[Any], key: str) -> str:
         """The key of the form that has sent the same comment before, else this one.
@@ -102,16 +105,16 @@ class OwnWrites:
         write = self._writes.get(str(article_id))
         return write is not None and not write.get("is_decision") and time.time() - write["at"] > LATE_SECONDS
 
-    def complete(self, item: Json) -> Json:
+    def complete(self, item: Article) -> Article:
         """An article of a list or a page, with what this visitor changed since."""
         write = self._writes.get(item["id"], {})
         row, likes = write.get("row"), write.get("likes")
         if row and row["version"] > item["version"]:
-            item = item | {name: row.get(name) for name in ("title", "board_id", "version", "is_hidden")}
+            item = item | cast("Article", {name: row.get(name) for name in (*POST_HEADINGS, "board_id", "version", "is_hidden")})
             if row["title"] == EMPTY_TITLE and "excerpt" in item:
                 item["excerpt"] = ""
         if row and row.get("moderation_version", 0) > item.get("moderation_version", 0):
-            item = item | {name: row[name] for name in MODERATION}
+            item = item | cast("Article", {name: row[name] for name in MODERATION})
         if row and item.get("event", row) is None:
             # read-view has it from the article service, and still waits for its event.
             item = item | {"on_its_way": True}
@@ -121,30 +124,30 @@ class OwnWrites:
             item = item | {"liked": likes["liked"]}
         return item
 
-    def complete_list(self, items: list[Json], board_id: str | None) -> list[Json]:
+    def complete_list(self, items: list[Article], board_id: str | None) -> list[Article]:
         """The newest articles of a board, or of all boards. What is not among them yet comes first, and has `on_its_way`."""
         # What is older than the last row belongs to another page, and is not new.
         oldest = min((int(item["id"]) for item in items), default=0)
         waiting = [row for row in self._missing_from(items) if int(row["id"]) > oldest]
         return self.complete_items(waiting + items, board_id)
 
-    def complete_pinned(self, items: list[Json], board_id: str) -> list[Json]:
+    def complete_pinned(self, items: list[Article], board_id: str) -> list[Article]:
         """Those of these articles, and of the ones that this visitor changed, that are pinned to a board; each once."""
         pinned = self.complete_items(items + self._missing_from(items), board_id)
         return list({item["id"]: item for item in pinned if item.get("pinned")}.values())
 
-    def _missing_from(self, items: list[Json]) -> list[Json]:
+    def _missing_from(self, items: list[Article]) -> list[Article]:
         """The articles that this visitor changed and a list lacks, the last change first."""
         known = {item["id"] for item in items}
         rows = [write["row"] for write in reversed(self._writes.values()) if write.get("row")]
         return [row | {"comment_count": 0, "on_its_way": True} for row in rows if row["id"] not in known]
 
-    def complete_items(self, items: list[Json], board_id: str | None = None) -> list[Json]:
+    def complete_items(self, items: list[Article], board_id: str | None = None) -> list[Article]:
         """The articles of any list, without those that this visitor deleted, hid, or moved away from its board."""
         gone = {key for key, write in self._writes.items() if write.get("is_deleted")}
         left = [self.complete(item) for item in items if gone.isdisjoint((item["id"], _all_of(item["writer_id"])))]
         return [item for item in left if not item.get("is_hidden") and board_id in (None, item["board_id"])]
 
-    def any_late(self, items: list[Json]) -> bool:
+    def any_late(self, items: list[Article]) -> bool:
         """Whether an event has been on its way long enough for its writer to wonder."""
         return any(self.is_late(int(item["id"])) for item in items if item.get("on_its_way"))

@@ -1,8 +1,9 @@
 """Names beside articles and comments, joined by id in one query however many there are; each leads to the page of its person."""
 
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Mapping
+from typing import Any, cast
 
+from board_events.fields import COMMENT_TEXTS, OPTIONAL_POST_TEXTS
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext as _
@@ -14,13 +15,14 @@ from board_web.ui.reversing import cached_reverse
 EMPTY_TITLE = "[deleted]"
 
 
-def add_names(items: Iterable[dict[str, Any]]) -> None:
+def add_names(items: Iterable[Mapping[str, Any]]) -> None:
     """Put `writer` into each item that has a `writer_id`, and whether that person `has_page`.
 
     Writers from before there were accounts are known by number, and have none. Nothing is shown of what somebody wrote who has
     left, also while its service still has it. A post without its text gets `is_emptied`, and a title in the reader's language.
     """
-    listed = [item for item in items if item.get("writer_id")]
+    # The items are TypedDicts of several kinds, and mypy has no writable type that covers them all.
+    listed = cast("list[dict[str, Any]]", [item for item in items if item.get("writer_id")])
     names = selectors.names_of(int(item["writer_id"]) for item in listed)
     for item in listed:
         name = names[int(item["writer_id"])]
@@ -34,6 +36,7 @@ def add_names(items: Iterable[dict[str, Any]]) -> None:
 
 def _empty(item: dict[str, Any]) -> None:
     item |= {"writer": _("former member"), "content": "", "excerpt": ""}
+    item |= dict.fromkeys(OPTIONAL_POST_TEXTS + COMMENT_TEXTS, "")
     if "title" in item:
         item |= {"title": _("Post of a member who has left"), "is_emptied": True, "modified_at": item.get("created_at")}
     else:

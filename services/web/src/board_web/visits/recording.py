@@ -61,7 +61,7 @@ class Visits:
             try:
                 if taken:
                     _write(taken)
-                    self._pruning.turn()
+                    self._pruning.prune_if_due()
             except Error as error:
                 log.warning("visits are not stored, will retry: %s", error)
                 connection.close()

@@ -13,6 +13,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused
+from board_web.clients.schemas import Board
 from board_web.ui.forms import Form, WholeField
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
@@ -76,7 +77,7 @@ def show_all(request: HttpRequest, user: User) -> HttpResponse:
     return form_page(request, "moderation/boards.html", form, rows=_rows())
 
 
-def _rows() -> list[tuple[board.Json, int | None, int | None]]:
+def _rows() -> list[tuple[Board, int | None, int | None]]:
     """Each board with the positions of its neighbours on the page, between which there may be boards of machines."""
     shown = [(at, one) for at, one in enumerate(board.boards.all(), 1) if one["slug"] not in board.MACHINES]
     positions = [None, *(at for at, _one in shown), None]
@@ -108,7 +109,7 @@ def move(request: HttpRequest, user: User, slug: str) -> HttpResponse:
     return see_other(reverse("moderation:boards", fragment=f"board-{slug}"))
 
 
-def _find(slug: str) -> board.Json:
+def _find(slug: str) -> Board:
     """As it is now: a form would otherwise undo what was changed through the REST API."""
     board.boards.reload()
     found = board.boards.by_slug(slug)

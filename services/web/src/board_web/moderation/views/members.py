@@ -35,7 +35,7 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
         subject |= {"writer": named["writer"], "has_page": named["has_page"]}
     else:
         try:
-            subject = subjects.read(kind, subject_id, user)
+            subject = dict(subjects.read(kind, subject_id, user))
         except Refused:
             if request.method == "POST" or not reports.has_reported(user, kind, subject_id):
                 raise

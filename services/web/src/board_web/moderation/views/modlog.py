@@ -5,6 +5,7 @@ decision has ids alone: names are joined here, and no title or text is shown, si
 """
 
 from functools import partial
+from typing import cast
 
 from board_rules.decisions import log
 from board_rules.decisions.api import DecisionOutput
@@ -17,6 +18,7 @@ from servicekit.rest.fields import parse_id
 
 from board_web.clients.board import Json
 from board_web.clients.http import ask, part, part_or_none
+from board_web.clients.schemas import Decision
 from board_web.moderation.subjects import address_of
 from board_web.ui import people
 
@@ -53,7 +55,8 @@ def show(request: HttpRequest) -> HttpResponse:
     if before is None and request.GET.get("before"):
         raise Http404
     asked = [part(partial(_newest_of, url, before)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
-    logs = [[dict(DecisionOutput(one).data) for one in log.newest(before_id=before, limit=ROWS + 1)], *map(part_or_none, asked)]
+    own = [cast("Decision", DecisionOutput(one).data) for one in log.newest(before_id=before, limit=ROWS + 1)]
+    logs = [own, *map(part_or_none, asked)]
     merged = sorted((one for found in logs for one in found or []), key=lambda one: -int(one["id"]))
     entries = [_entry(one) for one in merged[:ROWS]]
     people.add_names(person for entry in entries for person in (entry["staff"], entry["person"]) if person)
@@ -61,16 +64,17 @@ def show(request: HttpRequest) -> HttpResponse:
     return render(request, "moderation/modlog.html", context)
 
 
-def _newest_of(url: str, before: int | None) -> list[Json]:
-    items: list[Json] = ask("GET", f"{url}/v1/decisions", query={"cursor": before, "page_size": ROWS + 1}).body["items"]
+def _newest_of(url: str, before: int | None) -> list[Decision]:
+    items: list[Decision] = ask("GET", f"{url}/v1/decisions", query={"cursor": before, "page_size": ROWS + 1}).body["items"]
     return items
 
 
-def _entry(decision: Json) -> Json:
+def _entry(decision: Decision) -> Json:
     """An action of a later release is shown by its name."""
     kind, action = decision["kind"], decision["action"]
     has_page = kind in (log.ARTICLE, log.COMMENT) and action != "delete"
-    return decision | {
+    return {
+        **decision,
         "what": ACTIONS.get((kind, action), action),
         "address": address_of(kind, decision["subject_id"]) if has_page else None,
         "staff": {"writer_id": decision["staff_id"]} if decision["staff_id"] else None,

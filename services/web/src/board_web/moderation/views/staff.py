@@ -1,6 +1,9 @@
 """Pages of staff about posts and comments: the queue of reports, and the decisions about one of them."""
 
 import re
+from collections.abc import Sequence
+from concurrent.futures import Future
+from typing import cast
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -12,8 +15,8 @@ from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients import board
-from board_web.clients.board import Json
 from board_web.clients.http import Refused, part, part_or_none
+from board_web.clients.schemas import Article, Comment
 from board_web.moderation import reports, subjects
 from board_web.moderation.forms import CHOOSE
 from board_web.moderation.models import Kind
@@ -59,11 +62,11 @@ def queue(request: HttpRequest, user: User) -> HttpResponse:
     return render(request, "moderation/queue.html", context)
 
 
-def _change_since(case: reports.Case, subject: Json | None) -> str:
+def _change_since(case: reports.Case, subject: Article | Comment | None) -> str:
     """What has become of the text since it was reported. `subject` is None when its service no longer shows it."""
     if subject is None or subject.get("deleted") or subject.get("is_emptied"):
         return GONE
-    present = subject.get("title", ""), subject["content"]
+    present = reports.wording_of(subject)
     return EDITED if any((text.title, text.content) != present for text in case.texts) else UNCHANGED
 
 
@@ -73,10 +76,10 @@ def _last_seen(request: HttpRequest) -> int | None:
     return 0 if seen == "0" else parse_id(seen)
 
 
-def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, Json] | None]:
+def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, Article | Comment] | None]:
     """Kind -> id -> subject, without those that are gone; None for a kind whose service is down. One request for each kind."""
     ids = {kind: [str(case.subject_id) for case in cases if case.kind == kind] for kind in Kind}
-    asked = {
+    asked: dict[Kind, Future[Sequence[Article | Comment]]] = {
         Kind.ARTICLE: part(lambda: board.article_states(ids[Kind.ARTICLE]) if ids[Kind.ARTICLE] else []),
         Kind.COMMENT: part(lambda: board.comment_states(ids[Kind.COMMENT], user) if ids[Kind.COMMENT] else []),
     }
@@ -140,6 +143,6 @@ def _carry_out(request: HttpRequest, user: User, kind: Kind, subject_id: int, fo
         form.add_error(None, _("A service is not responding. Please try again in a moment."))
         return False
     if kind == Kind.ARTICLE:
-        OwnWrites(request.session).decided(subject)
+        OwnWrites(request.session).decided(cast("Article", subject))
     reports.close(kind, subject_id, up_to=_last_seen(request))
     return True

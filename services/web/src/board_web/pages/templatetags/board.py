@@ -3,11 +3,12 @@
 What looks the same for everybody is rendered once and cached: a list of 40 rows costs little more than an empty one.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import datetime
 from functools import lru_cache
 from typing import Any, NamedTuple
 
+from board_events.fields import COMMENT_TEXTS, POST_HEADINGS
 from board_lessons.text import PROGRAM
 from django import template
 from django.conf import settings
@@ -19,6 +20,7 @@ from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
 
+from board_web.clients.schemas import Article, Board, Comment
 from board_web.markup import direction
 from board_web.markup import markdown as texts
 from board_web.memoize import memoized
@@ -37,7 +39,7 @@ DAY = 24 * HOUR
 # What is shown of an article in a list, and of a comment. What a template shows besides has to be added here.
 ROW = (
     "id",
-    "title",
+    *POST_HEADINGS,
     "comment_count",
     "like_count",
     "view_count",
@@ -47,7 +49,7 @@ ROW = (
     "is_on_top",
     "new_comments",
 )
-COMMENT = ("id", "content", "writer", "has_page", "modified_at", "deleted", "hidden_reason", "is_blocked", "is_new")
+COMMENT = ("id", *COMMENT_TEXTS, "writer", "has_page", "modified_at", "deleted", "hidden_reason", "is_blocked", "is_new")
 # What else decides how a comment looks in its thread.
 IN_THREAD = (*COMMENT, "parent_id", "writer_id", "created_at")
 Shown = tuple[tuple[str, Any], ...]
@@ -68,7 +70,7 @@ def as_called(text: str) -> str:
 
 
 @register.simple_tag
-def article_rows(items: list[dict[str, Any]], with_boards: bool) -> SafeString:
+def article_rows(items: list[Article], with_boards: bool) -> SafeString:
     """The articles of a list, with their boards where there are several."""
     now, language = _this_minute(), _language()
     rows = [
@@ -84,7 +86,7 @@ def article_rows(items: list[dict[str, Any]], with_boards: bool) -> SafeString:
 
 
 @register.simple_tag
-def thread_items(comments: list[dict[str, Any]], reader: Any, is_closed: bool, deleted: str) -> SafeString:
+def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted: str) -> SafeString:
     """The nested items of a page of comments. Its cache key is all that it shows, so it is never out of date.
 
     `deleted`: the id of the comment before which one was just deleted, or "1" for the end.
@@ -131,7 +133,7 @@ def thread_entry(entry: Entry, reader: Any, is_closed: bool = False, time: SafeS
     return _render("pages/_comment.html", _shown(entry.comment, COMMENT) + allowed, arguments, language)
 
 
-def _shown(item: dict[str, Any], names: tuple[str, ...]) -> Shown:
+def _shown(item: Mapping[str, Any], names: tuple[str, ...]) -> Shown:
     return tuple(zip(names, map(item.get, names), strict=True))
 
 
@@ -224,9 +226,9 @@ def _time(time: datetime, shown: str) -> SafeString:
 
 
 @register.filter
-def name(board: dict[str, Any] | None) -> str:
+def name(board: Board | None) -> str:
     """The name of a board in the reader's language."""
-    return direction.isolated(board[f"name_{_language()}"]) if board else ""
+    return direction.isolated(board["name_ko"] if _language() == "ko" else board["name_en"]) if board else ""
 
 
 @register.filter

@@ -1,13 +1,13 @@
 """What other programs read in the head of a page: its feed, and the preview of a link to it (Open Graph, ogp.me)."""
 
 import re
-from typing import Any
 
 from django import template
 from django.http import HttpRequest
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
+from board_web.clients.schemas import Article
 from board_web.markup import markdown, picture_addresses
 from board_web.markup.direction import one_line
 from board_web.memoize import memoized
@@ -31,7 +31,7 @@ def list_head(request: HttpRequest, title: str, feed: str) -> SafeString:
 
 
 @register.simple_tag
-def post_head(request: HttpRequest, article: dict[str, Any]) -> SafeString:
+def post_head(request: HttpRequest, article: Article) -> SafeString:
     """Nothing for a hidden post."""
     if article.get("hidden_reason"):
         return mark_safe("")

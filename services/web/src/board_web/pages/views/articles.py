@@ -3,6 +3,7 @@
 import uuid
 from http import HTTPStatus
 
+from board_events.fields import post_texts
 from django.conf import settings
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
@@ -16,6 +17,7 @@ from board_web.caching import hot_posts
 from board_web.caching.guest_pages import cache_key
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
+from board_web.clients.schemas import Article, Comment, ThreadPage
 from board_web.counting.reading import readers
 from board_web.moderation import reports
 from board_web.moderation.models import Kind
@@ -51,7 +53,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         # They were deleted.
         return see_other(reverse("pages:latest-comment", args=[article_id]))
     add_views([article], user)
-    written = [article, *(comments["items"] if comments is not None else [])]
+    written: list[Article | Comment] = [article, *(comments["items"] if comments is not None else [])]
     is_saved, blocked = saved_and_blocked(user, article_id)
     people.add_names(written)
     for item in written:
@@ -78,7 +80,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
 
 def _read(
     visit: hot_posts.PageView, article_id: int, cursor: str | None, user: User | None, own: OwnWrites
-) -> tuple[board.Json, board.Json | None]:
+) -> tuple[Article, ThreadPage | None]:
     """The article and a page of its comments, which is None while their service is down.
 
     Raises Refused if a service rejects a request, and Unavailable if a service is down.
@@ -134,7 +136,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
         article = board.article_source(article_id, user)
         if article["writer_id"] != str(user.id):
             raise PermissionDenied
-        form = EditForm(initial=article)
+        form = EditForm(initial=dict(article))
     else:
         form = EditForm(request.POST)
         attach(request, user, form)
@@ -147,7 +149,7 @@ def edit(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
                 form.add_refusal(error)
             except Refused as refusal:
                 newer = refusal.problem.get("current")
-                if newer is not None and all(newer[name] == form.cleaned_data[name] for name in ("title", "content")):
+                if newer is not None and post_texts(newer) == post_texts(form.cleaned_data):
                     # The same form was sent twice.
                     return see_other(reverse("pages:article", args=[article_id]))
                 if newer is not None:

@@ -3,7 +3,6 @@
 from contextlib import suppress
 from http import HTTPStatus
 from itertools import dropwhile, takewhile
-from typing import Any
 
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
@@ -15,6 +14,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused
+from board_web.clients.schemas import Comment, CommentPlace
 from board_web.moderation import reports
 from board_web.moderation.models import Kind
 from board_web.pages import new_comments
@@ -41,7 +41,7 @@ def show(request: HttpRequest, comment_id: int) -> HttpResponse:
     place = board.comment_place(comment_id, page_size=COMMENTS, user=user_of(request))
     if place["cursor"] and ALONE not in request.GET:
         page = {one["id"]: one for one in _page(request, place)}
-        parent_id = page.get(str(comment_id), {}).get("parent_id")
+        parent_id = page[str(comment_id)]["parent_id"] if str(comment_id) in page else None
         if parent_id is not None and parent_id not in page:
             return see_other(reverse("pages:comment-below", args=[comment_id, parent_id]))
     return see_other(_address(place, f"c{comment_id}"))
@@ -86,7 +86,7 @@ def show_new(request: HttpRequest, article_id: int) -> HttpResponse:
     return see_other(reverse("pages:latest-comment", args=[article_id]) if after else _thread_address(article_id))
 
 
-def _around(request: HttpRequest, comment_id: int) -> tuple[dict[str, Any], list[dict[str, Any]]]:
+def _around(request: HttpRequest, comment_id: int) -> tuple[CommentPlace, list[Comment]]:
     """Where a page begins that has this comment and the one before it, and what is on it.
 
     The comment service names the page behind another, but none before it. Pages of another size begin at other comments.
@@ -100,13 +100,13 @@ def _around(request: HttpRequest, comment_id: int) -> tuple[dict[str, Any], list
     return place, page
 
 
-def _page(request: HttpRequest, place: dict[str, Any]) -> list[dict[str, Any]]:
+def _page(request: HttpRequest, place: CommentPlace) -> list[Comment]:
     """The comments that are shown together from there on."""
     page = board.comments(int(place["article_id"]), page_size=COMMENTS, cursor=place["cursor"], user=user_of(request))
     return list(page["items"])
 
 
-def _address(place: dict[str, Any], fragment: str, **said: str) -> str:
+def _address(place: CommentPlace, fragment: str, **said: str) -> str:
     query = ({"after": place["cursor"]} if place["cursor"] else {}) | said
     return reverse("pages:article", args=[place["article_id"]], query=query, fragment=fragment)
 

@@ -1,8 +1,8 @@
 """Pages with lists: the home page, a board, what a person wrote, and the popular articles of a day."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import date, timedelta
-from typing import Any
+from typing import TypeVar
 from urllib.parse import urlencode
 
 from django.http import Http404, HttpRequest, HttpResponse
@@ -17,6 +17,7 @@ from board_web.accounts.selectors import user_by_name
 from board_web.caching.guest_pages import cached_for_guests
 from board_web.clients import board
 from board_web.clients.http import part, part_or_none
+from board_web.clients.schemas import Article, ArticlePage, Comment, PopularArticle
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.pages.new_comments import leave_out
 from board_web.pages.paging import Place
@@ -28,6 +29,7 @@ from board_web.ui.responses import see_other
 from board_web.ui.reversing import cached_reverse
 from board_web.ui.signed_in import user_of
 
+Listed = TypeVar("Listed", Article, PopularArticle)
 HOME_POPULAR = 5
 HOME_NEWEST = 25
 # Asked for those who have blocked somebody, so that enough are left.
@@ -77,8 +79,8 @@ def home(request: HttpRequest) -> HttpResponse:
 
 
 def _page_of_home(
-    found: dict[str, Any], cursor: str | None, below: int, blocked: frozenset[str]
-) -> tuple[list[dict[str, Any]], str | None]:
+    found: ArticlePage, cursor: str | None, below: int, blocked: frozenset[str]
+) -> tuple[list[Article], str | None]:
     """The posts to show, and the address of the next page. Who has blocked somebody gets several pages out of one response."""
     items = [item for item in _without(blocked, found["items"]) if int(item["id"]) < below]
     if len(items) > HOME_NEWEST:
@@ -86,13 +88,13 @@ def _page_of_home(
     elif found["next_cursor"] is not None:
         # So many posts may have come meanwhile that the whole response was read already.
         is_read = bool(found["items"]) and int(found["items"][-1]["id"]) > below
-        place = {"before": found["next_cursor"]} | ({"below": below} if is_read else {})
+        place = {"before": found["next_cursor"]} | ({"below": str(below)} if is_read else {})
     else:
         return items, None
     return items[:HOME_NEWEST], f"{cached_reverse('pages:home')}?{urlencode(place)}"
 
 
-def _with_own(own: OwnWrites, items: list[dict[str, Any]], board_id: str | None) -> list[dict[str, Any]]:
+def _with_own(own: OwnWrites, items: list[Article], board_id: str | None) -> list[Article]:
     """The newest articles, with those of this visitor that are on their way.
 
     One that is late may never come, because staff have hidden, moved or deleted it. Only then is the article service asked.
@@ -106,15 +108,15 @@ def _with_own(own: OwnWrites, items: list[dict[str, Any]], board_id: str | None)
     return [item for item in listed if item["id"] not in gone]
 
 
-def _without(blocked: frozenset[str], items: list[dict[str, Any]]) -> list[dict[str, Any]]:
+def _without(blocked: frozenset[str], items: list[Listed]) -> list[Listed]:
     return [item for item in items if item["writer_id"] not in blocked]
 
 
-def _are_all_by(blocked: frozenset[str], items: list[dict[str, Any]]) -> bool:
+def _are_all_by(blocked: frozenset[str], items: list[Article]) -> bool:
     return bool(items) and not _without(blocked, items)
 
 
-def _behind(found: dict[str, Any]) -> int:
+def _behind(found: ArticlePage) -> int:
     """By how many seconds a list is behind what was written; 0 as long as nobody would notice."""
     return int(found["lag_ms"]) // 1000 if found["lag_ms"] >= NOTICED_MS else 0
 
@@ -217,7 +219,7 @@ def show_comments_of(request: HttpRequest, person: User, cursor: str | None) -> 
     return render(request, "pages/person_comments.html", {"person": person, "comments": comments, "items": items})
 
 
-def _with_posts(comments: list[dict[str, Any]], own: OwnWrites) -> list[dict[str, Any]]:
+def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
     """Those whose posts can be read, with `post`; all of them, without, while read-view is down."""
     article_ids = sorted({comment["article_id"] for comment in comments})
     found = part_or_none(part(lambda: board.articles_by_id(article_ids))) if article_ids else None
@@ -228,7 +230,7 @@ def _with_posts(comments: list[dict[str, Any]], own: OwnWrites) -> list[dict[str
     return [comment | {"post": posts[comment["article_id"]]} for comment in comments if comment["article_id"] in posts]
 
 
-def _complete(items: list[dict[str, Any]]) -> None:
+def _complete(items: Sequence[Article | PopularArticle]) -> None:
     """Names of writers and boards, which the other services know by id."""
     people.add_names(items)
     for item in items:

@@ -18,6 +18,7 @@ from board_web.accounts import selectors
 from board_web.clients import board
 from board_web.clients.board import Json
 from board_web.clients.http import Refused
+from board_web.clients.schemas import Board, SearchHit
 from board_web.markup import direction
 from board_web.moderation.blocks import ids_blocked_by
 from board_web.ui import people
@@ -67,7 +68,7 @@ def show(request: HttpRequest) -> HttpResponse:
     return render(request, "pages/search.html", context)
 
 
-def _boards(slug: str) -> list[Json]:
+def _boards(slug: str) -> list[Board]:
     """Those of the menu, and the chosen one."""
     return [one for one in board.boards.all() if one in board.boards.for_people() or one["slug"] == slug]
 
@@ -105,7 +106,7 @@ def _since(typed: str) -> datetime:
         raise BadFilter(_("There is no such period. Choose one from the list.")) from None
 
 
-def _for_visitor(found: list[Json], blocked: frozenset[str]) -> list[Json]:
+def _for_visitor(found: list[SearchHit], blocked: frozenset[str]) -> list[SearchHit]:
     """Without what blocked people wrote and those who have left; comments below their posts stay, without the title."""
     names = selectors.names_of(int(item[field]) for item in found for field in ("writer_id", "article_writer_id"))
     left = {str(user_id) for user_id, name in names.items() if name == selectors.LEFT}

@@ -1,0 +1,224 @@
+"""The JSON responses of the other services, as types for mypy. At run time they are plain dicts, and nothing validates them.
+
+The fields of a post and of a comment come from `board_events.fields`. A key is `NotRequired` when only some of the responses
+have it. Pages add keys of their own before they render an item, and those are declared here too.
+"""
+
+from typing import Any, NotRequired, TypedDict
+
+from board_events import fields
+
+
+class Board(TypedDict):
+    id: str
+    slug: str
+    name_ko: str
+    name_en: str
+    staff_only: bool
+    listed: bool
+
+
+class AddedByPages(TypedDict, total=False):
+    """What pages add to any item that has a writer."""
+
+    writer: str
+    has_page: bool
+    is_emptied: bool
+    is_blocked: bool
+    board: Board | None
+
+
+class RecordAddress(TypedDict):
+    topic: str
+    partition: int
+    offset: int
+
+
+class Article(fields.PostSummary, AddedByPages, total=False):
+    """A post from the article service or from read-view. A list has the `excerpt` in place of the `content`."""
+
+    content: str
+    excerpt: str
+    # Only the article service has this.
+    hidden_reason: str
+    # Only read-view has these.
+    comment_count: int
+    last_comment_at: str | None
+    event: RecordAddress | None
+    liked: bool | None
+    # Pages add these. `seen` is a `visits.noting.Seen`.
+    view_count: int
+    seen: Any
+    new_comments: int
+    is_on_top: bool
+    is_hidden: bool
+    on_its_way: bool
+
+
+class ArticlePage(TypedDict):
+    """`sort` is the order that the items really have. `lag_ms` is how far read-view is behind the log, from its header."""
+
+    items: list[Article]
+    pinned: NotRequired[list[Article]]
+    next_cursor: str | None
+    total: int
+    sort: str
+    lag_ms: int
+
+
+class Likes(TypedDict):
+    article_id: str
+    like_count: int
+    like_version: int
+    liked: bool
+
+
+class Comment(fields.Comment, AddedByPages, total=False):
+    # Pages add these.
+    is_new: bool
+    post: Article
+
+
+class CommentPage(TypedDict):
+    items: list[Comment]
+    next_cursor: str | None
+
+
+class ThreadPage(CommentPage):
+    """A page of an article's comments, each followed by its replies."""
+
+    comment_count: int
+    comment_version: int
+
+
+class CommentPlace(TypedDict):
+    """Where to open a thread so that a comment is on the page. `cursor` is None for the first page."""
+
+    article_id: str
+    cursor: str | None
+
+
+class FirstComment(CommentPlace):
+    comment_id: str | None
+
+
+class WriterCount(TypedDict):
+    article_id: str
+    writer_id: str
+    count: int
+
+
+class NewCommentCounts(TypedDict):
+    items: list[WriterCount]
+    has_more: bool
+
+
+class PopularArticle(AddedByPages):
+    rank: int
+    article_id: str
+    board_id: str
+    title: str
+    writer_id: str | None
+    score: int
+    like_count: int
+    comment_count: int
+    view_count: int
+    # The page adds how the score is made up.
+    sum: NotRequired[str]
+
+
+class MarkedText(TypedDict):
+    """`marks` are the ranges of code points that match the query. The page adds `pieces`, the text cut at them."""
+
+    text: str
+    marks: list[list[int]]
+    pieces: NotRequired[list[tuple[str, str]]]
+
+
+class SearchHit(AddedByPages):
+    article_id: str
+    comment_id: str | None
+    board_id: str
+    writer_id: str
+    article_writer_id: str
+    created_at: str
+    title: MarkedText
+    excerpt: MarkedText
+
+
+class IndexState(TypedDict):
+    state: str
+    percent: int
+    age_ms: int | None
+
+
+class SearchPage(TypedDict):
+    items: list[SearchHit]
+    next_cursor: str | None
+    count: int
+    has_more: bool
+    index: IndexState
+
+
+class OutboxEvent(TypedDict):
+    created_at: str
+    sent_at: str | None
+    # The console sets this on an event that the outbox no longer has.
+    is_forgotten: NotRequired[bool]
+
+
+class Outbox(TypedDict):
+    unsent: int
+    oldest_at: str | None
+    events: list[OutboxEvent]
+    # Whether the log agrees with the service's database.
+    log: NotRequired[str]
+
+
+class Decision(TypedDict):
+    id: str
+    action: str
+    kind: str
+    subject_id: str
+    article_id: str | None
+    staff_id: str | None
+    reason: str
+    created_at: str
+
+
+class Mute(TypedDict):
+    """An article as the notification service knows it, and whether the member has muted it."""
+
+    article_id: str | None
+    title: str | None
+    article_shown: bool
+    muted: bool
+
+
+class MutePage(TypedDict):
+    items: list[Mute]
+    next_cursor: str | None
+
+
+class Notification(Mute):
+    """The newest of `count` notifications of one kind about one article."""
+
+    id: str
+    kind: str
+    comment_id: str | None
+    first_comment_id: str | None
+    actor_id: str | None
+    action: str
+    count: int
+
+
+class NotificationCounts(TypedDict):
+    unseen: int
+    unread: int
+    up_to: str | None
+
+
+class NotificationPage(NotificationCounts):
+    items: list[Notification]
+    next_cursor: str | None
+    delayed: bool
