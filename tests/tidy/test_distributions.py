@@ -79,6 +79,7 @@ def test_each_program_prints_that_version(program: str) -> None:
 def test_servicekit_carries_the_transport_and_needs_celery_only_with_its_extra() -> None:
     bundle = collect(ROOT / "libs/servicekit")
     assert "tinykraft_celery/transport.py" in bundle.files
+    assert "board_rules/mentions.py" in bundle.files  # released as servicekit.mentions
     assert not {"celery", "kombu"} & {Requirement(text).name for text in bundle.requirements}
 
 

@@ -11,9 +11,9 @@ from fake_owners import FakeOwners
 from read_view import owners as owners_module
 from read_view.owners import OwningServices
 from servicekit.consuming.reads import Ranking
+from servicekit.correlation import correlated
 from servicekit.rest import neighbours
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime.correlation import correlated
 from waiting import wait_until
 
 

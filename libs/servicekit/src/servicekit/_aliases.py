@@ -8,7 +8,6 @@ ALIASES = {
     "servicekit.command_line": "servicekit.runtime.command_line",
     "servicekit.consuming.erasing": "servicekit.upkeep.erasing.projections",
     "servicekit.consuming.looking": "servicekit.consuming.reads",
-    "servicekit.correlation": "servicekit.runtime.correlation",
     "servicekit.crash_points": "servicekit.runtime.crash_points",
     "servicekit.decisions": "board_rules.decisions",
     "servicekit.dumps": "servicekit.upkeep.dumps",

@@ -22,7 +22,7 @@ ROOT_URLCONF = "servicekit.urls"
 
 COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.upkeep.erasing"]
 MIDDLEWARE = [
-    "servicekit.runtime.correlation.CorrelationMiddleware",
+    "servicekit.correlation.CorrelationMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.common.CommonMiddleware",
 ]

@@ -10,8 +10,8 @@ from confluent_kafka import Consumer, TopicPartition
 from event_histories import History, posts
 from servicekit.consuming import dead_letters, records, runner
 from servicekit.consuming.runner import GroupConsumer
+from servicekit.correlation import current_id
 from servicekit.envelope import Envelope, encode, parse_object
-from servicekit.runtime.correlation import current_id
 from waiting import wait_until
 
 

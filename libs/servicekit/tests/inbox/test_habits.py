@@ -16,6 +16,7 @@ from django.db import DatabaseError, IntegrityError, close_old_connections, conn
 from django.test import TestCase as DjangoCase
 from django.utils import timezone
 from servicekit.consuming.positions import DependencyDown, Step
+from servicekit.correlation import current_id
 from servicekit.db import pruning
 from servicekit.envelope import Envelope
 from servicekit.inbox import handling
@@ -23,7 +24,6 @@ from servicekit.inbox.calling import HandlerFailed
 from servicekit.inbox.handling import BatchInbox, handles
 from servicekit.inbox.models import ClosedLetter, ConsumedEvent
 from servicekit.inbox.positions import KEEP
-from servicekit.runtime.correlation import current_id
 
 pytestmark = pytest.mark.usefixtures("database")
 on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)

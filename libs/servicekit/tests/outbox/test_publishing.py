@@ -11,12 +11,12 @@ from board_events import article
 from django.db import transaction
 from django.db.transaction import TransactionManagementError
 from fake_broker import FakeBroker
+from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, decode
 from servicekit.outbox import publishing
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, now, publish
 from servicekit.outbox.relay import Relay
-from servicekit.runtime.correlation import correlated
 
 pytestmark = pytest.mark.usefixtures("database")
 TIME = datetime(2026, 3, 1, 9, 0, 0, 123_000, tzinfo=UTC)

@@ -6,7 +6,7 @@ import sys
 from datetime import UTC, datetime
 from typing import Any
 
-from servicekit.runtime.correlation import correlated
+from servicekit.correlation import correlated
 from servicekit.runtime.logs import JsonFormatter
 
 

@@ -12,10 +12,10 @@ from rest_framework.permissions import AllowAny, IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from servicekit.correlation import current_id
 from servicekit.rest.fields import IdField
 from servicekit.rest.identity import caller_of
 from servicekit.rest.problems import BadInput, Conflict, FieldConflict, FieldForbidden, NotFound, Unavailable
-from servicekit.runtime.correlation import current_id
 
 FAILURES: dict[str, Exception] = {
     "not-found": NotFound("there is no thing 7"),

@@ -39,7 +39,7 @@ INSTALLED_APPS = [
     "servicekit.outbox",
 ]
 MIDDLEWARE = [
-    "servicekit.runtime.correlation.CorrelationMiddleware",
+    "servicekit.correlation.CorrelationMiddleware",
     "board_web.proxy_health.ProxyHealthMiddleware",
     "board_web.pages.proxy_problems.ProxyProblemsMiddleware",
     "django.middleware.security.SecurityMiddleware",

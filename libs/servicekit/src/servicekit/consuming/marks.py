@@ -14,8 +14,8 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.records import open_record
+from servicekit.correlation import require_id
 from servicekit.envelope import CONTENT_TYPE, SOURCES, BadEvent, Envelope, UnknownType, encode
-from servicekit.runtime.correlation import require_id
 
 BEGAN, ENDED, INCOMPLETE = TYPES = ("log.republish-began", "log.republish-ended", "log.incomplete")
 REMEDY = "run `board republish`"

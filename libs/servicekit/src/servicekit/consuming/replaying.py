@@ -12,8 +12,8 @@ from servicekit.consuming.log_ends import TIMEOUT_SECONDS, reader
 from servicekit.consuming.positions import DependencyDown, Step
 from servicekit.consuming.records import open_record
 from servicekit.consuming.runner import Projection
+from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
-from servicekit.runtime.correlation import correlated
 
 log = logging.getLogger(__name__)
 # The errors that mean that a partition has no record at an offset. Any other error counts as an outage.

@@ -43,9 +43,9 @@ from servicekit.consuming.records import open_record
 from servicekit.consuming.retries import Retries, RetryLater, RetryPolicy
 from servicekit.consuming.stalls import StallWatch
 from servicekit.consuming.topics import Topics
+from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 from servicekit.runtime import crash_points, kafka_config
-from servicekit.runtime.correlation import correlated
 from servicekit.runtime.linger import Linger
 from servicekit.runtime.project import bootstrap_servers, consumer_stall_seconds, fetch_wait_ms, kafka_options
 

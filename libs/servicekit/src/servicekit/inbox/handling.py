@@ -20,6 +20,7 @@ from servicekit.consuming.positions import Step
 from servicekit.consuming.retries import RetryLater as RetryLater  # noqa: PLC0414 - handlers import it from here
 from servicekit.consuming.retries import RetryPolicy
 from servicekit.consuming.runner import GroupConsumer
+from servicekit.correlation import correlated
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import Envelope, topic_of
 from servicekit.inbox import deduplication
@@ -27,7 +28,6 @@ from servicekit.inbox.calling import SAVEPOINT_ADVICE, HandlerFailed, call, chec
 from servicekit.inbox.models import database
 from servicekit.inbox.outages import close_broken_connections, guarded
 from servicekit.inbox.positions import TablePositions
-from servicekit.runtime.correlation import correlated
 from servicekit.runtime.project import (
     bootstrap_servers,
     inbox_group,

@@ -16,6 +16,7 @@ from typing import Any
 from django.conf import settings
 from django.db import transaction
 
+from servicekit.correlation import require_id
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import BadEvent, Envelope, encode, topic_of
 from servicekit.outbox import databases, keys
@@ -23,7 +24,6 @@ from servicekit.outbox.changes import changes
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.waking import wake_relay
 from servicekit.runtime import crash_points
-from servicekit.runtime.correlation import require_id
 from servicekit.runtime.kafka_config import for_producer
 from servicekit.runtime.project import kafka_options, service_name
 

@@ -5,8 +5,8 @@ from urllib.parse import urlencode
 
 import urllib3
 
+from servicekit.correlation import HEADER, require_id
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime.correlation import HEADER, require_id
 
 # The time-out of a connection attempt, or of one read.
 TIMEOUT_SECONDS = 2.0

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 from django.http import HttpRequest
 
-from servicekit.runtime.correlation import current_id, logged_path
+from servicekit.correlation import current_id, logged_path
 
 
 class JsonFormatter(logging.Formatter):

@@ -16,9 +16,9 @@ from typing import Any, TypeVar
 from urllib.parse import urlencode
 
 import urllib3
+from servicekit.correlation import HEADER, require_id
 from servicekit.rest.identity import KEYWORD
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime.correlation import HEADER, require_id
 
 from board_web.accounts import keys
 from board_web.accounts.models import User

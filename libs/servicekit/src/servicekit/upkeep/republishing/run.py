@@ -20,6 +20,7 @@ from servicekit.consuming import marks
 from servicekit.consuming.log_ends import TopicMissing, log_ranges, reader
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.records import open_record
+from servicekit.correlation import correlated, require_id
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import BadEvent, NewerVersion, UnknownType, format_time
 from servicekit.outbox import position_table
@@ -28,7 +29,6 @@ from servicekit.outbox.models import LogStanding, OutboxEvent
 from servicekit.outbox.publishing import now, outbox_row, unit_of_work
 from servicekit.outbox.relay import make_producer
 from servicekit.outbox.waking import wake_relay
-from servicekit.runtime.correlation import correlated, require_id
 from servicekit.runtime.project import bootstrap_servers, service_name
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.reading import TIMEOUT_SECONDS, records

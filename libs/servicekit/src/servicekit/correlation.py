@@ -10,7 +10,7 @@ from contextvars import ContextVar
 
 from django.http import HttpRequest, HttpResponse
 
-log = logging.getLogger("servicekit.correlation")
+log = logging.getLogger(__name__)
 HEADER = "X-Correlation-Id"
 # Allowed ids; any other is replaced, so that callers cannot write into our logs.
 _SHAPE = re.compile(r"[A-Za-z0-9._-]{1,64}")

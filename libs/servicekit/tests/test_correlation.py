@@ -5,7 +5,7 @@ import uuid
 
 import pytest
 from django.test import Client
-from servicekit.runtime.correlation import HEADER, correlated, current_id, require_id
+from servicekit.correlation import HEADER, correlated, current_id, require_id
 
 
 def test_the_callers_id_is_kept_and_given_back() -> None:
