@@ -39,8 +39,8 @@ def chosen(data: Path, port_base: int) -> str:
 def stored(data: Path, port_base: int) -> str:
     """The address of the last start. A copy beside its original does not take the original's address. Raises CliError."""
     try:
-        stored = json.loads((data / FILE).read_bytes())
-        return "" if first_location.is_elsewhere(stored, data, port_base) else str(stored["url"])
+        content = json.loads((data / FILE).read_bytes())
+        return "" if first_location.is_elsewhere(content, data, port_base) else str(content["url"])
     except (FileNotFoundError, NotADirectoryError):
         return ""
     except (OSError, ValueError, KeyError, TypeError) as error:
