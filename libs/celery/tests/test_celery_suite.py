@@ -48,7 +48,15 @@ def unpack_suite(directory):
             if member.isfile() and re.fullmatch(rf"{release}/(pyproject\.toml|t/(integration/)?\w+\.py)", member.name):
                 (directory / member.name).parent.mkdir(parents=True, exist_ok=True)
                 (directory / member.name).write_bytes(archive.extractfile(member).read())
+    mend_race(directory / release / "t/integration/test_tasks.py")
     return directory / release
+
+
+def mend_race(path):
+    """Some tests reset a flag after they send a task, so a worker that receives the task quickly loses the value that it has set."""
+    text, count = re.subn(r"( +res = \w+\.delay\(\)\n)( +assertion_result = False\n)", r"\2\1", path.read_text("utf-8"))
+    assert count, "Celery has mended this race: remove mend_race"
+    path.write_text(text, "utf-8")
 
 
 def run_file(source, environment, file):
