@@ -107,19 +107,7 @@ def build_parser() -> argparse.ArgumentParser:
     )
     add("jobs", "Run the periodic jobs now: compare the projections with the owning services, and repair what differs.")
     _add_account_commands(add)
-    seed = add("seed", "Add a sample board: 60 people, 400 posts of the last ten days, in Korean and English.")
-    seed.add_argument("--small", action="store_true", help="30 posts only")
-    load = add("load", "Send mixed reads and writes; print rate, errors and event-to-view delay.")
-    load.add_argument("--seconds", type=positive, default=LOAD_SECONDS_DEFAULT, help="how long (default 30)")
-    load.add_argument("--rate", type=positive, default=LOAD_RATE_DEFAULT, help="requests per second to aim at (default 50)")
-    load.add_argument("--seed", type=int, default=None, help="seed of the random choices")
-    verify = add("verify", "Compare the projections with the owning services and the load's ledger; exit 1 if they differ.")
-    verify.add_argument(
-        "--timeout",
-        type=positive,
-        default=VERIFY_TIMEOUT_SECONDS_DEFAULT,
-        help="seconds to wait for the groups to reach lag 0 (default 60)",
-    )
+    _add_sample_and_verify_commands(add)
     _add_upkeep_commands(add)
     _add_drill_command(add)
     needs = "" if IN_CHECKOUT else " Needs a checkout."
@@ -164,6 +152,22 @@ def _add_account_commands(add: Callable[[str, str], argparse.ArgumentParser]) ->
     delete.add_argument("name", metavar="NAME", help="whose")
     delete.add_argument("--reason", default="", help="for the public moderation log")
     delete.add_argument("--yes", action="store_true", help="do not ask first in a terminal")
+
+
+def _add_sample_and_verify_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    seed = add("seed", "Add a sample board: 60 people, 400 posts of the last ten days, in Korean and English.")
+    seed.add_argument("--small", action="store_true", help="30 posts only")
+    load = add("load", "Send mixed reads and writes; print rate, errors and event-to-view delay.")
+    load.add_argument("--seconds", type=positive, default=LOAD_SECONDS_DEFAULT, help="how long (default 30)")
+    load.add_argument("--rate", type=positive, default=LOAD_RATE_DEFAULT, help="requests per second to aim at (default 50)")
+    load.add_argument("--seed", type=int, default=None, help="seed of the random choices")
+    verify = add("verify", "Compare the projections with the owning services and the load's ledger; exit 1 if they differ.")
+    verify.add_argument(
+        "--timeout",
+        type=positive,
+        default=VERIFY_TIMEOUT_SECONDS_DEFAULT,
+        help="seconds to wait for the groups to reach lag 0 (default 60)",
+    )
 
 
 def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
