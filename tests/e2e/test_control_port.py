@@ -27,7 +27,7 @@ from board_cli.drills.drill import Drill
 from board_cli.deployment.state import require_running
 from board_cli.terminal import Terminal
 layout, _ = require_running(Path(sys.argv[1]))
-own = turn.take(layout, "no-majority")
+own = drill_lock.take(layout, "no-majority")
 drill = Drill(layout, Terminal(), "en", own)
 with drill.held({HELD!r}), drill.suspended(2, 3):
     print("broken", flush=True)
