@@ -154,8 +154,8 @@ def a_new_incarnation_keeps_the_epoch_of_the_old_one(patch: pytest.MonkeyPatch) 
 
 
 def what_cannot_be_looked_up_is_dead(patch: pytest.MonkeyPatch) -> None:
-    """Any error of a probe counts as a refusal, and addresses are not remembered."""
-    patch.setattr(names, "REMEMBERED_MAX", 0)
+    """Any error of a probe counts as a refusal, and addresses are not cached."""
+    patch.setattr(names, "CACHED_MAX", 0)
     patch.setattr(failure_detector, "REFUSALS", frozenset({*failure_detector.REFUSALS, socket.EAI_AGAIN, socket.EAI_NONAME}))
 
 
