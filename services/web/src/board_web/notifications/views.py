@@ -140,4 +140,4 @@ def mute(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
             raise
         context = {"item": service.mute(user, article_id), "is_full": True}
         return render(request, "notifications/mute.html", context, status=HTTPStatus.CONFLICT)
-    return see_other(request.POST["next"] if request.POST.get("next") in (LIST, MUTES) else request.path)
+    return see_other(request.POST["next"] if request.POST.get("next") in (str(LIST), str(MUTES)) else request.path)

@@ -115,7 +115,7 @@ def _lag(group: str, known: tuple[int | None, ...], now: int, spans: int, langua
     ]
     # Nothing moves while there is no lag, although time does.
     context = {"group": group, "points": " ".join(points) or "0,38 300,38", "most": most, "now": now}
-    return get_template("console/_lag.html").render(context)
+    return mark_safe(get_template("console/_lag.html").render(context))  # noqa: S308 - a rendered template
 
 
 @lru_cache(CACHE_ENTRIES)

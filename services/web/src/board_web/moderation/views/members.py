@@ -77,7 +77,7 @@ def block(request: HttpRequest, user: User, name: str) -> HttpResponse:
                 blocks.block(user, person)
         except blocks.TooManyBlocks:
             return _list(request, user, HTTPStatus.CONFLICT)
-    return see_other(BLOCKS if request.POST.get("next") == BLOCKS else reverse("pages:person", args=[person.name]))
+    return see_other(BLOCKS if request.POST.get("next") == str(BLOCKS) else reverse("pages:person", args=[person.name]))
 
 
 @require_safe

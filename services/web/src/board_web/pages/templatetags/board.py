@@ -141,7 +141,7 @@ def _shown(item: Mapping[str, Any], names: tuple[str, ...]) -> Shown:
 def _render(path: str, shown: Shown, arguments: Shown, language: str) -> SafeString:
     """Render a template with the fields `shown` as its `item`, and with `arguments`. `language` is part of the cache key."""
     context = {"item": dict(shown), **dict(arguments), "has_console": settings.CONSOLE_IS_PUBLIC}
-    return get_template(path).render(context)
+    return mark_safe(get_template(path).render(context))  # noqa: S308 - a rendered template
 
 
 def _language() -> str:
