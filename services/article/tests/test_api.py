@@ -9,6 +9,7 @@ import psycopg
 import pytest
 from article import selectors
 from article.models import Article, Like
+from board_events.fields import OPTIONAL_POST_TEXTS
 from django.db import connections
 from django.http import HttpResponse
 from django.test import Client
@@ -64,6 +65,7 @@ def refused(answer: HttpResponse, status: int) -> list[str]:
 def test_an_article_comes_back_as_it_was_written(client: Client) -> None:
     made = create(client)
     assert set(made) == {
+        *OPTIONAL_POST_TEXTS,
         *(*GIVEN, "id", "writer_id", "created_at", "modified_at", "version", "like_count", "like_version", "hidden_reason"),
         *("locked", "pinned", "moderation_version"),
     }

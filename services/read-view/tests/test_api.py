@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from board_events.fields import OPTIONAL_POST_TEXTS
 from django.core.management import call_command
 from django.test import Client
 from event_histories import History, joined
@@ -36,6 +37,7 @@ def test_an_article_with_its_counts_and_where_it_comes_from(web: Client, feed, n
     answer = web.get("/v1/articles/9007199254740993")
     assert answer.status_code == 200
     assert answer.json() == {
+        **dict.fromkeys(OPTIONAL_POST_TEXTS, ""),
         "id": "9007199254740993",
         "board_id": "1",
         "title": "고친 글",

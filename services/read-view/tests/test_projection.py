@@ -5,6 +5,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from board_events.fields import OPTIONAL_POST_TEXTS
 from event_histories import BEGIN, History, deliveries, histories, joined, left
 from fake_owners import article_state, comment_count
 from hypothesis import given
@@ -82,6 +83,7 @@ def test_the_view_is_the_last_of_everything(history: History) -> None:
             "id": "100",
             "board_id": history.board_id,
             "title": history.title,
+            **dict.fromkeys(OPTIONAL_POST_TEXTS, ""),
             "excerpt": "본문",
             "writer_id": "5",
             "writer_name": "민지",
@@ -177,7 +179,7 @@ def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
 
 def test_another_handler_is_another_shape() -> None:
     """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
-    assert projection.SHAPE == 7
+    assert 7 + len(OPTIONAL_POST_TEXTS) == projection.SHAPE
     assert sorted(projection.HANDLERS) == [
         "article.created",
         "article.deleted",

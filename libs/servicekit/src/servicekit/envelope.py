@@ -204,6 +204,8 @@ def _place_of_error(value: Any, path: tuple[str, ...] = ()) -> str:
 def decode(value: bytes | None, types: Container[str] = KINDS) -> Envelope:
     """Parse and validate the value of a Kafka record. `types` are the event types that the caller handles.
 
+    If the type has upcasters, the event is returned in the newest version of its data.
+
     Raises UnknownType if the event has another type, NewerVersion if its data is too new for this release, and BadEvent if it is
     invalid.
     """
