@@ -26,7 +26,7 @@ VARIABLE = r"(?:BOARD|BROKER_LOG|DJANGO|KAFKA|TINYKRAFT|TOKEN)_[A-Z_]*[A-Z]|[A-Z
 READERS = {
     "board": ("board", "cli/src/**/*.py", "demo/src/**/*.py"),
     "compose": ("docker-compose.yml",),
-    "services": ("libs/servicekit/src/**/*.py", "services/*/src/**/*.py"),
+    "services": ("libs/servicekit/src/**/*.py", "libs/events/src/**/*.py", "services/*/src/**/*.py"),
     "tinykraft": ("broker/src/**/*.py",),
 }
 
