@@ -53,7 +53,7 @@ def unpack_suite(directory):
 
 
 def mend_race(path):
-    """Some tests reset a flag after they send a task, so a worker that receives the task quickly loses the value that it has set."""
+    """Some tests reset a flag after they send a task, which undoes what a quick worker has set by then."""
     text, count = re.subn(r"( +res = \w+\.delay\(\)\n)( +assertion_result = False\n)", r"\2\1", path.read_text("utf-8"))
     assert count, "Celery has mended this race: remove mend_race"
     path.write_text(text, "utf-8")
