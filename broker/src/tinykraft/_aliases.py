@@ -95,7 +95,6 @@ ALIASES = {
     "tinykraft.transaction.decisions:OnAnswer": "tinykraft.transaction.decisions:OnResponse",
     "tinykraft.transaction.ports:Figures": "tinykraft.transaction.ports:TransactionMetrics",
     # Moved to another module, or retired.
-    "tinykraft.cli.consumer_groups:ACTIONS": "tinykraft.cli.group_command:ACTIONS",
     "tinykraft.cli.consumer_groups:FOR_ACTIONS": "tinykraft.cli.group_command:FOR_ACTIONS",
     "tinykraft.cli.consumer_groups:NOT_EXECUTED": "tinykraft.cli.group_command:NOT_EXECUTED",
     "tinykraft.cli.consumer_groups:TIMEOUT_MS": "tinykraft.cli.group_command:TIMEOUT_MS",

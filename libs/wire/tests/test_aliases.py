@@ -53,6 +53,20 @@ print(cart.size, cart.count)
     assert python("-c", program) == "5 5"
 
 
+def test_a_former_name_can_be_set_and_patched(python):
+    program = """from unittest import mock
+from shop.buying import basket
+from store import prices
+before = prices.Sum
+with mock.patch("shop.buying.basket.Total", 1):
+    patched = prices.Sum
+restored = prices.Sum is before
+basket.Total = 2
+print(patched, restored, prices.Sum)
+"""
+    assert python("-c", program) == "1 True 2"
+
+
 def test_a_former_package_runs_as_a_program(python):
     assert python("-m", "shop", "up") == "__main__ ['up']"
 

@@ -16,8 +16,8 @@ import importlib
 import importlib.util
 import sys
 from collections.abc import Mapping, Sequence
+from functools import reduce
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
-from operator import attrgetter
 from types import CodeType, ModuleType
 from typing import Any
 
@@ -110,17 +110,39 @@ class _FormerAttribute:
         setattr(instance, self._current, value)
 
 
+class _ModuleWithFormerNames(ModuleType):
+    """Forwards every access to a former name, so that a program can also set a renamed constant or patch a renamed function."""
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in _FINDER.names[self.__name__]:
+            raise AttributeError(f"module {self.__name__!r} has no attribute {name!r}")
+        return getattr(*self._current_place(name))
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if name in _FINDER.names[self.__name__]:
+            setattr(*self._current_place(name), value)
+        else:
+            super().__setattr__(name, value)
+
+    def __delattr__(self, name: str) -> None:
+        if name in _FINDER.names[self.__name__]:
+            delattr(*self._current_place(name))
+        else:
+            super().__delattr__(name)
+
+    def __dir__(self) -> list[str]:
+        return [*vars(self), *(name for name in _FINDER.names[self.__name__] if "." not in name)]
+
+    def _current_place(self, name: str) -> tuple[object, str]:
+        """Return the owner of the name and its name there. The import is lazy, because the owner may import this module."""
+        module, _, path = _FINDER.names[self.__name__][name].partition(":")
+        *owners, current = path.split(".")
+        return reduce(getattr, owners, importlib.import_module(module)), current
+
+
 def _add_former_names(module: ModuleType) -> None:
     rows = _FINDER.names[module.__name__]
-
-    # A name is looked up on first use (PEP 562), because its current module may import this one.
-    def find(name: str) -> Any:
-        if name not in rows:
-            raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
-        current_module, _, current_name = rows[name].partition(":")
-        return attrgetter(current_name)(importlib.import_module(current_module))
-
-    vars(module).update(__getattr__=find, __dir__=lambda: [*vars(module), *(name for name in rows if "." not in name)])
+    module.__class__ = _ModuleWithFormerNames
     for old, new in rows.items():
         class_name, _, attribute = old.partition(".")
         if attribute and class_name in vars(module):
