@@ -132,8 +132,6 @@ ALIASES = {
     "tinykraft.raft.answers:may_grant": "tinykraft.raft.core:RaftCore.may_grant",
     "tinykraft.raft.answers:vote_error": "tinykraft.raft.core:RaftCore._vote_error",
     "tinykraft.raft.asking": "tinykraft.raft.core",
-    "tinykraft.raft.asking:DOUBLINGS_MAX": "tinykraft.raft.request_manager:DOUBLINGS_MAX",
-    "tinykraft.raft.asking:Kind": "tinykraft.raft.request_manager:Kind",
     "tinykraft.raft.asking:Questions": "tinykraft.raft.request_manager:RequestManager",
     "tinykraft.raft.asking:needs_persistence": "tinykraft.raft.core:RaftCore._needs_persistence",
     "tinykraft.raft.asking:request": "tinykraft.raft.core:RaftCore._request",
