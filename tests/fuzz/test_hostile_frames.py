@@ -132,7 +132,6 @@ def test_damaged_bodies_are_answered_in_the_right_form_or_not_at_all(
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
-@pytest.mark.quick
 def test_values_at_the_edges(broker: BrokerProcess, topics: dict[str, UUID], api: Api) -> None:
     """Well-formed requests with the least and greatest numbers, no and very long strings, nulls, unknown ids."""
     for version in versions(api):

@@ -22,12 +22,14 @@ def today() -> Surface:
     return surface_of(ROOT, sys.executable)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("release", sorted(SNAPSHOTS))
 def test_nothing_was_removed_or_narrowed(today: Surface, release: str) -> None:
     found = list(breaks(SNAPSHOTS[release], today))
     assert not found, "\n".join(found)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     "key",
     [

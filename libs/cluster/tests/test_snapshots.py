@@ -150,6 +150,7 @@ def test_a_broker_that_hangs_hides_no_other(kafka_cluster: Brokers, leads: bool)
     assert BrokerStarted(hanging) in changes(hung, snapshot_of(kafka_cluster.bootstrap_servers))
 
 
+@pytest.mark.full
 def test_an_older_kafka_is_asked_for_its_metadata(kafka_cluster: Brokers, monkeypatch: pytest.MonkeyPatch) -> None:
     whole, ask = snapshot_of(kafka_cluster.bootstrap_servers), Connection.ask
 

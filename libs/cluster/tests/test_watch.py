@@ -115,6 +115,7 @@ def test_a_broker_that_hangs_holds_no_snapshot_up(kafka_cluster: Brokers) -> Non
     watching(kafka_cluster.bootstrap_servers, scenario, 10 * TIMEOUT_SECONDS)
 
 
+@pytest.mark.full
 def test_a_broker_that_dies_is_noticed_at_once(kafka_cluster: Brokers) -> None:
     async def scenario(watch: Watch) -> None:
         before = await poll_until(watch, lambda found: found.alive == (1, 2, 3))

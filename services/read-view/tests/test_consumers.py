@@ -1,5 +1,6 @@
 """Events become documents and places in Valkey, each in one transaction with its position."""
 
+import pytest
 from event_histories import History, deliveries, histories, joined
 from hypothesis import HealthCheck, given
 from hypothesis import settings as hypothesis_settings
@@ -20,6 +21,7 @@ def test_an_event_makes_a_document_and_a_place(client, feed, store) -> None:
     assert int(client.get(f"read_view:{SHAPE}.1:last-event-ms")) == int(history.now.timestamp() * 1000)
 
 
+@pytest.mark.full
 @hypothesis_settings(max_examples=25, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())
 def test_any_order_and_repetition_gives_the_same_bytes(client, store, data: st.DataObject) -> None:

@@ -117,6 +117,7 @@ def test_every_message_is_compared_or_listed() -> None:
     assert {cls.__module__ for cls in message_classes()} - {cls.__module__ for cls in CLASSES} == ELSEWHERE
 
 
+@pytest.mark.full
 def test_the_comparison_bites() -> None:
     """A value that differs in one nested field is found."""
     from kio.serial import entity_reader
@@ -146,6 +147,7 @@ def test_error_codes_are_the_same() -> None:
     assert {code: ours.get(code) for code in theirs if theirs[code] != ours.get(code)} == {}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cls", [cls for cls in CLASSES if issubclass(cls, Request)], ids=lambda cls: cls.__name__)
 def test_header_versions_are_the_same(cls: type[Request]) -> None:
     """Whether header and body are flexible, of the request and of its response."""
