@@ -10,10 +10,11 @@ import atexit
 import os
 import shutil
 import signal
+import sqlite3
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
@@ -113,28 +114,56 @@ def postgresql_url() -> Iterator[str]:
         pytest.skip(str(missing))
 
 
-# What the migrations themselves have written, by the database's URL.
-_migrated_rows: dict[str, str] = {}
+# By the database's URL: a function that puts it back into the state that the migrations left.
+_resets: dict[str, Callable[[], None]] = {}
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 def database(request: pytest.FixtureRequest, django_db_blocker: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Database]:
     """Django's default database as the migrations leave it. `DATABASE_URL` names it to processes that are started."""
     from django.core.management import call_command
-    from django.db import connection
     from servicekit.ids import generator
 
     vendor = request.param
     url = request.getfixturevalue(f"{vendor}_url")
     with django_db_blocker.unblock(), database_at(url):
-        if url not in _migrated_rows:
+        if url not in _resets:
             call_command("migrate", verbosity=0)
-            _migrated_rows[url] = connection.creation.serialize_db_to_string()
-        call_command("flush", verbosity=0, interactive=False, inhibit_post_migrate=True)
-        connection.creation.deserialize_db_from_string(_migrated_rows[url])
+            _resets[url] = _save_pages() if vendor == "sqlite" else _save_rows()
+        _resets[url]()
         # The lease of the worker number went with the rows.
         monkeypatch.setattr(generator, "_generator", generator.Generator())
         yield Database(vendor, url)
+
+
+def _save_rows() -> Callable[[], None]:
+    """Save the rows of the default database, and return a function that restores them."""
+    from django.core.management import call_command
+    from django.db import connection
+
+    rows = connection.creation.serialize_db_to_string()
+
+    def reset() -> None:
+        call_command("flush", verbosity=0, interactive=False, inhibit_post_migrate=True)
+        connection.creation.deserialize_db_from_string(rows)
+
+    return reset
+
+
+def _save_pages() -> Callable[[], None]:
+    """The same with SQLite's backup API. Saving the rows one by one would take longer than most tests do."""
+    from django.db import connection
+
+    saved = sqlite3.connect(":memory:")
+    atexit.register(saved.close)
+    connection.ensure_connection()
+    connection.connection.backup(saved)
+
+    def reset() -> None:
+        connection.ensure_connection()
+        saved.backup(connection.connection)
+
+    return reset
 
 
 @contextmanager
