@@ -8,12 +8,8 @@ from typing import Any
 
 import pytest
 from tinykraft.server.api_table import BY_KEY, CLIENTS, NODES, TABLE, Api
-from tinykraft.server.connection import (
-    FRAME_MS,
-    OTHER_REQUEST_BYTES_MAX,
-    WRITE_STALL_MS,
-    Slot,
-)
+from tinykraft.server.connection import FRAME_MS, WRITE_STALL_MS, Slot
+from tinykraft.server.requests import OTHER_REQUEST_BYTES_MAX
 from tinykraft.server.services import DEFERRED, NO_RESPONSE, CloseConnection, RequestContext
 from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.codec import MalformedMessage

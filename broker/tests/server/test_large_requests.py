@@ -2,7 +2,7 @@
 
 import pytest
 from tinykraft.server.acceptor import SWEEP_MS
-from tinykraft.server.connection import FRAME_ROOM_BYTES, SLOW_AFTER_MS, SMALL_FRAME_BYTES, WAITING_BYTES_MIN
+from tinykraft.server.frames import FRAME_ROOM_BYTES, SLOW_AFTER_MS, SMALL_FRAME_BYTES, WAITING_BYTES_MIN
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 
 from .wire import Client, frame
