@@ -2,10 +2,9 @@
 
 It also allocates producer ids, registers controllers, and builds the first records of a new cluster.
 
-A broker registers as fenced, and its broker epoch is the offset of its registration. It is unfenced by its first heartbeat that
-shows it has replayed the log up to there. After an unclean shutdown it may have lost the end of its logs, so it leaves every ISR
-and ELR. Fencing a live broker by mistake is safe, because its next heartbeat unfences it. This corresponds to Kafka's
-``ClusterControlManager`` and parts of ``ReplicationControlManager``.
+A broker registers as fenced, and is unfenced once it has replayed the log up to its registration. Fencing a live broker by
+mistake is safe, because its next heartbeat unfences it. This corresponds to Kafka's ``ClusterControlManager`` and parts of
+``ReplicationControlManager``.
 """
 
 import logging
@@ -77,8 +76,8 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     """Register a broker. Its new broker epoch is the offset of the first record that the registration appends.
 
     A repeated request of the same incarnation keeps its epoch and its fenced state. A new incarnation is refused while the old
-    one may be alive. Once accepted, it leaves every ISR, and after an unclean shutdown every ELR too. The shutdown was clean if
-    the broker presents its previous epoch.
+    one may be alive. Once accepted, it leaves the ISRs. After an unclean shutdown it may have lost the end of its logs, so it
+    leaves the ELRs too. The shutdown was clean if the broker presents its previous epoch.
     """
     if request.cluster_id != context.cluster_id:
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
@@ -128,6 +127,7 @@ def _fence_unheard(context: DecisionContext, decided: Sequence[Record]) -> list[
     records: list[Record] = []
     for broker_id in sorted(context.image.brokers):
         if decided:
+            # Each broker's elections must see the records that were decided before them.
             next_offset = context.next_offset + len(decided)
             context = replace(context, image=context.image.apply(decided, next_offset - 1), next_offset=next_offset)
         known = context.image.brokers[broker_id]
@@ -319,7 +319,6 @@ def register_controller(
 def allocate_producer_ids(
     request: AllocateProducerIdsRequest, context: DecisionContext
 ) -> Result[Record, AllocateProducerIdsResponse]:
-    """Reserve the next block of producer ids for the requesting broker."""
     known = context.image.brokers.get(request.broker_id)
     if known is None or known.epoch != request.broker_epoch:
         return Result(AllocateProducerIdsResponse(error_code=ErrorCode.STALE_BROKER_EPOCH))

@@ -253,7 +253,7 @@ def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], contex
 
 
 def _listed(setting: Setting, item: AlterableConfig, current: dict[str, str], context: DecisionContext, *, append: bool) -> str:
-    """Apply APPEND or SUBTRACT to a comma-separated list, starting from the broker's value if the resource has none."""
+    """Apply APPEND or SUBTRACT to a comma-separated list. If the resource has none, start from this node's static value."""
     if setting.type != "list":
         what = "APPEND" if append else "SUBTRACT"
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {item.name} because its type is not LIST.")

@@ -14,7 +14,7 @@ from tinykraft.controller.sessions import BrokerSessions
 from tinykraft.metadata.image import BROKER_RESOURCE, MetadataImage
 from tinykraft.principal import Caller
 
-# The most records that one request may produce, so that they fit into one batch (Kafka's MAX_RECORDS_PER_USER_OP).
+# The most new partitions, or changed ACLs or quotas, in one request. It bounds the batch (Kafka's MAX_RECORDS_PER_USER_OP).
 RECORDS_PER_REQUEST_MAX = 10_000
 
 

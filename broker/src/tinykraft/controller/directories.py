@@ -60,7 +60,7 @@ def _refusal(topic: TopicImage | None, partition: PartitionImage | None, broker_
 
 
 def _assign(context: DecisionContext, topic: TopicImage, index: int, broker_id: int, directory: UUID) -> list[Record]:
-    """Return the record that assigns one replica, or none if nothing changes. A replica in a lost directory leaves the ISR."""
+    """Return the record that assigns one replica, if it changes. One in a directory that is not registered leaves the ISR."""
     before = topic.partitions[index]
     known = before.directories or (ZERO_UUID,) * len(before.replicas)
     record = None

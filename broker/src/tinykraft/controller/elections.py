@@ -1,7 +1,7 @@
 """Computes a partition's new leader, ISR and ELR when its brokers change. All such changes go through `change_partition`.
 
-The ELR (eligible leader replicas, KIP-966) holds replicas that left the ISR while it was below min.insync.replicas, and so still
-have every committed record. Where that feature is off, the last replica stays in the ISR instead.
+The ELR (eligible leader replicas, KIP-966) holds replicas whose departure left the ISR below min.insync.replicas, so they
+still have every committed record. Where that feature is off, the last replica stays in the ISR instead.
 
 The leader is the first live replica, in assignment order, from:
 - the ISR, where the current leader keeps its place unless the election is for the preferred leader;
@@ -10,7 +10,7 @@ The leader is the first live replica, in assignment order, from:
 - all replicas, if unclean elections are allowed.
 
 The last two are unclean elections, in which `recovery` substitutes a replica with a more complete log. This corresponds to
-Kafka's ``PartitionChangeBuilder``. Reassignments and separate log directories are not supported.
+Kafka's ``PartitionChangeBuilder``, without reassignments and without checking that a replica's log directory is online.
 """
 
 from collections.abc import Callable, Iterator
@@ -33,10 +33,7 @@ Acceptable = Callable[[int], bool]
 
 
 class Election(Enum):
-    """The type of an election.
-
-    ONLINE keeps a valid leader, PREFERRED favours the first replica, and UNCLEAN may fall back to any live replica.
-    """
+    """ONLINE keeps a valid leader, PREFERRED favours the first replica, and UNCLEAN may fall back to any live replica."""
 
     PREFERRED = "preferred"
     ONLINE = "online"
@@ -86,6 +83,7 @@ class PartitionChange:
             self._install(made, leader, unclean=unclean)
         if self._elr != before.elr:
             made.eligible_leader_replicas = list(self._elr)
+        # Without the ELR an empty ISR is not recorded: its last member stays, so that it can be elected when it returns.
         if made.isr is None and self._isr != before.isr and (self._isr or self._with_elr):
             made.isr = list(self._isr)
         self._note_last_leader(made)
@@ -94,7 +92,7 @@ class PartitionChange:
         return made if made != PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id) else None
 
     def _fill_elr(self) -> None:
-        """Move replicas that leave a too small ISR to the ELR. The high watermark stands still, so they stay complete."""
+        """Empty the ELR if the ISR is large enough. Otherwise add the departing replicas: the high watermark is frozen."""
         if len(self._isr) >= self._minimum or not self._with_elr:
             self._elr = ()
             return

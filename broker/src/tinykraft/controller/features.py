@@ -1,7 +1,7 @@
 """Decides feature levels: those of a new cluster, and changes by UpdateFeatures.
 
-Every registered broker and every voter must support every finalised level. Once a level has risen, an older release can no longer
-register, so it rises only when an operator asks for it (docs/adr/0053). This corresponds to Kafka's ``FeatureControlManager``.
+Every registered broker and every voter must support every finalised level. A release that lacks a level cannot register, so a
+level rises only when an operator asks for it (docs/adr/0053). This corresponds to Kafka's ``FeatureControlManager``.
 """
 
 import logging
@@ -43,12 +43,12 @@ ALL_FAILED = "The update failed for all features since the following feature had
 REASON_LENGTH_MAX = 1000
 # The explanation for INVALID_REQUEST, with which an older controller rejects a forwarded request that it does not know.
 TOO_OLD = "the release of the active controller cannot change feature levels: restart every node on this release first"
-# Features that came after the first release, and the internal topic that exists once a client has used them.
+# The features that an older release may lack, and the internal topic that exists once a client has used them.
 STORED_IN = {TRANSACTION_FEATURE: TRANSACTION_STATE, GROUP_FEATURE: CONSUMER_OFFSETS, SHARE_FEATURE: SHARE_GROUP_STATE}
 
 
 def level_records(levels: Mapping[str, int]) -> list[Record]:
-    """Return records for the levels, metadata.version first since others depend on it. kraft.version is the quorum's own."""
+    """Return records for the levels, metadata.version first since others depend on it. kraft.version has no such record."""
     names = sorted(levels.keys() - {KRAFT_FEATURE}, key=lambda name: (name != METADATA_VERSION_FEATURE, name))
     return [FeatureLevelRecord(name=name, feature_level=levels[name]) for name in names]
 

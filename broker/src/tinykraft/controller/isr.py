@@ -89,7 +89,6 @@ def _after(image: MetadataImage, topic: TopicImage, index: int, record: Record) 
 
 
 def _refusal(leader_id: int, partition: PartitionImage | None, data: PartitionData, context: DecisionContext) -> ErrorCode:
-    """Return why an ISR change is refused, or NONE. Only the current leader, with current epochs, may make one."""
     if partition is None:
         return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     if data.leader_epoch > partition.leader_epoch or data.partition_epoch > partition.partition_epoch:

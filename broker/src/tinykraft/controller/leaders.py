@@ -74,7 +74,7 @@ def _elect(name: str, index: int, election_type: int, context: DecisionContext) 
     topic = context.image.topics.get(name)
     partition = topic.partitions.get(index) if topic is not None else None
     if topic is None or partition is None:
-        # No real topic has a longer name, and a longer one would not fit into a response of the first versions.
+        # The name is cut to the longest valid one, so that the message fits the 32 KiB strings of the older response versions.
         what = f"topic as {name[:NAME_MAX]}" if topic is None else f"partition as {name}-{index}"
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"No such {what}")
     preferred = election_type == PREFERRED
@@ -115,7 +115,7 @@ def elect_awaited(context: DecisionContext) -> list[Record]:
             del context.waits[topic_id, index]
         elif not acceptable(wait.usual) or recovery.choose(context, topic, index, acceptable, wait) != NO_LEADER:
             if not acceptable(wait.usual):
-                # The timeout runs only while some replica could be elected, so start it again later.
+                # The fallback replica can no longer lead. The election starts over, with a new timeout, once some replica can.
                 del context.waits[topic_id, index]
             record = change_partition(context, topic, index, acceptable)
             if record is not None:

@@ -1,9 +1,9 @@
 """Runs the controller: passes each request to its decision function, appends the records, and responds after their commit.
 
-A decision is a function of the request and a `DecisionContext`, and returns a response and metadata records. The manager has two
-images of the metadata: the committed one, and one that also includes all appended records. Decisions see the second, so two
-requests cannot contradict each other even before the first is committed. A controller that resigns discards that image, and
-starts from the committed one when it becomes active again. This corresponds to Kafka's ``QuorumController``.
+A decision takes the request and a `DecisionContext`, and returns a response and metadata records. It changes only the sessions
+and the pending elections directly. The manager has two images of the metadata: the committed one, and one that also includes all
+appended records. Decisions see the second, so two requests cannot contradict each other even before the first is committed. A
+controller that resigns discards that image. This corresponds to Kafka's ``QuorumController``.
 """
 
 import contextlib
@@ -157,12 +157,10 @@ class ControllerManager:
         self._committed = self._committed.apply([decode_record(value) for value in values], last_offset)
 
     def handle_snapshot(self, batches: Iterable[Sequence[bytes]], last_offset: int, last_epoch: int) -> None:
-        """Replace the whole state by that of a snapshot."""
         records = ([decode_record(value) for value in values] for values in batches)
         self._committed = MetadataImage.from_snapshot(records, last_offset)
 
     def handle_leader_change(self, leader_id: int, epoch: int) -> None:
-        """Activate the controller if this node is the quorum's new leader; otherwise deactivate it."""
         leads = leader_id == self._config.node_id
         if leads and not self.active:
             self._activate(epoch)
@@ -242,7 +240,6 @@ class ControllerManager:
             self._append_own(leaders.elect_awaited(self._context()))
 
     def decides(self, request: type[Request]) -> bool:
-        """Return whether the controller handles this type of request."""
         return request in DECISIONS or request.API_KEY in LOADED_LATER
 
     def _context(self, caller: Caller | None = None) -> DecisionContext:
@@ -288,7 +285,6 @@ class ControllerManager:
         self._timers["sessions"] = self._clock.call_at(due, self._check_sessions)
 
     def _check_sessions(self) -> None:
-        """Fence brokers whose session expired."""
         for broker_id in self._sessions.expired(self._clock.monotonic_ms()):
             self.fence(broker_id, f"no heartbeat for broker.session.timeout.ms={self._config.broker_session_timeout_ms}")
         self._schedule_sessions()
@@ -317,19 +313,18 @@ class ControllerManager:
             self.fence(broker_id, "its connections have ended and it accepts no new ones")
 
     def is_heard(self, broker_id: int) -> bool:
-        """Return whether a broker has a session, and has sent a heartbeat since a connection with it last ended."""
+        """Return whether a broker's session has not expired, and no connection with it has ended since it was last heard."""
         known = self._image.brokers.get(broker_id)
         return known is not None and self._sessions.is_valid(broker_id, known.epoch, self._clock.monotonic_ms())
 
     def unheard_brokers(self, since_ms: int) -> list[int]:
-        """Return the unfenced brokers from which this controller has had no heartbeat since the monotonic time `since_ms`."""
+        """Return the unfenced brokers not heard since the monotonic time `since_ms`, or since a connection with them ended."""
         unfenced = (broker.broker_id for broker in self._image.brokers.values() if not broker.fenced)
         return sorted(one for one in unfenced if not self._sessions.heard_since(one, since_ms))
 
     # Periodic elections.
 
     def _schedule_elections(self) -> None:
-        """Start the timers of the preferred-leader elections and the unclean elections."""
         config = self._config
         if config.value("auto.leader.rebalance.enable"):
             self._every("balance", config.value("leader.imbalance.check.interval.seconds") * 1000, leaders.balance)

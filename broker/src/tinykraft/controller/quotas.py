@@ -34,6 +34,7 @@ CLIENT_LIMITS: dict[str, float] = {
 }
 IP_LIMITS: dict[str, float] = {"connection_creation_rate": 2**31 - 1}
 WITHOUT_EFFECT = frozenset({*CLIENT_LIMITS, *IP_LIMITS}) - {PRODUCER_BYTE_RATE, CONSUMER_BYTE_RATE}
+# Error messages repeat at most this much of a name from the request.
 SHOWN_CHARACTERS = 100
 
 

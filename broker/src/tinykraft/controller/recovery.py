@@ -24,7 +24,7 @@ def reports(context: DecisionContext, topic: TopicImage, index: int) -> dict[int
 
 
 def best_at_hand(context: DecisionContext, topic: TopicImage, index: int, acceptable: Callable[[int], bool], usual: int) -> int:
-    """Return the most complete replica that may lead now. `usual`, Kafka's choice, wins a tie or if it has not reported."""
+    """Return the most complete replica that may lead now. `usual` (Kafka's choice) wins if it ties or has not reported."""
     ends = {replica: end for replica, end in reports(context, topic, index).items() if acceptable(replica)}
     return _most_complete(ends, usual) if usual in ends else usual
 
@@ -75,7 +75,6 @@ def _is_awaited(context: DecisionContext, replica: int, acceptable: Callable[[in
 
 
 def describe(context: DecisionContext, topic: TopicImage, index: int) -> str:
-    """Describe each replica's reported log end, for a log message."""
     ends = reports(context, topic, index)
     return ", ".join(
         f"broker {one} ends at offset {ends[one].offset} in epoch {ends[one].epoch}"

@@ -30,7 +30,8 @@ class BrokerSession:
 
     epoch: int
     heard_ms: int
-    # False until the first heartbeat to this controller, and again from the loss of a connection until the next one.
+    # Whether the session is confirmed: the broker has registered with this controller or sent it a heartbeat, and no connection
+    # with it has ended since.
     heard: bool = True
     # How many responses to this broker are waiting for a commit.
     unanswered: int = 0
@@ -63,7 +64,6 @@ class BrokerSessions:
         self._sessions = {broker.broker_id: BrokerSession(broker.epoch, now_ms, heard=False) for broker in brokers}
 
     def open(self, broker_id: int, epoch: int, now_ms: int) -> BrokerSession:
-        """Start the session of a broker that has registered."""
         session = self._sessions[broker_id] = BrokerSession(epoch, now_ms)
         return session
 
@@ -108,7 +108,6 @@ class BrokerSessions:
         return not self._is_silent(session, now_ms)
 
     def heard_since(self, broker_id: int, since_ms: int) -> bool:
-        """Return whether a broker's session is confirmed and was renewed at or after `since_ms`."""
         session = self._sessions.get(broker_id)
         return session is not None and session.heard and session.heard_ms >= since_ms
 
@@ -128,7 +127,6 @@ class BrokerSessions:
         return session.log_ends.get((topic_id, index, leader_epoch)) if session is not None and session.log_ends else None
 
     def expired(self, now_ms: int) -> list[int]:
-        """Return the ids of the brokers whose session has timed out."""
         return sorted(one for one, session in self._sessions.items() if self._is_silent(session, now_ms))
 
     def next_deadline(self) -> int | None:

@@ -1,6 +1,6 @@
 """Decides CreateTopics, DeleteTopics and CreatePartitions requests, as Kafka's ``ReplicationControlManager`` does.
 
-Each topic of a request succeeds or fails on its own. A `refuse_*` function builds the response that fails all of them.
+Each topic succeeds or fails on its own, unless the request has too many partitions. A `refuse_*` function fails all of them.
 """
 
 from collections import Counter
@@ -155,7 +155,6 @@ def _check_configs(topic: CreatableTopic, context: DecisionContext) -> dict[str,
 
 
 def _assignments(topic: CreatableTopic, context: DecisionContext) -> list[list[int]]:
-    """Return the replicas of each partition: the request's manual assignment, or else an automatic placement."""
     if topic.assignments:
         return _manual_assignments(topic, context)
     if topic.replication_factor == 0 or topic.replication_factor < -1:
@@ -170,7 +169,6 @@ def _assignments(topic: CreatableTopic, context: DecisionContext) -> list[list[i
 
 
 def _manual_assignments(topic: CreatableTopic, context: DecisionContext) -> list[list[int]]:
-    """Validate a manual assignment, and return the replicas of each partition in the order of their indexes."""
     if topic.replication_factor != -1:
         raise KafkaError(
             ErrorCode.INVALID_REQUEST, "A manual partition assignment was specified, but replication factor was not set to -1."
@@ -243,7 +241,7 @@ def _may_see(name: str, context: DecisionContext, *, quiet: bool = False) -> boo
 
 
 def _find(state: _Wanted, context: DecisionContext) -> TopicImage:
-    """Return the topic to delete. Raises KafkaError if deletion is disabled, or the topic is misnamed, hidden or unknown."""
+    """Return the topic to delete. Raises KafkaError if deletion is off, or the topic is unknown or hidden from the caller."""
     if not context.config.value("delete.topic.enable"):
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED, "Topic deletion is disabled.")
     if state.name is not None and state.topic_id != ZERO_UUID:
@@ -264,7 +262,6 @@ def _find(state: _Wanted, context: DecisionContext) -> TopicImage:
 
 
 def create_partitions(request: CreatePartitionsRequest, context: DecisionContext) -> Result[Record, CreatePartitionsResponse]:
-    """Add partitions to existing topics."""
     times = Counter(topic.name for topic in request.topics)
     results = [_not_grown(name, KafkaError(ErrorCode.INVALID_REQUEST, "Duplicate topic name.")) for name in _repeated(times)]
     records: list[Record] = []

@@ -5,11 +5,11 @@ the resulting effects with `take_ready`. The core only reads the log (`LogView`)
 returns the change, and the driver applies it and calls `log_changed`. All roles share one state, so they are sections of one
 class; `roles` lists the allowed transitions.
 
-Invariants: the epoch and the high watermark never decrease. A replica casts one vote per epoch, which is durable before it is
-sent. It sends Vote requests as a candidate, and Fetch requests, only when its log is durable.
+Invariants: the epoch and the high watermark never decrease. A replica votes at most once per epoch, and the vote is durable
+before it is sent. A Fetch, or a candidate's Vote request, is sent only once the sender's log is durable.
 
 It corresponds to Kafka's ``KafkaRaftClient`` (KIP-595, with the pre-vote of KIP-996), and differs in these ways:
-- A leader that refuses connections, has resigned or has restarted counts as dead at once, not after the fetch timeout.
+- A leader that refuses connections, or denies leading its own epoch, counts as gone at once, not after the fetch timeout.
 - Rejected pre-votes are retried.
 - Of two replicas that ask for pre-votes at the same time, the one with the better log, then with the lower id, has priority.
 - A voter that started on an empty directory votes by a stricter rule (`empty_voter`).
@@ -54,11 +54,11 @@ from tinykraft.raft.roles import Role, check
 
 # The longest random delay before a pre-vote when the leader is known to be gone, or this replica has just started.
 JITTER_MS = 100
-# That delay doubles with each election that a candidate loses in a row, at most this many times.
+# That delay doubles with each election that a candidate loses in a row, at most this often and up to `election_backoff_max_ms`.
 DOUBLINGS_MAX = 10
 # The backoff before a rejected pre-vote is retried, and before a replica that knows no leader tries the next voter.
 ASK_AGAIN_MS = 50
-# For this long after its first pre-vote request, a prospective replica rejects candidates that rank behind it.
+# How long a prospective replica rejects the pre-votes of rivals that rank behind it, and how long granting one delays its own.
 RANK_MS = 150
 
 
@@ -113,7 +113,7 @@ class RaftCore:
         self.requests = RequestManager()
         # When the current role's timeout (election or fetch) expires.
         self._deadline: int | None = None
-        # Peers that the failure detector reported dead. Any message from a peer removes it.
+        # Peers that the failure detector reported dead, until they respond or send a valid Vote, BeginEpoch or Fetch request.
         self._dead_peers: dict[int, None] = {}
         self._at_once: list[Effect] = []
         self._after_persist: list[Effect] = []
@@ -135,7 +135,7 @@ class RaftCore:
     # Every role: effects and timeouts.
 
     def start(self, now: int) -> None:
-        """Start the election timer. A sole voter runs at once, others after a short jitter, since a pre-vote disrupts nobody."""
+        """Start the election timer: no delay for a sole voter, else a short jitter, since a pre-vote disrupts nobody."""
         self._deadline = None
         if self.is_voter:
             self._deadline = now + (self._randomness.randint(0, JITTER_MS) if self.peers else 0)
@@ -172,8 +172,8 @@ class RaftCore:
         self._poll(now)
 
     def _time_out(self, now: int) -> None:
-        """Handle the expiry of the election timeout or the fetch timeout."""
         if self.role is Role.RESIGNED:
+            # The stored state names this replica as the leader of its epoch, so it moves on to the next.
             self._become_unattached(self.epoch + 1, now)
         elif not self.is_voter:
             # An observer cannot run for election. It forgets the leader and looks for one among the voters.
@@ -263,7 +263,6 @@ class RaftCore:
             self._become_follower(known, epoch, now)
 
     def _become_unattached(self, epoch: int, now: int) -> None:
-        """Become unattached in `epoch`, whose leader is not known."""
         if epoch > self.epoch:
             self._set_election(ElectionState(epoch))
         self._become(Role.UNATTACHED, now + self._election_timeout())
@@ -301,7 +300,7 @@ class RaftCore:
         self._at_once.append(OpenEpoch(self.epoch, granting))
 
     def resign(self, now: int) -> None:
-        """Stop leading, because the node shuts down or has lost its majority. EndEpoch tells the voters who should succeed."""
+        """Stop leading, due to a shutdown, a disk error or a lost majority. EndEpoch names the preferred successors."""
         if self.leader is None:
             return
         self.successors = self.leader.successors()
@@ -349,7 +348,7 @@ class RaftCore:
         return ErrorCode.NONE
 
     def may_grant(self, vote: Vote, now: int) -> bool:
-        """Return whether to grant a vote or pre-vote in this replica's epoch. Only a leader always refuses.
+        """Return whether to grant a vote or pre-vote in this replica's epoch. A leader always refuses.
 
         A pre-vote binds nobody, so several may be granted. A follower refuses it while its leader seems alive, which keeps a
         replica with a bad connection from deposing a healthy leader. A real vote goes to one candidate per epoch (again, if it
@@ -371,7 +370,7 @@ class RaftCore:
         return EpochEnd(self.log.last_epoch, self.log.end_offset)
 
     def _is_up_to_date(self, candidate: EpochEnd) -> bool:
-        """Return whether a log that ends at `candidate` has every committed record that this voter has ever acknowledged."""
+        """Return whether a log that ends at `candidate` is at least as complete as ours, and passes the `empty_voter` rule."""
         return candidate >= self._log_end and (not self.election.catching_up or self.other_logs.allow(candidate))
 
     def ranks_behind(self, vote: Vote, now: int) -> bool:
@@ -395,18 +394,18 @@ class RaftCore:
             self._deadline = max(self._deadline, now + RANK_MS)
 
     def observe_begin_epoch(self, token: int, begin: BeginEpoch, now: int) -> None:
-        """Handle BeginQuorumEpoch, by which a leader announces itself: follow it."""
         error = self._begin_error(begin)
         if error is ErrorCode.NONE:
             self._dead_peers.pop(begin.leader_id, None)
             if self.role is Role.PROSPECTIVE and (begin.leader_id, begin.epoch) == (self.leader_id, self.epoch):
+                # The leader that we doubted is alive. `_observe_leader` would do nothing, since it is already known.
                 self._become_follower(begin.leader_id, begin.epoch, now)
             self._observe_leader(begin.epoch, begin.leader_id, now)
         self._reply(token, self._epoch_response(error))
         self._poll(now)
 
     def observe_end_epoch(self, token: int, end: EndEpoch, now: int) -> None:
-        """Handle EndQuorumEpoch, by which a leader resigns: start an election, the later the lower we rank as its successor."""
+        """Handle a leader's resignation. Its first successor starts an election at once, and each further one a little later."""
         error = self._begin_error(end)
         if error is ErrorCode.NONE:
             self._observe_leader(end.epoch, end.leader_id, now)
@@ -434,7 +433,8 @@ class RaftCore:
         self.vote_at = now + (self._randomness.randint(0, jitter_ms) if jitter_ms else 0)
         self.requests.clear()
         self.tally = Tally(self.voters)
-        # An epoch above 0 shows that the cluster is not new, so an empty voter must not found it again with another empty one.
+        # Past epoch 0 the cluster may have records. Until an empty voter knows every log, it does not count its own pre-vote;
+        # otherwise two empty voters could elect one of themselves and start a second history.
         is_unsure = self.election.catching_up and self.epoch > 0 and bool(self.other_logs.unknown)
         self.tally.record(self.node_id, granted=not is_unsure and self._is_up_to_date(self._log_end))
         if self.tally.won:
@@ -449,7 +449,6 @@ class RaftCore:
         self._record_vote(peer, granted=response.granted and response.error is ErrorCode.NONE, now=now)
 
     def _record_vote(self, voter: int, *, granted: bool, now: int) -> None:
-        """Count a response. A majority makes a prospective replica a candidate, and a candidate the leader."""
         self.tally.record(voter, granted=granted)
         if self.tally.won:
             if self.role is Role.PROSPECTIVE:
@@ -460,7 +459,7 @@ class RaftCore:
             self._lose(now)
 
     def _lose(self, now: int) -> None:
-        """Handle a lost round. Retry as a candidate or while the leader is gone; otherwise follow the leader again, or wait."""
+        """Handle a lost round. Ask for pre-votes again after a lost election or if the leader is gone; else follow or wait."""
         if self.role is Role.CANDIDATE:
             # Randomised exponential backoff separates candidates that keep splitting the vote.
             self._elections_lost += 1
@@ -505,7 +504,6 @@ class RaftCore:
         self._poll(now)
 
     def _fetch_error(self, fetch: Fetch) -> ErrorCode:
-        """Validate a Fetch request, which only the leader of the request's epoch may serve."""
         if fetch.epoch != NO_EPOCH:
             if fetch.epoch < self.epoch:
                 return ErrorCode.FENCED_LEADER_EPOCH
@@ -527,11 +525,9 @@ class RaftCore:
             self.leader.heard_of(replica_id, now)
 
     def observe_appended(self, now: int) -> None:
-        """Complete the parked fetches after the leader's log has grown."""
         self._respond_to_parked(now)
 
     def _respond_to_parked(self, now: int) -> None:
-        """Complete the parked fetches that have new records or a higher high watermark to get, or whose wait has expired."""
         leader = self.leader
         if leader is None:
             return
@@ -562,7 +558,6 @@ class RaftCore:
         return None if fetched_ms is None else fetched_ms + self.timing.check_quorum_ms
 
     def _drop_leader_state(self) -> None:
-        """Drop the leader's state, and fail the parked fetches with NOT_LEADER_OR_FOLLOWER."""
         assert self.leader is not None
         tokens, self.leader = list(self.leader.parked), None
         for token in tokens:
@@ -571,7 +566,6 @@ class RaftCore:
     # A follower: copying the leader's log.
 
     def _on_fetch_response(self, peer: int, response: FetchResponse, now: int) -> LogChange | None:
-        """Handle a Fetch response. Return the change that the driver must make to the log, or None if there is none."""
         if self.role is not Role.FOLLOWER:
             # We are looking for the leader and this voter did not know one: try the next.
             self.requests.next_peer += 1
@@ -660,7 +654,6 @@ class RaftCore:
         return [(peer, Fetch, pause(peer))]
 
     def _request(self, kind: Kind) -> Request:
-        """Build a request of this type from the current state."""
         log, timing = self.log, self.timing
         if kind is Vote:
             return Vote(self.node_id, self.epoch, log.last_epoch, log.end_offset, self.role is Role.PROSPECTIVE)
@@ -706,10 +699,10 @@ class RaftCore:
         return change
 
     def _on_no_response(self, peer: int, request: Request, now: int) -> None:
-        """Back off after a failed request. A replica that is looking for the leader moves on to the next voter."""
         first_ms = self.timing.retry_backoff_ms
         if isinstance(request, Fetch):
             self.requests.pause(peer, now + first_ms)
+            # A replica that is looking for the leader moves on to the next voter.
             self.requests.next_peer += self.role is Role.UNATTACHED
         else:
             longest_ms = ASK_AGAIN_MS if isinstance(request, Vote) else self.timing.begin_epoch_ms

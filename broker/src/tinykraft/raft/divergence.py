@@ -8,7 +8,7 @@ from tinykraft.raft.messages import EpochEnd
 
 
 def _end_of(epochs: LeaderEpochs, end_offset: int, epoch: int) -> EpochEnd:
-    """Return the log's largest epoch that is not above `epoch`, with its end offset; or the log's own end if there is none."""
+    """Return the largest epoch up to `epoch`, and its end. One older than all in the log ends where the first begins."""
     known, end = epochs.end_offset(epoch, end_offset)
     return EpochEnd(max(epochs.latest, 0), end_offset) if known == UNDEFINED_EPOCH else EpochEnd(known, end)
 
@@ -20,7 +20,8 @@ def compare(
 
     `other` is the follower's last epoch and end offset. The other arguments describe the leader's log, with `snapshots` oldest
     first. The result is:
-    - (None, newest snapshot) if the follower needs records that the leader has deleted, or differs before the log's start;
+    - (None, newest snapshot) if the follower needs deleted records, differs at the log's start, or is in an epoch before the
+      oldest snapshot's;
     - (epoch and its end offset, None) if the leader lacks the follower's last epoch or has less of it: the follower truncates;
     - (None, None) if the follower's log is a prefix of the leader's.
     """

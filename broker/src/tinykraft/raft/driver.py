@@ -247,13 +247,13 @@ class RaftDriver(Requests):
             self._publication.wait(self.log.log_end_offset - 1, done)
 
     def node_down(self, node_id: int) -> None:
-        """Tell the core that the failure detector found a node dead. If that node is the leader, an election starts at once."""
+        """Tell the core that the failure detector found a node dead, so that it does not wait for that node to time out."""
         if not self._stopped:
             self.core.node_down(node_id, self.now)
             self.pump()
 
     def stop(self) -> None:
-        """Resign and notify the other voters. Pending requests fail with NOT_CONTROLLER, and the log no longer changes."""
+        """Resign and notify the other voters. Pending appends fail with NOT_CONTROLLER, and the log no longer changes."""
         if self._stopped:
             return
         self.core.resign(self.now)
@@ -307,7 +307,6 @@ class RaftDriver(Requests):
                 self._misfits.withholds_vote(self.core.other_logs.unknown, self.now)
 
     def _drain(self) -> None:
-        """Perform the core's immediate effects, and hold those that must wait for the next write to disk."""
         while not (ready := self.core.take_ready()).empty:
             if ready.election is not None:
                 self._unsaved = ready.election
@@ -368,7 +367,6 @@ class RaftDriver(Requests):
         self._on_fatal(reason)
 
     def _set_timer(self) -> None:
-        """Keep one timer at the earliest deadline of the core and of snapshotting."""
         deadlines = [at for at in (self.core.next_deadline(), self._snapshotting.next_deadline()) if at is not None]
         due = min(deadlines, default=None)
         if self._timer is not None:
@@ -455,7 +453,7 @@ class RaftDriver(Requests):
             self._reply(effect)
 
     def _reply(self, effect: Reply) -> None:
-        """Send a response, with records for a Fetch. A leader that cannot read them from disk resigns."""
+        """Send a response, with records for a Fetch. A leader that cannot read them resigns, unless it is the sole voter."""
         records: Sequence[Buffer] = ()
         if effect.read_from >= 0:
             try:
@@ -568,7 +566,6 @@ class RaftDriver(Requests):
         self.core.log_changed(self.now, refused=refused)
 
     def _download(self, load: LoadSnapshot) -> None:
-        """Fetch the leader's snapshot, restart the log at its end, and give it to the listeners."""
         core = self.core
         wanted = self._download_wanted = object()
 

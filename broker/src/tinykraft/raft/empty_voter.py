@@ -23,7 +23,6 @@ class OtherLogs:
 
     @property
     def unknown(self) -> list[int]:
-        """The voters whose log end is not known yet."""
         return [peer for peer in self._peers if peer not in self._ends]
 
     @property

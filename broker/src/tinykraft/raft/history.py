@@ -20,7 +20,7 @@ from tinykraft.raft.quorum_log import QuorumLog
 from tinykraft.storage.port import Storage
 
 FILE = "committed-offset"
-# An offset and its CRC-32. Entries are appended, which unlike a rename never makes the file system wait for the disk.
+# An offset and its CRC-32. Entries are appended, since replacing the file could wait for the disk. A full file is emptied.
 ENTRY = struct.Struct(">qI")
 FILE_BYTES_MAX = 100 * ENTRY.size
 ADVICE = (

@@ -98,7 +98,7 @@ class QuorumLeader:
         return max(high_watermark, by_majority) if by_majority > self.epoch_start_offset else high_watermark
 
     def majority_fetched_ms(self) -> int | None:
-        """Return the latest time since which a majority, counting this leader, has fetched; None for a sole voter."""
+        """Return when a majority, counting this leader, last fetched (at first, the epoch's start); None for a sole voter."""
         others = self.majority - 1
         if not others:
             return None
@@ -106,6 +106,6 @@ class QuorumLeader:
         return sorted(times, reverse=True)[others - 1]
 
     def successors(self) -> tuple[int, ...]:
-        """Return the other voters, the one with the longest log first."""
+        """Return the other voters, the one that has acknowledged the most first."""
         others = [voter for voter in sorted(self.voters) if voter != self.node_id]
         return tuple(sorted(others, key=lambda voter: -self.voters[voter].end_offset))

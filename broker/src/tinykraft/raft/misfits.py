@@ -1,4 +1,4 @@
-"""Logs, once each, the reasons why a quorum does not form: a misconfigured node, or a vote that this node withholds.
+"""Logs, without repeating itself, why a quorum does not form: a misconfigured node, or a vote that this node withholds.
 
 This is diagnostics only. `raft.requests` and `raft.core` are what reject the requests of misconfigured nodes.
 """
@@ -18,7 +18,7 @@ ADVICE = {
 }
 # Peers give up a dead leader within a fetch timeout. If they name this node as leader for this long, its id is a duplicate.
 TAKEN_FOR_LEADER_MS = 10_000
-# The delay before a withheld vote is logged. By then every running voter without a leader has asked for votes.
+# The delay before a withheld vote is logged. With the default timeouts, the running voters have asked for votes by then.
 WITHHELD_VOTE_MS = 3_000
 
 
@@ -50,7 +50,6 @@ class Misfits:
             )
 
     def observe_response(self, peer: int, code: ErrorCode) -> None:
-        """Log advice if the error code of a peer's response shows a misconfiguration that was not logged yet."""
         advice = ADVICE.get(code)
         if advice is None:
             self._refusals.pop(peer, None)

@@ -21,7 +21,7 @@ from tinykraft.storage.port import Buffer
 
 log = logging.getLogger("tinykraft.raft")
 READ_BYTES = 1 << 20
-# The most appends that may wait for their commit; further ones are refused.
+# Appends are refused while this many requests wait for a commit.
 PENDING_MAX = 100_000
 Done = Callable[[ErrorCode], None]
 
@@ -126,7 +126,6 @@ class Publication:
         self._pending.append((offset, done))
 
     def complete_delivered(self) -> None:
-        """Complete the waiting requests whose offsets have been delivered."""
         while self._pending and self._pending[0][0] < self.delivered:
             self._pending.popleft()[1](ErrorCode.NONE)
 

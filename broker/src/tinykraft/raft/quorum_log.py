@@ -22,6 +22,7 @@ class QuorumLog:
         self.snapshots = snapshots
         newest = self.newest
         if log.log_end_offset < newest.end_offset or not self._agrees(newest):
+            # The log ends before the snapshot or contradicts it, as after a crash that followed a download. The snapshot wins.
             self.begin_behind(newest)
         if log.log_start_offset > newest.end_offset:
             raise DirectoryError(

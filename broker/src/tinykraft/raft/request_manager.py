@@ -40,7 +40,6 @@ class RequestManager:
         return True
 
     def pause(self, peer: int, until_ms: int) -> None:
-        """Send this peer no request before `until_ms`."""
         self._not_before[peer] = until_ms
 
     def not_before(self, peer: int) -> int:

@@ -31,6 +31,7 @@ from tinykraft.raft.settings import QuorumSettings
 from tinykraft.raft.wire import Wire
 from tinykraft.storage.port import Buffer
 
+# The first version of DescribeQuorum whose response lists the voters' endpoints.
 NODES_SINCE = 2
 
 
@@ -116,7 +117,6 @@ class Requests:
         self._on_observed()
 
     def reply(self, token: int, answer: AnyResponse, records: Sequence[Buffer]) -> None:
-        """Send the core's response to the request with this token."""
         request, context = self._asked.pop(token)
         context.respond(self.wire.response(request, context.api_version, answer, records))
 
@@ -132,7 +132,7 @@ class Requests:
         context.respond(snapshot_transfer.give(request, self.core, self.quorum_log, self.clock.monotonic_ms()))
 
     def handle_update_raft_voter(self, request: UpdateRaftVoterRequest, context: QuorumRequestContext) -> None:
-        """Acknowledge the request and change nothing: the voters are static, but Apache Kafka's retry until they succeed."""
+        """Change nothing, since the voters are static. The leader reports success, or an Apache Kafka voter would retry."""
         code = ErrorCode.NONE if self.core.leader is not None else ErrorCode.NOT_LEADER_OR_FOLLOWER
         if self.wire.is_foreign(request):
             code = ErrorCode.INCONSISTENT_CLUSTER_ID
@@ -199,7 +199,6 @@ class Requests:
         )
 
     def _nodes(self) -> list[quorum.Node]:
-        """List the voters' controller listeners."""
         name = self.settings.listener_name
         return [
             quorum.Node(node_id=node_id, listeners=[quorum.Listener(name=name, host=host, port=port)])
@@ -208,7 +207,6 @@ class Requests:
 
 
 def _asker(asked: Request) -> int:
-    """Return the id of the node that sent the request."""
     if isinstance(asked, Vote):
         return asked.candidate_id
     return asked.replica_id if isinstance(asked, Fetch) else asked.leader_id

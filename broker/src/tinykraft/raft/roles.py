@@ -18,11 +18,11 @@ class Role(StrEnum):
 
 
 # A replica becomes:
-# - unattached when it learns of a higher epoch without a leader, or grants a vote;
+# - unattached when it knows no leader and is not running for election, as after learning of a higher epoch or granting a vote;
 # - prospective (asking for pre-votes) when its election or fetch timeout expires, or it loses an election;
 # - a candidate when a majority grants its pre-vote, and the leader when a majority grants its vote;
 # - a follower when it learns who leads;
-# - resigned when it leads and shuts down, or no majority fetches from it.
+# - resigned when it leads and shuts down, has a disk error, or is no longer fetched from by a majority.
 TRANSITIONS: dict[Role, frozenset[Role]] = {
     Role.UNATTACHED: frozenset({Role.UNATTACHED, Role.PROSPECTIVE, Role.FOLLOWER}),
     Role.PROSPECTIVE: frozenset({Role.UNATTACHED, Role.CANDIDATE, Role.FOLLOWER}),
@@ -35,6 +35,5 @@ OBSERVER_ROLES = frozenset({Role.UNATTACHED, Role.FOLLOWER})
 
 
 def check(before: Role, after: Role, *, voter: bool = True) -> None:
-    """Raise AssertionError if a replica in role `before` may not enter role `after`."""
     assert after in TRANSITIONS[before], f"a voter cannot go from {before} to {after}"
     assert voter or after in OBSERVER_ROLES, f"an observer cannot be {after}"

@@ -75,7 +75,6 @@ class SnapshotStore:
         put_in_place(self._storage, file, path, renamed, lane=Lane.QUORUM)
 
     def abandon(self, snapshot: EpochEnd, file: File) -> None:
-        """Close and delete the temporary file of a snapshot that will not be finished."""
         file.close()
         if self._storage.exists(file.path):
             self._storage.remove(file.path)
@@ -87,7 +86,6 @@ class SnapshotStore:
     # Reading.
 
     def read(self, snapshot: EpochEnd, position: int, max_bytes: int) -> bytes:
-        """Return up to `max_bytes` of the snapshot file from `position`, for FetchSnapshot."""
         file = self._storage.open(self.path(snapshot))
         try:
             return file.pread(max_bytes, position)
@@ -151,7 +149,6 @@ class SnapshotWriter:
         self._control(ControlType.SNAPSHOT_HEADER, SnapshotHeaderRecord(last_contained_log_timestamp=last_contained_ms))
 
     def append(self, values: Sequence[bytes]) -> None:
-        """Write these record values as one batch."""
         records = [Record(0, self._now_ms, None, value) for value in values]
         self._write(build_batch(records, base_offset=self._next_offset, leader_epoch=self._epoch), len(values))
 

@@ -42,6 +42,7 @@ class Snapshotting:
         self._publication = publication
         self._records = records
         self._on_failure = on_failure
+        # The value of `Publication.delivered_bytes` when the last snapshot began.
         self._bytes_then = 0
         # The monotonic time since which there have been records that no snapshot covers.
         self._changed_since_ms: int | None = None
@@ -111,7 +112,6 @@ class Snapshotting:
             self.clean()
 
     def clean(self) -> None:
-        """Delete the snapshots and log segments that are beyond the retention limits."""
         settings = self._settings
         try:
             self._log.clean(self._clock.wall_ms(), settings.retention_bytes, settings.retention_ms)

@@ -28,6 +28,7 @@ from tinykraft.raft.messages import (
 )
 from tinykraft.storage.port import Buffer
 
+# Kafka's fixed topic id of `__cluster_metadata`.
 TOPIC_ID = uuid.UUID(int=1)
 NO_REPLICA = -1
 TOPIC_IDS_SINCE, REPLICA_STATES_SINCE = 13, 15
@@ -47,7 +48,6 @@ class Wire:
     # Outgoing requests, and their responses.
 
     def request(self, peer: int, asked: Request) -> KafkaRequest:
-        """Build the Kafka request that carries the core's message to `peer`."""
         if isinstance(asked, Vote):
             ballot = vote.PartitionData(
                 partition_index=0,
@@ -175,7 +175,6 @@ class Wire:
             raise KafkaError(ErrorCode.INVALID_VOTER_KEY)
 
     def is_foreign(self, request: Any) -> bool:
-        """Return whether the request names another cluster id."""
         return request.cluster_id is not None and request.cluster_id != self.cluster_id
 
     # Outgoing responses.
@@ -221,7 +220,6 @@ class Wire:
         return fetch.FetchResponse(responses=[topic], node_endpoints=endpoints)
 
     def _endpoints(self, messages: Any, leader_id: int) -> list[Any]:
-        """Return the leader's endpoint as a list of one, or an empty list if the leader is unknown."""
         if leader_id not in self._addresses:
             return []
         host, port = self._addresses[leader_id]
@@ -243,7 +241,6 @@ class Wire:
 
 
 def refusal(request: Any, code: ErrorCode) -> KafkaResponse:
-    """Build the response that fails the whole request with `code`."""
     if isinstance(request, fetch.FetchRequest):
         return fetch.FetchResponse(error_code=code)
     if isinstance(request, vote.VoteRequest):
