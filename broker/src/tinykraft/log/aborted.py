@@ -113,7 +113,6 @@ class AbortedIndex:
         return int(entry[3])
 
     def _windows(self, number: int) -> Iterator[bytes]:
-        """Yield the bytes of the entries from `number` on, in chunks."""
         start, size, step = number * ENTRY.size, self.file.size, WINDOW_ENTRIES * ENTRY.size
         for position in range(start, size, step):
             yield self.file.pread(min(step, size - position), position)

@@ -1,4 +1,4 @@
-"""Runs log reads so that they never block the event loop on the disk.
+"""Runs log reads without blocking the event loop on the disk, except in rare cases such as the rebuild of an index.
 
 A read first tries the page cache alone. On a miss, a worker thread reads the missing bytes into the page cache, and the read
 starts again. So a client that reads from the start of a large log delays nobody else. This covers indexes and batch headers; the
@@ -11,7 +11,7 @@ from typing import TypeVar
 from tinykraft.log.open_files import OpenFiles
 from tinykraft.storage.port import File
 
-# The worker reads at least this much around a miss, because a search in an index needs the neighbouring entries.
+# The worker reads the aligned block of this size around a miss, because a search in an index needs the neighbouring entries.
 AROUND_BYTES = 1 << 18
 T = TypeVar("T")
 

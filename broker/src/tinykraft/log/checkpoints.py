@@ -67,7 +67,6 @@ class CheckpointWriter:
         self._storage.write_atomically(path, data)
 
     def write_soon(self, path: str, data: bytes) -> None:
-        """Replace the file in the background."""
         self._next[path] = data
         if path not in self._wanted:
             self._begin(path)

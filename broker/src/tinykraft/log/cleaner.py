@@ -25,7 +25,8 @@ class LogCleaner:
     """Compacts the logs of all topics, or of those in `only`, except those in `left_out`.
 
     An under-replicated partition keeps its tombstones and transaction markers. `marker_retention_ms` replaces delete.retention.ms
-    for markers; a log that consists mostly of markers is then compacted again after that time, however little of it is dirty.
+    for markers. A log that is mostly markers is then due, whatever its dirty ratio, once its dirty part has a record from after
+    they expire.
     """
 
     def __init__(
@@ -46,7 +47,7 @@ class LogCleaner:
         self._is_under_replicated = is_under_replicated
         self._is_cleaning = False
         self._retry_at_ms: WeakKeyDictionary[PartitionLog, int] = WeakKeyDictionary()
-        # The wall time at which each log's markers expire. A log without an entry has had no round yet, and is due at once.
+        # When each log's markers expire (wall time), or None if they are not most of it. Before its first round, a log is due.
         self._markers_due_ms: WeakKeyDictionary[PartitionLog, int | None] = WeakKeyDictionary()
 
     def clean(self, high_watermark_of: Callable[[Key], int]) -> None:

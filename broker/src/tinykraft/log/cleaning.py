@@ -1,11 +1,11 @@
-"""Performs one round of compaction on one log, in steps that never block on the disk.
+"""Performs one round of compaction on one log, in steps. A worker thread does the segment reads and the fsyncs.
 
 The first pass reads the dirty part of the log to find the newest offset of each key. The second rewrites all segments up to
 there, merging several into one, and swaps each result in. A round can be interrupted anywhere without harm.
 
-The active segment is never touched, nor is anything that is not fsynced or not below the last stable offset. The last batch of a
-rewritten segment stays, if necessary without records, so that the segment shows how far it reaches. An aborted transaction stays
-in the index as long as one of its batches remains.
+The active segment is never touched, nor is anything that is not fsynced or not below the last stable offset. Each new segment
+keeps its last batch, if necessary without records, so that the segment shows how far it reaches. An aborted transaction stays in
+the index as long as one of its batches remains.
 
 `compaction` decides what remains of a batch, `cleaner` picks the log, and `local_log` swaps the segments. This corresponds to
 Kafka's ``LogCleanerManager.cleanableOffsets`` and ``Cleaner.cleanSegments``.
@@ -181,6 +181,7 @@ class Cleaning:
                     cost = 0
                     yield None
             length = WINDOW_BYTES
+            # The window held no whole batch: read exactly that batch next, unless its length is impossible.
             if position == start:
                 length = peek_size(window) or 0
                 if length <= len(window) or position + length > segment.size:
@@ -233,8 +234,8 @@ class Cleaning:
         )
 
     def _write(self, output: "_Output", compaction: Compaction, header: BatchHeader, batch: Buffer) -> Iterator[None]:
-        """Write what remains of a batch, and keep an abort in the index while its transaction has batches left."""
         aborted = self._aborted.find(header)
+        # An abort stays in the index while its transaction has batches left.
         if aborted is not None and header.is_control and compaction.has_remains(header.producer_id):
             output.segment.add_aborted(aborted)
         remains = yield from compaction.compact(header, batch, is_aborted=aborted is not None)

@@ -6,8 +6,8 @@ Both work in steps (`clock.slices`). Offsets never change, and records without a
 Records of aborted transactions are dropped and replace nothing. All batches here are below the last stable offset, so every other
 transaction is committed. A marker is treated like a tombstone once no batch of its transaction is left.
 
-`cleaning` chooses the dirty part and does the I/O. This corresponds to Kafka's
-``Cleaner``, ``CleanedTransactionMetadata`` and ``MemoryRecords.filterTo``.
+`cleaning` chooses the dirty part and does the I/O. This corresponds to Kafka's ``Cleaner``, ``CleanedTransactionMetadata`` and
+``MemoryRecords.filterTo``.
 """
 
 from bisect import bisect_left
@@ -23,7 +23,7 @@ from tinykraft.log.decoding import decoded, paced
 from tinykraft.log.producer_state import NO_OFFSET
 from tinykraft.log.transactions import AbortedTransaction
 
-# The most keys that one round maps, at about 150 bytes each. The records after them wait for the next round.
+# A round stops mapping after the step that reaches this many keys (about 150 bytes each). Later records wait for the next one.
 KEYS_MAX = 250_000
 # Longer keys are represented by a hash of this size.
 HASH_BYTES = 16
@@ -81,12 +81,10 @@ class NewestOffsets:
         self._fill()
 
     def _fill(self) -> bool:
-        """Set `is_full` if the map has reached its limit, and return it."""
         self.is_full = len(self._newest) >= self._keys_max
         return self.is_full
 
     def has_newer(self, key: bytes, offset: int) -> bool:
-        """Return whether a newer record replaces the record of this key at `offset`."""
         return self._newest.get(_digest(key), NO_OFFSET) > offset
 
 
@@ -144,6 +142,7 @@ class Compaction:
         if not kept:
             return self.emptied(header) if self._is_last_of_producer(header) else None
         self._note_remaining(header)
+        # A horizon is set only if the map covers the whole batch: only then are the values that its tombstones delete removed.
         if has_tombstones and horizon_ms is None and header.next_offset <= self._newest.end_offset:
             horizon_ms = self._new_horizon_ms
         elif len(kept) == header.records_count and horizon_ms == header.delete_horizon_ms:

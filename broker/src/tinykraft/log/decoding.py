@@ -11,7 +11,7 @@ from tinykraft_wire.record.records import Record, read_records
 
 from tinykraft.clock.slices import Steps
 
-# A step of this many records takes less than a millisecond. A record header counts as a record, and so do `BYTES_PER_RECORD`.
+# A step of this many records takes less than a millisecond. A record header counts as one, as do `BYTES_PER_RECORD` bytes.
 RECORDS_PER_STEP = 100
 BYTES_PER_RECORD = 8192
 # The most that is decompressed in one step. A larger batch goes to the thread of `decompressor`.

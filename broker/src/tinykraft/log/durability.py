@@ -21,7 +21,7 @@ from tinykraft.log.open_files import LogFile, OpenFiles
 from tinykraft.log.segment import Segment
 from tinykraft.storage.port import File
 
-# The most segments in one round of fsyncs. Each needs up to four file descriptors until the round is done.
+# One round fsyncs the records of at most this many segments, and the indexes of as many. Each file needs a descriptor meanwhile.
 SEGMENTS_PER_FLUSH = 8
 OnDurable = Callable[[OSError | None], None]
 # Transaction indexes, each with the number of its changes that were written before the fsync.
@@ -63,9 +63,8 @@ class Durability:
         self._flushing = False
         # The offset that the fsync in flight will have made durable. A truncation meanwhile lowers it.
         self._flush_target = 0
-        # The callbacks that wait for the next fsync. Each caller has one call pending at most, which bounds the list.
+        # The callbacks that wait for the next fsync, and those of them that are urgent.
         self._waiting: list[OnDurable] = []
-        # The waiting callbacks that are urgent.
         self._urgent: set[OnDurable] = set()
         # How often files that recovery needs were created, replaced or removed, and how many of these changes are durable.
         self._name_changes, self._durable_name_changes = 1, 0
@@ -139,7 +138,8 @@ class Durability:
     def flush_soon(self, done: OnDurable, *, urgent: bool = False) -> None:
         """Fsync everything appended so far on the worker thread, then call `done` with None or the error.
 
-        An `urgent` flush gets priority over other logs, and skips the directory's fsync if the log's file names are unchanged.
+        An `urgent` flush has its own queue (`FlushQueue`), and may skip the directory's fsync if the file names are unchanged. If
+        the log is closed first, `done` gets None although nothing was fsynced.
         """
         self._waiting.append(done)
         if urgent:
@@ -288,10 +288,9 @@ class Durability:
         self.closed = True
 
     def write_out(self, write_snapshot: Callable[[], None], *, has_producers: bool) -> list[str]:
-        """Write all buffered state for a clean shutdown, and return the paths that the caller must fsync. Raises OSError on
-        failure.
+        """Write all buffered state for a clean shutdown, and return the paths that the caller must fsync.
 
-        `write_snapshot` is called if the producer snapshot is missing or may be outdated.
+        `write_snapshot` is called if the producer snapshot is missing or may be outdated. Raises OSError if a write fails.
         """
         paths = self._written_out(write_snapshot, has_producers=has_producers)
         self.persisted_end_offset = self.recovery_point = self._end_offset()

@@ -1,8 +1,7 @@
 """Classifies disk errors: do they concern one operation, or has the whole log directory failed?
 
-After a failed fsync the kernel may have dropped the dirty pages, so nothing can be promised about the directory. The fsync is
-never retried, the node is told once, and every log in the directory refuses appends with KAFKA_STORAGE_ERROR. A failed write is
-treated the same way.
+After a failed fsync the kernel may have dropped the dirty pages, so nothing can be promised about the directory. The node is told
+once, and stops: a second fsync could succeed although the data is lost. A failed write is treated the same way.
 
 Two kinds of errors change nothing and concern only the caller: a lack of space or of file descriptors, which may pass, and bytes
 that cannot be read (docs/adr/0017). An fsync that fails for lack of space still fails the directory.

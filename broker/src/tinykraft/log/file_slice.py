@@ -39,7 +39,6 @@ class FileSlice:
         return FileSlice(self._file, self.position + begin, end - begin, self._on_unreadable)
 
     def sent(self, count: int) -> None:
-        """Drop the first `count` bytes, which have been sent."""
         self.position += count
         self._length -= count
 
@@ -52,7 +51,6 @@ class FileSlice:
         self._file.storage.read_soon(self.file(), count, self.position, done)
 
     def failed(self, error: OSError) -> None:
-        """Report that the disk failed to read the next bytes."""
         self._on_unreadable(self.position, error)
 
 

@@ -2,8 +2,8 @@
 
 `OffsetIndex` maps the last offset of a batch to its position in the file. `TimeIndex` maps the largest timestamp so far, which
 strictly increases, to the last offset of the batch that had it. The files grow by appends and are never preallocated. Entries
-stay on disk, and only the newest, unwritten ones are in memory, so a thousand partitions cost almost nothing. An index may lag
-behind its log but is never ahead of it, and is rebuilt from the log when in doubt.
+stay on disk, and only the newest, unwritten ones are in memory, so a thousand partitions cost almost nothing. A crash can leave
+an index behind its log or ahead of it, so recovery rebuilds it from the log when in doubt.
 """
 
 import struct
@@ -72,7 +72,6 @@ class _Index:
         return low
 
     def _keep(self, count: int) -> None:
-        """Remove all entries but the first `count`."""
         if count >= self.count:
             return
         size = count * self._entry.size

@@ -1,8 +1,8 @@
 """Manages the segments of one partition's log: opening, rolling, truncating, deleting and reading (Kafka's ``LocalLog``).
 
-Invariants: the segments are consecutive and the last one is active; `log_start_offset <= log_end_offset`; the producer state and
-the leader epochs match the log as it stands. Only a flush or a clean close makes the log durable. Below the recovery point the
-records, indexes and leader epochs are durable, and recovery after a crash does not check them.
+Invariants: the segments are consecutive and the last one is active; `log_start_offset <= log_end_offset`; the leader epochs match
+the log, and so does the producer state unless it is being rebuilt. Only a flush or a clean close makes the log durable. Below the
+recovery point the records, indexes and leader epochs are durable, and recovery after a crash does not check them.
 
 Only this class adds and removes segments. Its helpers see the list of segments, not the log: `reader` finds batches, `retention`
 says which segments have expired, `durability` fsyncs them, and `log_producers` holds the producer state. The subclass in
@@ -56,7 +56,7 @@ class LocalLog:
     - `on_torn`: a truncation or a segment swap was left half done, so the log must be reopened.
     """
 
-    # If set, runs before the next append to correct checkpoints that overstate this log. An OSError from it refuses the append.
+    # If set, runs before the next append to correct checkpoints with too high offsets. An OSError from it refuses the append.
     before_append: Callable[[], None] | None = None
     # If set and below segment.bytes, segments are rolled at this size.
     roll_bytes: int | None = None
@@ -125,7 +125,6 @@ class LocalLog:
         self._reader, self._retention = LogReader(self.segments, self.slice_failed), Retention(self.segments)
 
     def configure(self, config: LogConfig) -> None:
-        """Apply new settings from now on."""
         self.config = config
 
     @property
@@ -259,7 +258,7 @@ class LocalLog:
         return True
 
     def truncate_fully(self, offset: int, epoch: int = UNDEFINED_EPOCH) -> None:
-        """Delete all records and restart the log at `offset`. `epoch` is that of the records before it, which a snapshot has."""
+        """Delete all records and restart the log at `offset`. A Raft snapshot gives `epoch`, that of the records before it."""
         try:
             for segment in reversed(self.segments):
                 self.remove(segment)
@@ -342,8 +341,7 @@ class LocalLog:
     def advance_start(self, offset: int) -> bool:
         """Raise the log start offset, at most to the log's end, and delete the segments before it. Return whether it moved.
 
-        A log that is only compacted moves its start later, after an fsync, and returns False. Raises KafkaError after a disk
-        error.
+        A log that is only compacted moves its start later, after an fsync, and returns False. Raises KafkaError on a disk error.
         """
         if min(offset, self.log_end_offset) <= self.log_start_offset:
             return False
@@ -388,7 +386,7 @@ class LocalLog:
             self.fail(error)
 
     def _supersede(self, offset: int) -> None:
-        """Move a compacted log's start after an fsync: the records before it were rewritten later, and those must be durable.
+        """Move a compacted log's start only after an fsync, because the newer records that replace the old must be durable.
 
         It also rolls the segment, so that the rest of this one can be deleted when the start moves again.
         """
@@ -452,7 +450,7 @@ class LocalLog:
         error, which fails only this read.
         """
         try:
-            # Only compaction empties batches, and never those of the active segment.
+            # Only compaction empties batches, so search only the part that it can have reached on this replica.
             if skip_empty and offset < (self.active.base_offset if compacts(self.config) else self.first_dirty_offset):
                 offset = self._reader.skip_empty(offset, upper_offset)
             return self._reader.slice(offset, max_bytes, upper_offset, self.log_end_offset, at_least_one=at_least_one)
@@ -467,7 +465,6 @@ class LocalLog:
             raise self._unreadable(error) from error
 
     def aborted_in_slice(self) -> list[AbortedTransaction]:
-        """Return the aborted transactions that overlap the batches of the last `slice`."""
         return self.aborted_among(self._reader.sliced)
 
     def aborted_among(self, offsets: range) -> list[AbortedTransaction]:
@@ -514,7 +511,7 @@ class LocalLog:
         return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{self.directory}: {error.strerror or error}")
 
     def end_offset_for_epoch(self, epoch: int) -> tuple[int, int]:
-        """Return the largest known epoch not above `epoch`, and its end offset; (-1, -1) if there is none."""
+        """Return an epoch and its end offset, as `LeaderEpochs.end_offset` does; (-1, -1) for one newer than all known."""
         return self.epochs.end_offset(epoch, self.log_end_offset)
 
     # Durability.
@@ -531,7 +528,6 @@ class LocalLog:
 
     @property
     def needs_flush(self) -> bool:
-        """Whether the log has records past its recovery point, or a truncation that is not durable."""
         return self.durability.needs_flush
 
     def flush_soon(self, done: Callable[[OSError | None], None]) -> None:

@@ -30,10 +30,8 @@ class LogConfig(Protocol):
 
 
 def compacts(config: LogConfig) -> bool:
-    """Return whether the cleanup policy includes compaction, which keeps only the newest record of each key."""
     return "compact" in config.cleanup_policy.split(",")
 
 
 def deletes(config: LogConfig) -> bool:
-    """Return whether the cleanup policy includes deleting old segments by time and size."""
     return "delete" in config.cleanup_policy.split(",")

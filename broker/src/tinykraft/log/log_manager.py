@@ -1,8 +1,8 @@
 """Manages a node's log directory: its identity and lock, its partitions' logs, its checkpoints and its clean-shutdown marker.
 
-A recovery point is written only after everything below it was fsynced. A failed fsync is never retried: the directory has failed,
-and the node is told (`on_failure`). A file that cannot be read concerns only its partition (`on_unreadable`, `on_torn`). The
-metadata log has its own open files and fsync queue, so that the quorum never waits for partitions.
+A recovery point is written only after everything below it was fsynced. If an fsync fails, the whole directory has failed, and the
+node is told (`on_failure`). A file that cannot be read concerns only its partition (`on_unreadable`, `on_torn`). The metadata log
+has its own open files and fsync queue, so that the quorum never waits for partitions.
 
 This corresponds to Kafka's ``LogManager``, but supports only one directory. Compaction is in `cleaner`; only its checkpoint is
 written here.
@@ -128,7 +128,6 @@ class LogManager:
             self.meta = MetaProperties.parse(self._storage.read(self._path(MetaProperties.FILE)), self.directory)
 
     def release(self) -> None:
-        """Release the directory's lock."""
         if self._lock is not None:
             self._lock.release()
             self._lock = None
@@ -158,7 +157,6 @@ class LogManager:
             return NO_BROKER_EPOCH
 
     def format(self, meta: MetaProperties) -> None:
-        """Write meta.properties, the directory's identity."""
         self._storage.write_atomically(self._path(MetaProperties.FILE), meta.render())
         self.meta = meta
 
@@ -230,6 +228,7 @@ class LogManager:
         self._unopened.discard(key)
         self.on_opened(key, opened)
         noted = max(offsets.get(key, 0) for offsets in (self._recovery_points, self._log_starts, self.high_watermarks))
+        # The checkpoints on disk may describe a deleted partition of this name, or this log before it was reopened.
         is_another = (self._checkpoints_are_old and not was_there) or key in self._reopened
         if noted > opened.log_end_offset or is_another:
             self._distrust_checkpoints(opened)
@@ -321,7 +320,6 @@ class LogManager:
         return False
 
     def _has_records(self, directory: str) -> bool:
-        """Return whether the directory exists and has a segment that is not empty."""
         if not self._storage.exists(directory):
             return False
         names = [name for name in self._storage.list_directory(directory) if name.endswith(LOG)]
@@ -368,7 +366,7 @@ class LogManager:
         self._storage.rename(self._path(f"{topic}-{partition}"), target)
 
     def close_torn(self, key: Key, high_watermark: int) -> None:
-        """Close a log whose truncation was left half done. When it is reopened, all of it is checked."""
+        """Close a log whose truncation or segment swap was left half done. When it is reopened, all of it is checked."""
         closed = self.logs.pop(key)
         closed.close(clean=False)
         self._reopened.add(key)
@@ -415,7 +413,6 @@ class LogManager:
         self._checkpoints_are_old = True
 
     def cached_reads(self) -> CachedReads:
-        """Return a runner of non-blocking log reads for one request."""
         return CachedReads(self.files)
 
     def space(self) -> tuple[int, int]:
@@ -508,7 +505,7 @@ class LogManager:
         return found | {FIRST_DIRTY: dirty} if self._has_compacted else found
 
     def _distrust_checkpoints(self, partition: PartitionLog) -> None:
-        """Have the checkpoints corrected before the partition's next append, because they overstate it.
+        """Have the checkpoints corrected before the partition's next append, because their offsets may be too high.
 
         It was truncated, or has the name of a deleted partition. Recovery after a power cut would trust new records unchecked.
         """
@@ -528,15 +525,13 @@ class LogManager:
             self._checkpoints.write_now(self._path(name), encode_offsets(offsets))
 
     def write_high_watermarks(self, offsets: Offsets) -> None:
-        """Write the high watermark checkpoint in the background."""
         self.high_watermarks = offsets
         self._checkpoints.write_soon(self._path(HIGH_WATERMARKS), encode_offsets(offsets))
 
     def close(self, *, clean: bool, broker_epoch: int = -1) -> None:
-        """Close all logs. With `clean`, fsync them and write the checkpoints, then the marker that lets the next start skip
-        recovery.
+        """Close all logs. With `clean`, fsync them, then write the checkpoints and the clean-shutdown marker.
 
-        If a write fails, as on a full disk, the error is logged and there is no marker.
+        The marker lets the next start skip recovery. It is left out if a write fails, which is logged, or a log failed to open.
         """
         unsynced: dict[str, None] = {}
         for key, one in self.logs.items():

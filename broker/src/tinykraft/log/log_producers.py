@@ -93,7 +93,7 @@ class LogProducers:
             return
         self._rebuild = rebuild = self._rebuild_at(end_offset)
         self.is_rebuilding = True
-        # The first step is usually the only one.
+        # The first step is usually the only one. `next` returns None if the rebuild has yielded, and so has more steps.
         if next(rebuild, rebuild) is None:
             self._in_slices(self._continue(rebuild))
 

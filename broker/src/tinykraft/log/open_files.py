@@ -18,9 +18,9 @@ FLUSHES_AT_ONCE = 4
 
 
 class FlushQueue:
-    """A semaphore for the fsyncs of logs, which grants its slots in the order of the requests.
+    """A semaphore for the fsyncs of logs, with two FIFO queues.
 
-    Urgent fsyncs, for which clients wait, have their own queue. The queues alternate, so neither can starve the other.
+    Urgent fsyncs, for which clients wait, use the second one. The queues alternate, so neither can starve the other.
     """
 
     def __init__(self) -> None:
@@ -36,7 +36,6 @@ class FlushQueue:
         self._give()
 
     def hurry(self, begin: Callable[[], None]) -> None:
-        """Move a waiting request to the urgent queue."""
         if begin in self._waiting:
             self._waiting.remove(begin)
             self._urgent.append(begin)
@@ -213,7 +212,6 @@ class LogFile:
         self.close()
 
     def move(self, path: str) -> None:
-        """Rename the file."""
         self.close()
         self._files.storage.rename(self.path, path)
         self.path = path

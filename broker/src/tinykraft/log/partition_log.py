@@ -1,8 +1,8 @@
 """Appends batches to a partition's log: validates them, checks their producers, assigns offsets, and rolls segments.
 
-An append happens whole or not at all. It is complete when write(2) has returned, and becomes durable later. The base class in
-`local_log` manages the segments, truncation and reading, and `replication` decides who may append. This corresponds to Kafka's
-``UnifiedLog``.
+A batch is appended whole or not at all. An append is complete when write(2) has returned, and becomes durable later. The base
+class in `local_log` manages the segments, truncation and reading, and `replication` decides who may append. This corresponds to
+Kafka's ``UnifiedLog``.
 """
 
 import zlib
@@ -31,7 +31,7 @@ LOG_APPEND_TIME = "LogAppendTime"
 
 
 class AppendInfo(NamedTuple):
-    """The offsets that a batch was given; for a duplicate, those of the original. `log_append_time_ms` is -1 if not used."""
+    """A batch's offsets, and its LogAppendTime or -1. A duplicate gets the original's offsets and max timestamp."""
 
     first_offset: int
     last_offset: int
@@ -135,7 +135,7 @@ class PartitionLog(LocalLog):
         return count
 
     def _write(self, header: BatchHeader, buffers: list[Buffer], now_ms: int) -> None:
-        """Append one batch as the leader, rolling first if necessary. A full disk leaves everything as it was."""
+        """Append one batch as the leader, rolling first if necessary. On a full disk nothing is appended."""
         self._roll_for(header, header.size, now_ms)
         self._append((header,), buffers)
         if header.producer_id >= 0:

@@ -23,19 +23,16 @@ RECALLED_OFFSETS = 500
 
 
 def write_snapshot(storage: Storage, directory: str, offset: int, state: ProducerState, *, durable: bool = False) -> None:
-    """Write `state` as the producer snapshot at `offset`. Raises OSError if the write fails."""
     storage.write_atomically(segment_path(directory, offset, SNAPSHOT), producer_snapshot.encode(state), durable=durable)
 
 
 def drop_snapshot(storage: Storage, directory: str, offset: int) -> None:
-    """Remove the snapshot of producers at `offset`, if there is one."""
     path = segment_path(directory, offset, SNAPSHOT)
     if storage.exists(path):
         storage.remove(path)
 
 
 def drop_snapshots_before(storage: Storage, directory: str, start_offset: int) -> None:
-    """Delete the producer snapshots before `start_offset`."""
     for offset, path in _snapshots(storage, directory):
         if offset < start_offset:
             storage.remove(path)
@@ -65,10 +62,10 @@ def load_producers(
 ) -> tuple[ProducerState, bool]:
     """Return the producer state from the newest usable snapshot and the batches after it, and whether a snapshot was deleted.
 
-    Snapshots are deleted if they lie outside the log, are damaged, or are older and begin no segment. `recovered` are the last
-    segments, which were checked after a crash, and get their transaction indexes rebuilt. `has_transactions` says whether that
-    check saw a transaction. With transactions, a snapshot inside those segments is not trusted, since a power cut may have
-    restored it from before a truncation.
+    Snapshots are deleted if they lie outside the log, are damaged, or are older than the one used and not at a segment's base
+    offset. `recovered` are the last segments, which were checked after a crash, and get their transaction indexes rebuilt.
+    `has_transactions` says whether that check saw a transaction. With transactions, a snapshot inside those segments is not
+    trusted, since a power cut may have restored it from before a truncation.
     """
     return finish(
         load_producers_in_steps(storage, directory, segments, end_offset, recovered=recovered, has_transactions=has_transactions)
@@ -136,7 +133,6 @@ def rebuild_aborted(storage: Storage, directory: str, segments: list[Segment], d
 def rebuild_aborted_in_steps(
     storage: Storage, directory: str, segments: list[Segment], doubtful: Collection[Segment]
 ) -> Steps[bool]:
-    """Do the work of `rebuild_aborted` in steps."""
     bases = {segment.base_offset for segment in doubtful}
     state, start = yield from _snapshot_before(storage, directory, segments, min(bases))
     last_base = max(bases)
@@ -160,7 +156,6 @@ def recall_unreplicated(storage: Storage, directory: str, segments: list[Segment
 def recall_unreplicated_in_steps(
     storage: Storage, directory: str, segments: list[Segment], state: ProducerState, offset: int
 ) -> Steps[None]:
-    """Do the work of `recall_unreplicated` in steps."""
     seen_from = state.transactions.seen_from
     if offset >= seen_from:
         return

@@ -22,7 +22,6 @@ _ENTRY = struct.Struct(">qhiqiqiq")
 
 
 def encode(state: ProducerState) -> bytes:
-    """Return the content of the snapshot file for `state`."""
     return finish(encode_in_steps(dict(state.items())))
 
 
@@ -52,7 +51,6 @@ def decode(data: bytes) -> ProducerState | None:
 
 
 def decode_in_steps(data: bytes) -> Steps[ProducerState | None]:
-    """Do the work of `decode` in steps."""
     if len(data) < _START.size + _COUNT.size:
         return None
     version, crc = _START.unpack_from(data)

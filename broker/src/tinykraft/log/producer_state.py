@@ -1,12 +1,13 @@
 """Tracks a partition's idempotent and transactional producers, to detect duplicates, gaps and stale epochs.
 
 For each producer it keeps the epoch and the last five batches. A retry of one of those gets its original offsets, and a gap in
-the sequence numbers is refused. An unknown producer may start at any sequence number, since retention may have removed its state.
-A marker with a stale producer or coordinator epoch is refused. A producer with an open transaction never expires.
+the sequence numbers is refused. An unknown producer may start at any sequence number that `verification` allows, since its state
+may have expired. A marker with a stale producer or coordinator epoch is refused. A producer with an open transaction never
+expires.
 
 Entries are copy-on-write, so a `Checkpoint` of all producers is only a shallow copy of a dictionary. `transactions` tracks the
-last stable offset, and `verification` guards a transaction's first write. This corresponds to Kafka's
-``ProducerStateManager``, ``ProducerStateEntry`` and ``ProducerAppendInfo``.
+last stable offset, and `verification` guards a transaction's first write. This corresponds to Kafka's ``ProducerStateManager``,
+``ProducerStateEntry`` and ``ProducerAppendInfo``.
 """
 
 from collections import deque
@@ -335,7 +336,6 @@ class ProducerState:
         return expired
 
     def items(self) -> Iterator[tuple[int, ProducerEntry]]:
-        """Yield (producer id, entry) in ascending order of the ids."""
         yield from sorted(self.producers.items())
 
 

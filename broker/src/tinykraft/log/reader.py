@@ -128,7 +128,6 @@ class LogReader:
         return offset
 
     def _headers_from(self, offset: int) -> Iterator[BatchHeader]:
-        """Yield the batch headers from the one that holds `offset` to the end of the log."""
         if found := self._begin(offset):
             first, position = found
             for segment in islice(self._segments, self._segments.index(first), None):
@@ -137,6 +136,7 @@ class LogReader:
     def _begin(self, offset: int) -> tuple[Segment, int] | None:
         """Return the segment and position of the batch that holds `offset`, or of the next one; None past the log's end."""
         known = self._ends.get(offset)
+        # A cached position at the end of a sealed segment is of no use: the batch is in a later segment.
         if known is not None and (known[1] < known[0].size or known[0] is self._segments[-1]):
             return known
         number = max(bisect_right(self._segments, offset, key=lambda segment: segment.base_offset) - 1, 0)
@@ -170,7 +170,6 @@ class LogReader:
             del self._ends[next(iter(self._ends))]
 
     def offset_for_timestamp(self, timestamp: int, offsets: range) -> Search:
-        """Start a search for the first record in `offsets` whose timestamp is at least `timestamp`."""
         segments = (segment for segment in self._segments if segment.largest_timestamp() >= timestamp)
         return search(segments, timestamp, offsets)
 

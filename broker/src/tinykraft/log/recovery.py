@@ -1,8 +1,9 @@
 """Opens a partition's directory, and recovers its segments, leader epochs and producer state (Kafka's ``LogLoader``).
 
-After a clean shutdown, only the batches after the last index entries are read. After a crash, every segment that reaches past the
+After a clean shutdown, only a few batch headers of each segment are read. After a crash, every segment that reaches past the
 recovery point is checked batch by batch: its torn tail is truncated, its indexes are rebuilt, and the segments after a truncation
-are deleted. So what was not fsynced survives up to some offset, never with a gap.
+are deleted. So what was not fsynced survives up to some offset, without a gap. The exception is a compacted log, where whole
+batches lost at a segment's end look like a gap that compaction left.
 
 In both cases, an index that is missing or disagrees with its log is rebuilt, an index without a log is deleted, and lost leader
 epochs are read from all batch headers. Transaction indexes are rebuilt for the checked segments and for those that do not match
@@ -124,6 +125,7 @@ class LogLoader:
                 loaded.cut_bytes += segment.size
                 segment.remove()
                 self._removed = True
+                # The segment before it is now the last one, and its end offset is needed.
                 if last and not hole:
                     yield from self._recover(loaded.segments[-1], loaded)
                 continue

@@ -1,8 +1,8 @@
 """Implements one log segment: a file of batches, its offset and time indexes, and a transaction index if it has aborts.
 
 A segment appends batches, finds them by offset or timestamp, truncates a torn tail, and rebuilds its indexes. As in Kafka, a
-batch gets an index entry if it begins more than `index_interval_bytes` after the last indexed one, so a rebuilt index equals the
-original. An index is only a hint: it is rebuilt if it disagrees with the log, when it is opened or used.
+batch gets an index entry if it begins more than `index_interval_bytes` after the last indexed one, so a rebuilt offset index
+equals the original. An index is only a hint: it is rebuilt if it disagrees with the log, when it is opened or used.
 
 Only a log's last segment, the active one, is appended to. To roll is to seal it (see `seal`) and begin a new one. A torn tail is
 what a crash in the middle of a write leaves at the end of the file. Positions count bytes, and offsets count records.

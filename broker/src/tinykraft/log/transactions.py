@@ -14,6 +14,7 @@ from tinykraft_wire.record.markers import build_marker
 EPOCH_BUMP_SINCE = 2
 # The most ended transactions that are tracked separately. Further ones are merged into the last entry.
 UNREPLICATED_MAX = 10_000
+# The size of a marker's control batch: a header of 61 bytes and one record.
 MARKER_BYTES = 78
 
 
@@ -27,13 +28,12 @@ class TxnMarker(NamedTuple):
     transaction_version: int = 0
 
     def batch(self, timestamp: int) -> bytes:
-        """Return the marker as a control batch."""
         producer_id, epoch, coordinator_epoch, committed, _ = self
         return build_marker(producer_id, epoch, committed=committed, coordinator_epoch=coordinator_epoch, timestamp=timestamp)
 
 
 class AbortedTransaction(NamedTuple):
-    """An entry of the transaction index. `last_offset` is the marker's; no transaction was open before `last_stable_offset`."""
+    """An entry of the transaction index. `last_offset` is the marker's, and `last_stable_offset` is as of that marker."""
 
     producer_id: int
     first_offset: int

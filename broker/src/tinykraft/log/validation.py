@@ -78,7 +78,7 @@ class ValidationRules:
 
 
 class CheckedBatch(bytes):
-    """A batch that `check_ahead` has validated, for one append. That raises `refusal`, if set, unless it fails earlier."""
+    """A batch that `check_ahead` has validated, for one append. If `refusal` is set, that append raises it."""
 
     refusal: KafkaError | None = None
     # The codec that the client used.
@@ -146,7 +146,6 @@ def _frame_size(buffer: Buffer, offset: int) -> int | None:
 
 
 def validate_size_and_crc(batch: Buffer, header: BatchHeader, max_message_bytes: int) -> None:
-    """Raise KafkaError if the batch exceeds `max_message_bytes` or its checksum is wrong."""
     if header.size > max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,
@@ -180,7 +179,7 @@ def needs_check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> bo
 
 
 def check_ahead(buffer: Buffer, rules: ValidationRules, now_ms: int) -> Steps[CheckedBatch]:
-    """Validate and convert a batch in steps, and return the batch to append. A rejection is stored in it, not raised."""
+    """Validate and convert a batch that `needs_check_ahead`, in steps. A rejection is stored in the result, not raised."""
     header, batch = only_batch(buffer)
     try:
         _validate_header(batch, header, rules)
@@ -241,7 +240,6 @@ def _repaired(batch: Buffer, header: BatchHeader, max_timestamp: int) -> tuple[B
 
 
 def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
-    """Return whether validation must decode the records, because the header alone is not enough."""
     if rules.keys_required:
         return True
     if rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
@@ -255,7 +253,7 @@ def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> 
 def _validate_records(batch: Buffer, header: BatchHeader, rules: ValidationRules, now_ms: int) -> Steps[int]:
     """Check each record's key and timestamp, and return the largest timestamp.
 
-    Raises KafkaError: INVALID_TIMESTAMP if any timestamp is wrong, otherwise INVALID_RECORD for a missing key.
+    Raises KafkaError: INVALID_TIMESTAMP if a record is rejected for its timestamp, otherwise INVALID_RECORD for a missing key.
     """
     max_timestamp = NO_TIMESTAMP
     errors: list[RecordError] = []

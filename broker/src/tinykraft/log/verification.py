@@ -20,7 +20,7 @@ class VerificationGuard:
     """A token, compared by identity, for one transaction of one producer. `supports_epoch_bump` means transaction version 2."""
 
     epoch: int
-    # A later batch must not overtake one whose verification failed and is retried, which could then never be appended.
+    # The lowest sequence number seen. A later batch must not overtake one that is retried, which could then never be appended.
     lowest_sequence: int
     supports_epoch_bump: bool
     created_ms: int
@@ -58,7 +58,7 @@ class Verifications:
             )
 
     def check_sequence(self, header: BatchHeader, *, has_batches: bool) -> None:
-        """Raise KafkaError if the batch cannot be its transaction's first. `has_batches`: the log has some of this producer."""
+        """Raise KafkaError if a producer without known batches (`has_batches`) starts with a wrong sequence number."""
         guard = self.guards.get(header.producer_id)
         if guard is None:
             return

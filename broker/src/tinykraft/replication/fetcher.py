@@ -47,8 +47,8 @@ SKEW = (
 )
 # The request timeout is the time for which the leader may hold the fetch, plus this.
 REQUEST_SLACK_MS = 30_000
-# A fetch that waits at the leader cannot be recalled when an fsync ends. So the next fetch is delayed this long for running
-# fsyncs, unless other partitions have traffic; and while fsyncs are running, this is also its maximum wait.
+# A fetch that waits at the leader cannot be recalled when an fsync ends. So the next fetch is delayed up to this long for
+# running fsyncs, unless other partitions have traffic. While fsyncs are running, this is also its maximum wait.
 FLUSH_WAIT_MS = 5
 Key = tuple[UUID, int]
 # (fetch offset, last fetched epoch, log start offset, leader epoch), as last sent to the leader.
@@ -88,7 +88,7 @@ class ReplicaFetcher:
         self._partitions: dict[Key, Partition] = {}
         # The partitions that are backing off after an error, and until when.
         self._paused_until: dict[Key, int] = {}
-        # The next backoff of each partition whose backoff is exponential.
+        # Each partition's next exponential backoff. A successful fetch resets it.
         self._skew_ms: dict[Key, int] = {}
         # The partitions that wait for an fsync, and the timer that limits how long the next fetch waits for them.
         self._flushing: set[Key] = set()
@@ -112,7 +112,6 @@ class ReplicaFetcher:
     # Which partitions are fetched.
 
     def follow(self, partitions: Iterable[Partition]) -> None:
-        """Add partitions to the fetch loop. Those that are already in it are left as they are."""
         for partition in partitions:
             key = (partition.topic_id, partition.index)
             if key not in self._partitions:
@@ -135,6 +134,7 @@ class ReplicaFetcher:
         if key in self._flushing and not partition.is_flush_due:
             self._flushing.remove(key)
             self._changed[key] = None
+            # A fetch that was delayed for fsyncs is sent as soon as the last of them ends.
             if self._hold is None:
                 self._schedule()
             elif not self._flushing:
@@ -275,7 +275,7 @@ class ReplicaFetcher:
         self._session_id, self._session_epoch = NO_SESSION, INITIAL_EPOCH
 
     def _advance_session(self, session_id: int) -> None:
-        """Adopt the session that the leader's response names, and advance its epoch."""
+        """Adopt the session that the response names, and advance its epoch. That wraps to 1, since 0 asks for a new session."""
         if session_id == NO_SESSION:
             self._lose_session()
         elif session_id != self._session_id:
@@ -321,7 +321,6 @@ class ReplicaFetcher:
         self.on_fetched(partition)
 
     def _backoff_ms(self, key: Key, code: ErrorCode) -> int:
-        """Return the backoff after an error: exponential if the cause is stale metadata, otherwise the configured one."""
         return self._doubled_backoff_ms(key) if code in SKEW else self._limits.backoff_ms
 
     def _doubled_backoff_ms(self, key: Key) -> int:

@@ -45,7 +45,6 @@ class Fetchers:
             self.follow(leader_id, followed, image)
 
     def follow(self, leader_id: int, partitions: Iterable[Partition], image: MetadataImage) -> None:
-        """Fetch these partitions too, if the leader's address is known."""
         fetcher = self._fetchers.get(leader_id) or self._open(leader_id, image)
         if fetcher is not None:
             fetcher.follow(partitions)

@@ -2,11 +2,11 @@
 
 A partition that is not in `unread` is *quiet* for this follower: the follower is in the ISR, has every record, and knows the high
 watermark and the log start offset. Fetches skip a quiet partition, yet each one counts as proof that the follower is caught up.
-Only `Partition.served` makes a partition quiet, after a fetch that read nothing, and `changed` ends that.
+Only `Partition.served` makes a partition quiet, after a fetch that read nothing, and `changed` or `asked` ends that.
 
 Several sessions may claim the same follower: those of its earlier connections, or of another process with its id. They do not end
 each other. A partition notifies only one of them (`Partition.sessions`) and can be quiet only there; the others read it in every
-fetch. If a change is ever missed, `recheck` finds it, and until then the follower counts as lagging.
+fetch. `recheck` also reads the quiet partitions now and then, in case a notification was missed.
 
 `server.fetch_readers` handles the requests themselves, and `leader_state` the ISR.
 """
@@ -20,7 +20,7 @@ from tinykraft_wire.protocol.types import UUID
 # an empty name.
 PartitionKey = tuple[UUID, str, int]
 LONG_AGO_MS = -(2**62)
-# How often quiet partitions are read as a precaution, and how many at a time (a few milliseconds of work).
+# How often `recheck` runs, and how many partitions it takes each time (a few milliseconds of work).
 RECHECK_MS = 5000
 RECHECK_PARTITIONS = 500
 
@@ -74,11 +74,9 @@ class FollowerSession:
             del self._unchecked[-RECHECK_PARTITIONS:]
 
     def changed(self, keys: PartitionKeys) -> None:
-        """Mark a partition as having a change that the follower must be sent."""
         self.unread[keys.by_id if self._by_id else keys.by_name] = None
 
     def caught_up(self, keys: PartitionKeys) -> None:
-        """Mark a partition as quiet, so that fetches skip it."""
         self.unread.pop(keys.by_id if self._by_id else keys.by_name, None)
 
     # The fetch that is waiting for records (long polling).

@@ -2,7 +2,8 @@
 
 Producers that wait for each acknowledgement tend to split into two groups: one waits while the other is written, and each group
 pays for a round. So the leader holds appends back, from its fsync and from its followers, until it has as many as recently waited
-at the same time, or a time or size limit is reached. A lone producer is never delayed (docs/adr/0040).
+at the same time, or a time or size limit is reached. A lone producer that waits for each acknowledgement is not delayed, except
+once after the other producers have stopped (docs/adr/0040).
 """
 
 from collections.abc import Callable
@@ -19,7 +20,7 @@ LINGER_BYTES = 64 * 1024
 
 @dataclass(slots=True)
 class _Group:
-    """The appends of one partition that are held back. They are released when `count` reaches `wanted`."""
+    """The appends of one partition that are held back. The group is complete with `wanted` appends, or more if more wait."""
 
     timer: Timer
     wanted: int

@@ -1,8 +1,8 @@
 """Sends a leader's ISR changes to the controller, batched into one AlterPartition request at a time.
 
 A partition has at most one proposal (`PartitionLeader.pending_isr`), which is withdrawn only if the controller has definitely
-rejected it. If the outcome is unknown it stays pending, and its members count for the high watermark, until new metadata arrives.
-This corresponds to Kafka's ``AlterPartitionManager`` and ``Partition.handleAlterPartitionError``.
+rejected it. While the outcome is unknown it stays pending, and its members count for the high watermark. This corresponds to
+Kafka's ``AlterPartitionManager`` and ``Partition.handleAlterPartitionError``.
 """
 
 import logging
@@ -31,7 +31,7 @@ log = logging.getLogger("tinykraft.replication")
 VERSION = 3
 RETRY_MS = 50
 # After an error in WITHDRAWN the proposal was definitely not applied, so the committed ISR holds again. After one in ABANDONED it
-# stays pending until new metadata arrives. Any other error is retried.
+# is not sent again, but stays pending until new metadata arrives. Any other error is retried.
 WITHDRAWN = frozenset({ErrorCode.OPERATION_NOT_ATTEMPTED, ErrorCode.INELIGIBLE_REPLICA, ErrorCode.INVALID_REQUEST})
 ABANDONED = frozenset(
     {
@@ -89,7 +89,6 @@ class IsrUpdates:
             self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._send)
 
     def _send(self) -> None:
-        """Send one AlterPartition request with all queued proposals that are still pending."""
         self._scheduled = False
         wanted, self._wanted = self._wanted, {}
         topics: dict[UUID, TopicData] = {}

@@ -111,7 +111,6 @@ class PartitionLeader:
 
     @property
     def maximal_isr(self) -> tuple[int, ...]:
-        """All replicas that are in the ISR, or proposed for it."""
         if self.pending_isr is None:
             return self.image.isr
         return (*self.image.isr, *(replica for replica in self.pending_isr if replica not in self.image.isr))
@@ -143,7 +142,7 @@ class PartitionLeader:
         return follower.is_caught_up(leader_end, now_ms, self.lag_max_ms) and self.eligible(replica, follower.broker_epoch)
 
     def low_watermark(self, leader_start: int) -> int:
-        """Return the smallest log start offset among the live replicas, or -1 while one has not reported its own."""
+        """Return the smallest log start offset of the replicas that are not fenced or shutting down; -1 if one is unknown."""
         alive = [follower for replica, follower in self.followers.items() if self.eligible(replica, NO_BROKER_EPOCH)]
         return min((leader_start, *(follower.log_start_offset for follower in alive)))
 
@@ -191,5 +190,4 @@ class PartitionLeader:
         return True
 
     def withdraw(self) -> None:
-        """Drop the pending proposal, which the controller has definitely rejected."""
         self.pending_isr = None

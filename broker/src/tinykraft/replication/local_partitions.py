@@ -56,7 +56,6 @@ class LocalPartitions:
         self._stopped = False
 
     def stop(self) -> None:
-        """Stop fetching and opening, and finish deleting."""
         self._stopped = True
         self._fetchers.close()
         self._later.clear()
@@ -67,8 +66,7 @@ class LocalPartitions:
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
         """Apply a new image: open new partitions, delete removed or reassigned ones, and update roles and settings.
 
-        The first image has all that was committed before this node started, so logs on disk that it lacks are set aside as
-        strays.
+        The first image has all that was committed before this node started, so logs that it lacks are renamed to `…-stray`.
         """
         if self._begun:
             self._follow(before, after)
@@ -85,7 +83,6 @@ class LocalPartitions:
         self._logs.set_strays_aside(assigned)
 
     def _follow(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Delete the partitions of removed topics, update those of changed topics, and reassign the fetchers."""
         self.image = after
         dynamic = dynamic_broker_settings(after, self._config.node_id)
         for name, topic in before.topics.items():
@@ -112,7 +109,6 @@ class LocalPartitions:
                 self._update_partition(topic, index, config)
 
     def _update_partition(self, topic: TopicImage, index: int, config: TopicConfig) -> None:
-        """Open a partition if necessary, then apply its settings and its role."""
         state = topic.partitions[index]
         partition = self.partitions.get((topic.name, index))
         if partition is None:
@@ -141,7 +137,6 @@ class LocalPartitions:
             self._slices.add(self._open_rest())
 
     def _open_rest(self) -> Iterator[None]:
-        """Open the postponed partitions, one for each step."""
         while self._later:
             name, index = key = next(iter(self._later))
             del self._later[key]
@@ -201,7 +196,7 @@ class LocalPartitions:
         if partition is not None:
             self._fetchers.remove(partition)
             partition.close()
-            # This wakes them only later: a request may need partitions of the new image that this node has not opened yet.
+            # The waiting fetches are woken later, not now: they may need partitions of the new image that are not open yet.
             self._purgatory.leader_changed(partition)
         if partition is not None or key in self._hosting.refused:
             self._hosting.delete(key, delay_ms)
@@ -216,7 +211,7 @@ class LocalPartitions:
     # Partitions that are not open.
 
     def take_offline(self, key: Key) -> None:
-        """Close a follower's partition whose in-memory state no longer matches its files. The next retry reopens it."""
+        """Close a partition whose in-memory state no longer matches its files. `checkpoint_high_watermarks` has it reopened."""
         partition = self.partitions.pop(key)
         self._fetchers.remove(partition)
         partition.close()

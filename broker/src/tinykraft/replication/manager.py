@@ -111,7 +111,6 @@ class ReplicaManager:
         return self._logs.preload(wanted(), cluster_has_transactions=TRANSACTION_STATE in image.topics)
 
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
-        """Apply a new metadata image: open new partitions, delete removed ones, and update roles and settings."""
         self.lull.disturb()
         self._local.apply(before, after)
 
@@ -233,8 +232,7 @@ class ReplicaManager:
     ) -> Batches | DivergingEpoch | None:
         """Return the records that a follower lacks, or the epoch at which its log diverges, or None if there is nothing new.
 
-        Raises KafkaError if this node does not lead in `leader_epoch`, the sender is not a current replica, or the offset is out
-        of range.
+        Raises KafkaError unless this node leads in `leader_epoch`, the sender is a current replica, and the offset is in range.
         """
         leader = partition.leading(leader_epoch, for_follower=True)
         if fetch.replica_id not in leader.followers:
@@ -286,7 +284,6 @@ class ReplicaManager:
         self._lag_timer = self._clock.call_at(self._clock.monotonic_ms() + interval_ms, self._check_lag)
 
     def _check_lag(self) -> None:
-        """Remove lagging followers from ISRs."""
         now = self._clock.monotonic_ms()
         for partition in self.partitions.values():
             if partition.leader is not None:

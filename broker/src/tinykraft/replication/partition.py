@@ -1,8 +1,8 @@
 """One partition's replica on this node: its role as leader or follower, its high watermark, and the requests that wait for it.
 
 The high watermark never exceeds the log end offset, and decreases only if the log is truncated below it. A role holds for one
-leader epoch, and requests that name another epoch are refused. This corresponds to Kafka's
-``Partition`` and parts of ``UnifiedLog``.
+leader epoch, and requests that name another epoch are refused. This corresponds to Kafka's ``Partition`` and parts of
+``UnifiedLog``.
 
 `leader_state` derives the ISR from the followers' fetches, `fetcher` gets a follower its records, and `purgatory` wakes waiting
 fetches, at most once per turn of the event loop.
@@ -29,7 +29,7 @@ from tinykraft.storage.port import Buffer
 
 ALL_REPLICAS = -1
 NO_EPOCH = -1
-# The default of flush.messages and flush.ms.
+# The default of flush.messages and flush.ms, and the value of `held_from` while nothing is held back.
 NEVER = 2**63 - 1
 Waiter = Callable[[], None]
 
@@ -101,7 +101,7 @@ class Partition:
         self.commits = ProduceWaiters()
         # DeleteRecords requests, which wait until all live replicas have reached their log start offset.
         self.deletions = ProduceWaiters()
-        # The callbacks of waiting consumer fetches. Each is called once, when there is more to read.
+        # The callbacks of waiting consumer fetches. Each is called once, when there may be more to read or the leader changes.
         self.consumers: dict[Waiter, None] = {}
         # For each follower's node id, the session of its last fetch that counted in this leader epoch.
         self.sessions: dict[int, FollowerSession] = {}
@@ -143,7 +143,6 @@ class Partition:
             follower.end_quiet()
 
     def take_consumers(self) -> dict[Waiter, None]:
-        """Take the fetches that wait for records of this partition."""
         taken, self.consumers = self.consumers, {}
         return taken
 
@@ -316,8 +315,8 @@ class Partition:
     def read_as_follower(self, fetch: FollowerFetch, max_bytes: int, *, at_least_one: bool) -> Batches | DivergingEpoch | None:
         """Return the records that a follower lacks, committed or not; or the epoch at which its log diverges; or None.
 
-        The log has diverged if the leader lacks the follower's last epoch, or that epoch ends here before the fetch offset.
-        Raises KafkaError (OFFSET_OUT_OF_RANGE) if the offset or the epoch is outside this log.
+        The log has diverged if the leader skipped the follower's last epoch, or that epoch ends here before the fetch offset.
+        Raises KafkaError (OFFSET_OUT_OF_RANGE) if the offset is outside this log, or the epoch is newer than all of its own.
         """
         if fetch.last_fetched_epoch == NO_EPOCH:
             if fetch.offset > self.log.log_end_offset:
@@ -366,8 +365,8 @@ class Partition:
     def truncate(self, end: DivergingEpoch) -> None:
         """Truncate to where this log and the leader's may still agree, given the leader's end offset of an epoch.
 
-        If this log has that epoch, the lower of the two end offsets wins. If it has only an earlier one, it is cut at the end of
-        that, and the next fetch compares again (KIP-279). If it knows no such epoch, the leader's offset is used. This
+        If this log has that epoch, the lower of the two end offsets wins. If it skipped that epoch, it is cut at the end of the
+        one before, and the next fetch compares again (KIP-279). If it has no epoch that new, the leader's offset is used. This
         corresponds to Kafka's ``AbstractFetcherThread.getOffsetTruncationState``.
         """
         epoch, own_end = self.log.end_offset_for_epoch(end.epoch)

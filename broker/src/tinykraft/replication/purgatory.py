@@ -31,7 +31,7 @@ class Purgatory:
     # Events of a partition.
 
     def appended(self, partition: Partition) -> None:
-        """Wake the followers after an append. Without followers the records are already committed, so wake the others too."""
+        """Wake the followers after an append, and also producers and consumers: a leader alone in the ISR commits at once."""
         partition.mark()
         if partition.leader is not None and partition.leader.followers:
             self._wake_soon(self._woken_followers, partition)

@@ -40,7 +40,6 @@ class ProduceWaiters:
             self._entries.popleft()[2](code)
 
     def fail(self, code: ErrorCode) -> None:
-        """Fail all entries with `code`, for example because this node is no longer the leader."""
         entries, self._entries = self._entries, deque()
         for _, _, respond in entries:
             respond(code)
