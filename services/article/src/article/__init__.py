@@ -1,4 +1,4 @@
-"""The article service. It owns boards, articles (posts) and likes, and publishes every change to them as an event.
+"""The article service. It owns boards, articles (posts) and likes, and publishes each change of an article or like as an event.
 
 Views (`api.py`) validate and serialize. `services.py` has the rules for writing, and `selectors.py` the queries for reading.
 `events.py` turns rows into events, which are saved in the same transaction as the rows (the transactional outbox pattern).

@@ -1,7 +1,7 @@
 """The REST API for boards, articles and likes: DRF serializers and views.
 
-A view validates the request, calls one function of `services` or `selectors`, and serializes the result. The business rules are
-in those modules. The docstrings of views and the `help_text` of fields are published in the OpenAPI document.
+A view validates the request, calls `services` or `selectors`, and serializes the result. The business rules are in those modules.
+The docstrings of views and the `help_text` of fields are published in the OpenAPI document.
 """
 
 from typing import Any

@@ -18,7 +18,7 @@ from article.services import article_for_update, decision_record
 
 
 def article_hide(*, article_id: int, by: Caller, reason: str, hidden: bool | None = None) -> Article:
-    """Hide an article from everybody but its author and staff, or show it again. Hiding needs a reason.
+    """Hide an article from everybody but its author and staff, or show it again. To hide, `reason` must not be empty.
 
     If `hidden` is not given, a reason hides the article and an empty reason shows it.
     """

@@ -18,7 +18,6 @@ from article.models import PINNED_MAX, Article, Board
 
 
 def board_list() -> list[Board]:
-    """Return all boards in the order of the menu."""
     return list(Board.objects.order_by("position", "id"))
 
 
@@ -71,8 +70,7 @@ def article_page(*, before_id: int | None, limit: int) -> list[Article]:
 def article_list(*, board_id: int | None, before_id: int | None, limit: int, whole: bool = False) -> list[Article]:
     """Return a page of the public articles of one board, or of all boards, newest first.
 
-    Each has the annotation `beginning`, which is enough of its content for an excerpt. `content` is deferred unless `whole` is
-    set.
+    Each has the annotation `beginning`, enough of its content for an excerpt. `content` is deferred unless `whole` is set.
     """
     found = _listed(whole=whole)
     return list(_newest(found if board_id is None else found.filter(board_id=board_id), before_id, limit))

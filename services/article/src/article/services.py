@@ -1,8 +1,8 @@
 """The business rules for writing articles and likes. Views call these functions; nothing here knows about requests.
 
-Each change is one `unit_of_work`, which is a database transaction. Inside it, `publish` saves the event as a row of the outbox
-table, so the change and its event are committed together or not at all. A relay in the worker process sends the row to Kafka
-afterwards. No function here waits for Kafka.
+Each change of an article or like is one `unit_of_work`, which is a database transaction. Inside it, `publish` saves the event as
+a row of the outbox table, so the change and its event are committed together or not at all. A relay in the worker process sends
+the row to Kafka afterwards. No function here waits for Kafka.
 
 A change to an existing article first locks its row with `article_for_update`. Concurrent changes therefore get consecutive
 versions, and their events are in the outbox in that order.
@@ -63,8 +63,8 @@ def article_create(
 ) -> Article:
     """Create an article, and publish `article.created`.
 
-    `request_key` is the request's Idempotency-Key. If the caller has sent it before, nothing is written, and the article of that
-    request is returned. `optional_texts` are any further texts that `board_events.fields` declares.
+    `request_key` is the request's Idempotency-Key. If the caller has sent it before and that request's article still exists, that
+    article is returned and nothing is written. `optional_texts` are any further texts that `board_events.fields` declares.
 
     Raises FieldConflict if there is no such board or the key was used for another article, PermissionDenied if the board is for
     staff only, and Throttled if the caller has reached a posting limit.
@@ -226,7 +226,6 @@ def like_store(article: Article, user_id: int, *, liked: bool) -> bool:
 
 
 def _set(article: Article, user_id: int, *, liked: bool) -> bool:
-    """Insert or delete the row of the like. Returns whether that changed anything."""
     if liked:
         return Like.objects.get_or_create(article=article, user_id=user_id, defaults={"created_at": now()})[1]
     return Like.objects.filter(article=article, user_id=user_id).delete()[0] > 0

@@ -1,7 +1,7 @@
 """Lists and removes everything that one person wrote or liked: for the data export, account deletion and moderation.
 
 Every function raises PermissionDenied unless the caller is that person or staff. Removal works in batches, and the caller repeats
-the request until nothing remains. If staff remove in several batches, the moderation log gets one entry.
+the request until nothing remains. Batches that staff remove within `log.REPEATED_WITHIN` share one entry of the moderation log.
 """
 
 from board_rules.decisions import log

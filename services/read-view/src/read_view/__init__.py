@@ -1,8 +1,8 @@
 """The read-view service. It serves articles together with their counts and their writer's name, in one request.
 
 This is the read side of CQRS. The service has no database and no models. Its worker consumes the events of the other services,
-and builds a projection from them: a denormalized copy in Valkey that can be rebuilt from Kafka at any time. `projection.py` says
-what each event changes, `selectors.py` reads the result, and `owners.py` fetches what is not there yet.
+and builds a projection from them: a denormalized copy in Valkey that can be rebuilt from Kafka's log. `projection.py` says what
+each event changes, `selectors.py` reads the result, and `owners.py` fetches what is not there yet.
 """
 
 from tinykraft_wire import aliases

@@ -3,8 +3,8 @@
 A new article is missing until its event arrives, and the text of an old one may have been pruned. If those services hang, the
 requests that the projection can serve alone must not suffer. Three patterns see to that:
 
-- Bulkhead: only WAITING_MAX request threads wait for them at a time, so the other threads stay free.
-- Circuit breaker: after a slow failure, no request is sent for CIRCUIT_OPEN_SECONDS.
+- Bulkhead: only WAITING_MAX request threads wait for articles at a time. A wait for a like has a short timeout instead.
+- Circuit breaker: after a slow failure, no request of that kind is sent for CIRCUIT_OPEN_SECONDS.
 - Request coalescing (single flight): concurrent reads of the same articles share one request.
 """
 
@@ -39,7 +39,7 @@ SLOW_SECONDS = 0.5
 CIRCUIT_OPEN_SECONDS = 2.0
 # How long a page waits to learn whether its reader likes the article. After that it is shown without.
 LIKED_SECONDS = 0.5
-# The negative cache: for how long an id that does not exist is not requested again, and how many such ids are cached.
+# The negative cache: how long an id counts as absent, and how many ids it holds. A request is skipped if all its ids are absent.
 ABSENT_SECONDS = 1.0
 ABSENT_MAX = 10_000
 Flight = Future[list[Document | None]]

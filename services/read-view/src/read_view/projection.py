@@ -4,9 +4,9 @@ A document is a dict of parts, and each part has a version of its own:
 
     {"content": {"version": 3, "title": ...}, "text": {"version": 3, ...}, "likes": {"version": 8, "count": 6}, ...}
 
-A part is replaced only by a higher version (`take`). That makes the handlers idempotent and independent of order: an event may
-come twice, a comment may come before its article, and a response of an owning service may overtake an event. A deletion leaves a
-part with its version (a tombstone), so an older event cannot bring the article back.
+A part is replaced only by a higher version (`take`; `take_content` and `comments_counted` explain their exceptions). So an event
+may come twice, a comment may come before its article, and a response of an owning service may overtake an event. A deletion
+leaves a part with its version (a tombstone), so an older event cannot bring the article back. The handlers are idempotent.
 
 A user's name is in the user's own document, and is joined when an article is read.
 """
@@ -30,8 +30,8 @@ SHAPE = 7 + len(OPTIONAL_POST_TEXTS)
 ARTICLE, USER = "article", "user"
 # The part with the whole text. It is stored under a key of its own, so that lists need not load it and `tasks.prune` can drop it.
 TEXT = "text"
-# Two parts that only the indexes need. WRITER outlives a deletion, which has to remove the article from its writer's list. The
-# version of LAST_COMMENT is the time of the newest comment in milliseconds, so `take` keeps the latest time.
+# WRITER outlives a deletion, which has to remove the article from its writer's list. The version of LAST_COMMENT is the time of
+# the newest comment in milliseconds, so `take` keeps the latest time. THREAD has the parts that come from the comment service.
 WRITER, LAST_COMMENT = "writer", "last_comment"
 THREAD = ("comments", LAST_COMMENT)
 # The part that says whether the article is locked and pinned. An article that never was either has none.
@@ -82,7 +82,6 @@ def comments_counted(document: Document, envelope: Envelope) -> Document:
 
 
 def named(document: Document, envelope: Envelope) -> Document:
-    """Store the name of a new account."""
     return take(document, "account", {"version": envelope.data["version"], "name": envelope.data["name"]})
 
 
@@ -193,7 +192,6 @@ def expected(document: Document | None, answers: OwnerResponses) -> Document:
 
 
 def version(part: Any) -> int:
-    """Return the version of a part, or 0 if the part is None."""
     return int((part or NOTHING).get("version", 0))
 
 
@@ -230,7 +228,6 @@ def change(document: Document) -> Change:
 
 
 def index(listed: str, sort: str) -> str:
-    """Return the name of the index that has this list in this order."""
     return listed if sort == NEW else f"{listed}:{sort}"
 
 
@@ -249,7 +246,7 @@ def score(document: Document, sort: str) -> int:
 
 
 def live_update(document: Document) -> Document | None:
-    """Build the message that is published in Valkey after a change. The web service passes it on to open pages."""
+    """Build the message that is published in Valkey after an event. The web service passes it on to open pages."""
     if not is_known(document):
         return None
     content = document["content"]

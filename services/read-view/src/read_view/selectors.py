@@ -64,7 +64,6 @@ class Position:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Parse a cursor that matches POSITION."""
         *order, article_id = text.split("-")
         sort, score = order or (NEW, "0")
         return cls(article_id, sort, int(score))
@@ -127,7 +126,6 @@ def _owners() -> OwningServices:
 
 @contextmanager
 def _needing_the_store() -> Iterator[None]:
-    """Turn an outage of Valkey into Unavailable."""
     try:
         yield
     except DependencyDown as error:
@@ -186,7 +184,6 @@ def article_get(
 
 
 def _has_versions(document: Document, versions: dict[str, int]) -> bool:
-    """Whether each of the named parts has at least the given version."""
     return all(projection.version(document.get(part)) >= version for part, version in versions.items())
 
 

@@ -34,10 +34,7 @@ class TakesBatches(Protocol):
 
 @dataclass
 class Batch:
-    """The leading records of a poll.
-
-    `positions` has the positions after them, and `skipped` has the records whose types the projection does not handle.
-    """
+    """The leading records of a poll, the `positions` after them, and the `skipped` records, whose types have no handler."""
 
     positions: dict[Partition, int] = field(default_factory=dict)
     envelopes: list[Envelope] = field(default_factory=list)
@@ -61,6 +58,7 @@ def apply_batch(projection: object, messages: Sequence[Message], positions: Mapp
         projection.apply_all([Step(*key, positions[key], end) for key, end in batch.positions.items()], batch.envelopes)
     except (PositionMoved, DependencyDown):
         raise
+    # A postponed event is no fault, so nothing is logged. It is postponed again when it is handled alone.
     except RetryLater:
         return Batch()
     except Exception:

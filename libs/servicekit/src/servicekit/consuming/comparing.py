@@ -31,12 +31,13 @@ from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.problems import Unavailable
 
 log = logging.getLogger(__name__)
-# One page is one request to each owning service.
+# How many ids one request to an owning service has.
 PAGE_SIZE = 50
 # A round has two pages for each PAGE_SIZE aggregates: one of documents, one of the owning service's list.
 PAGES_MAX = 2000
 # The most SCAN calls for one page. SCAN counts every key that it passes, including those of other kinds and services.
 SCANS_MAX = 100
+# The pause between two pages, which limits the load on the owning services.
 PAUSE_SECONDS = 0.02
 # How long a run waits for events that may be in flight. This is longer than a relay's lease.
 EVENT_TIMEOUT_SECONDS = 10.0
@@ -92,7 +93,6 @@ class Difference:
         return self.part is None or (document or {}).get(self.part) == self.found
 
     def repaired(self, document: Document | None) -> Document:
-        """Return the document with the owner's data in place of the part."""
         others = {name: value for name, value in (document or {}).items() if name != self.part}
         return others if self.part is None or self.expected is None else {**others, self.part: self.expected}
 
@@ -166,7 +166,7 @@ class Comparison:
                 self._compare(self._next_page())
                 if self._bookmark == Bookmark():
                     report.complete = is_whole_round
-                    # This was the rest of the last round. A whole round follows, as far as PAGES_MAX allows.
+                    # If this only finished the round of an earlier run, a whole one follows, as far as PAGES_MAX allows.
                     is_whole_round = True
                 if report.complete or len(self._late) > LATE_MAX:
                     break
@@ -175,7 +175,7 @@ class Comparison:
         except (Unavailable, DependencyDown) as error:
             report.complete, report.problem = False, str(error)
         except Exception as error:
-            # A bug, or an invalid document. The next run continues after it.
+            # A bug, or an invalid document.
             log.exception("the comparison failed")
             report.complete, report.problem = False, repr(error)
         try:
@@ -194,6 +194,7 @@ class Comparison:
             self._bookmark = Bookmark(in_origin=cursor is None, cursor=cursor)
             return ids
         query = {"cursor": self._bookmark.cursor} if self._bookmark.cursor else {}
+        # If this request fails, the next run starts a new round. Of the list, only ids that the projection lacks are compared.
         endpoint, self._bookmark = self._endpoints[0], Bookmark()
         response = self._request(endpoint, page_size=PAGE_SIZE, **query)
         items = list(itertools.takewhile(lambda item: not self._rules.ends_before(item), response["items"]))
@@ -222,7 +223,6 @@ class Comparison:
     def _compare(self, ids: Sequence[str]) -> None:
         for first in range(0, len(ids), PAGE_SIZE):
             page = ids[first : first + PAGE_SIZE]
-            # Read the documents before querying the owning services, whose data is then at least as new.
             documents = dict(zip(page, self._store.documents(self._kind, page), strict=True))
             responses = {
                 endpoint.name: {item[endpoint.key]: item for item in self._request(endpoint, ids=",".join(page))["items"]}
@@ -306,7 +306,6 @@ def _differences(aggregate_id: str, document: Document, expected: Document) -> l
 
 
 def describe(report: Report) -> str:
-    """Summarize a run in one line."""
     texts = [f"compared {report.compared} with their origins", f"repaired {report.repaired}"]
     if report.left_to_events:
         texts.append(f"{report.left_to_events} are older than their origin and have events to come")

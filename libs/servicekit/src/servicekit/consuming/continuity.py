@@ -85,8 +85,7 @@ class Continuity:
         for partition, (position, stored_id) in self._store.with_ids(partitions).items():
             topic_id = topics[partition[0]].id
             if not stored_id:
-                # No id is stored yet. A position from an earlier release stays. A new one starts where the log begins, which is
-                # no loss.
+                # No id is stored yet. An existing position stays, and a new one (0) moves to the log's start, which is no loss.
                 start = position or self._offsets(partition).start
                 self._store.bind(Step(*partition, position, start), topic_id)
                 has_moved |= start != position
@@ -131,7 +130,6 @@ class Continuity:
             raise _no_offsets(partition, error) from error
 
     def _start_over(self, why: str) -> None:
-        """If the store implements `StartsOver`, empty it and raise TopicChanged."""
         if isinstance(self._store, StartsOver):
             self._store.start_over()
             raise TopicChanged(f"{why}; everything is read again")

@@ -22,7 +22,6 @@ Headers = records.Headers
 
 
 def dead_letter_topic(topic: str, group: str) -> str:
-    """Return the name of a group's dead letter topic for one of the topics that it reads."""
     return f"{topic}.{group}.dlt"
 
 
@@ -36,8 +35,7 @@ class DeadLetters:
     def __init__(self, bootstrap_servers: str, group: str) -> None:
         self._bootstrap_servers, self._group = bootstrap_servers, group
         self._make_producer()  # This makes an invalid option fail at startup.
-        # The real producer is created with the first letter, because a client costs threads and connections, and is rarely
-        # needed.
+        # The real producer is created with the first letter: it costs threads and connections, and is rarely needed.
         self._producer: Producer | None = None
 
     def _make_producer(self) -> Producer:
@@ -78,8 +76,7 @@ class DeadLetters:
             if error is None or error.code() != KafkaError.MSG_SIZE_TOO_LARGE:
                 break
         if error is not None:
-            # Discard the producer. After a fatal error it would refuse everything, and a queued letter must not arrive after its
-            # retry.
+            # After a fatal error the producer would refuse everything, and a queued letter must not arrive after its retry.
             producer.purge()
             self._producer = None
             raise DeadLetterFailed(f"the dead letter was not acknowledged: {error.str()}")
@@ -88,7 +85,6 @@ class DeadLetters:
     def _deliver(
         self, producer: Producer, topic: str, key: bytes | None, value: bytes | None, headers: Headers
     ) -> KafkaError | None:
-        """Send one record, wait for its delivery report, and return the error, if there is one."""
         outcome: list[KafkaError | None] = []
         try:
             producer.produce(topic, key=key, value=value, headers=headers, on_delivery=lambda error, _: outcome.append(error))

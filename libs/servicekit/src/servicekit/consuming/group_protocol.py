@@ -56,8 +56,8 @@ class GroupProtocol:
             self.name = CLASSIC
         elif self._was_refused:
             self.name, self._refusals = CLASSIC, self._refusals + 1
-            # Apache Kafka refuses to convert a group that has a classic member like ours. Try again later, when a killed one has
-            # expired.
+            # Apache Kafka refuses to convert a group while it has a classic member with our settings. That may be a killed
+            # worker, so try again after its session has expired.
             self._ask_at = time.monotonic() + ASK_AGAIN_SECONDS if self._refusals < REFUSALS_MAX else None
         else:
             self.name = CONSUMER if self._ask(again_seconds=0.0) else CLASSIC
@@ -69,10 +69,7 @@ class GroupProtocol:
         self._has_joined = True
 
     def is_joining(self) -> bool:
-        """Return whether the consumer is known not to have joined yet.
-
-        Under KIP-848, an empty first assignment is not reported.
-        """
+        """Return whether the consumer is known not to have joined yet. Under KIP-848, an empty assignment is not reported."""
         return self.name == CLASSIC and not self._has_joined
 
     def revoked(self) -> None:
@@ -91,13 +88,11 @@ class GroupProtocol:
                 raise KafkaException(error)
 
     def check_topics(self, consumer: Consumer, unassigned: Iterable[str], stop: threading.Event) -> None:
-        """Raise KafkaException if a topic is missing.
-
-        Only a classic consumer reports that, or has the topic created, by itself.
-        """
+        """Raise KafkaException if a topic is missing. Unlike a classic consumer, one of KIP-848 does not report that itself."""
         if self.name == CONSUMER and not self._knows_topics:
             self._knows_topics = True
             for topic in sorted(unassigned):
+                # The first request may make the broker create the topic, so wait and ask again.
                 if _is_missing(consumer, topic) and not stop.wait(CREATE_SECONDS) and _is_missing(consumer, topic):
                     raise KafkaException(KafkaError(KafkaError.UNKNOWN_TOPIC_OR_PART, f"Subscribed topic not available: {topic}"))
 

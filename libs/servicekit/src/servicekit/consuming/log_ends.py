@@ -1,8 +1,4 @@
-"""Reads Kafka's topics without joining a consumer group, for example to rebuild a projection.
-
-`reader` creates the client, `log_ranges` finds the offsets of each partition, and `is_read` says whether a projection has caught
-up with them.
-"""
+"""Reads Kafka's topics and their end offsets without joining a consumer group, for example to rebuild a projection."""
 
 import time
 from collections.abc import Sequence

@@ -79,6 +79,7 @@ class Coverage:
             self._begun[run] = found
         elif mark.type == INCOMPLETE:
             self._complaints[mark.source] = found
+        # An ENDED counts only if its BEGAN was seen. Of republishes that overlap, the one that began last is kept.
         elif (began := self._begun.pop(run, None)) and began.offset >= self._whole.get(mark.source, began).offset:
             self._whole[mark.source] = began
 

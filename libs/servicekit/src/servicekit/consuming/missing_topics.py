@@ -34,10 +34,7 @@ class MissingTopics:
         return "; ".join(f"the topic {name} does not exist: {remedy}" for name in self._missing) or None
 
     def find(self, consumer: Consumer, stop: threading.Event) -> None:
-        """Find the missing topics before a new consumer subscribes.
-
-        The broker creates them if it and the client both allow that.
-        """
+        """Find the missing topics before a new consumer subscribes. The broker creates them if it and the client allow that."""
         missing = self._ask([name for name in self._wanted if not _is_pattern(name)]) or []
         for name in missing:
             # A Metadata request for one topic carries the consumer's allow.auto.create.topics. Subscribing does not reliably.

@@ -71,13 +71,11 @@ class Projecting:
 
 
 def configured_projection() -> DocumentProjection:
-    """Call the function that the setting PROJECTION names, and return its result."""
     made: DocumentProjection = import_string(settings.PROJECTION)()
     return made
 
 
 def live_projection() -> Projecting:
-    """Return this service's projection, bound to its live store."""
     return configured_projection().into(live_store())
 
 

@@ -226,8 +226,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
     `refers` says whether the read had a `Reference`.
     """
     head, *texts = answer.split(SEPARATOR)
-    # Lua encodes an empty list as `{}`, so every object here stands for an empty list. A missing value is false or an empty
-    # string.
+    # Lua encodes an empty list as `{}`, so every object here is an empty list. A missing value is false or an empty string.
     label, last_event_ms, ends, total, ids, scores, events, wanted = json.loads(head, object_hook=lambda _: [])
     parsed, count = iter(parse(texts)), len(ids)
     documents = list(islice(parsed, count))

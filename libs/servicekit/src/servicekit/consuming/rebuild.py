@@ -1,8 +1,8 @@
 """Rebuilds a projection from the whole log into a new generation, and switches to it unless the log is incomplete.
 
 The live generation keeps being read and updated meanwhile. After the switch, the consumer finds the positions of the new
-generation and continues from them. Records that the consumer would turn into dead letters are left out. A worker starts a rebuild
-by itself if the stored documents have an older shape than its release writes.
+generation and continues from them. Unreadable records and events whose effect fails are left out, without retries. A worker
+starts a rebuild by itself if the stored documents have an older shape than its release writes.
 """
 
 import logging
@@ -180,6 +180,7 @@ class Filling:
                         raise KafkaException(error)
                     assert topic is not None and number is not None and offset is not None
                     partition = (topic, number)
+                    # The offset of an end is already the next position. It may lie beyond transaction markers.
                     step = Step(topic, number, positions[partition], offset if is_end(message) else offset + 1)
                     if not is_end(message):
                         self._take(message, step)
@@ -205,7 +206,7 @@ class Filling:
         return len(batch)
 
     def _take(self, message: Message, step: Step) -> None:
-        """Apply one record, or leave it out if it is unreadable or its effect fails. A skipped record may be a mark."""
+        """Apply one record, or leave it out if it is unreadable or its effect fails. A record of another type may be a mark."""
         self._found.records += 1
         try:
             envelope = open_record(message, self._projection.types)
@@ -237,10 +238,7 @@ class Filling:
 
 
 class Renewal:
-    """The component of a worker that rebuilds the projection if it has an older shape, which is its document format's version.
-
-    Readers use the old generation meanwhile.
-    """
+    """The component of a worker that rebuilds a projection with an older document format. Readers use the old one meanwhile."""
 
     def __init__(self, bootstrap_servers: str, projection: DocumentProjection, store: ProjectionStore) -> None:
         self.name = "renewal of the projection"
@@ -278,5 +276,4 @@ class Renewal:
 
 
 def make_renewal() -> Renewal:
-    """Create the component for the worker."""
     return Renewal(settings.KAFKA_BOOTSTRAP_SERVERS, configured_projection(), live_store())

@@ -60,7 +60,7 @@ class RetryPolicy:
 
 @dataclass
 class _Tries:
-    """The history of one event."""
+    """The tries of one event, which `event` identifies by its offset and its id."""
 
     event: tuple[int | None, str]
     failures: int = 0
@@ -119,7 +119,6 @@ class Retries:
         return self._tries[partition].failures + self._tries[partition].postponements
 
     def due(self) -> list[Partition]:
-        """Return the partitions whose waiting records are due for their retry."""
         return [partition for partition, one in self.waiting.items() if one.due <= time.monotonic()]
 
     def seconds_until_due(self) -> float:

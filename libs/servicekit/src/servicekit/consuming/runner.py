@@ -9,7 +9,7 @@ Failures are handled by kind:
 - While the store is down, all partitions are paused, and the consumer stays in its group.
 - An unreadable record becomes a dead letter at once.
 - A record whose effect fails pauses its partition, and becomes a dead letter when its `RetryPolicy` allows no more tries.
-- After DEAD_IN_A_ROW_MAX dead letters in a row the consumer stops, because it is probably at fault itself.
+- Rather than send more than DEAD_IN_A_ROW_MAX dead letters in a row, the consumer stops: it is probably at fault itself.
 - At an event with a newer data version the consumer leaves its group, so that a worker of a newer release can take over.
 """
 
@@ -274,7 +274,7 @@ class GroupConsumer:
             consumer.resume([TopicPartition(*partition) for partition in gone])
 
     def _commit(self, consumer: Consumer, partitions: Iterable[Partition], *, asynchronous: bool) -> None:
-        """Commit the positions of these partitions, unless they are committed already."""
+        """Commit the uncommitted positions of these partitions. An asynchronous commit is skipped while another is in flight."""
         pending = self._uncommitted & set(partitions) & self._next.keys()
         if not pending or (asynchronous and self._committing):
             return
@@ -300,7 +300,6 @@ class GroupConsumer:
     # Records.
 
     def _poll_once(self, consumer: Consumer, stop: threading.Event) -> None:
-        """Poll for one batch of records, apply them, and commit the new positions."""
         is_quiet = time.monotonic() - self._read_at > QUIET_SECONDS and not self._uncommitted
         timeout_seconds = max(POLL_SECONDS, self._checked_at + CHECK_SECONDS - time.monotonic() if is_quiet else 0)
         messages = read(consumer, min(timeout_seconds, self._retries.seconds_until_due()))
@@ -311,7 +310,7 @@ class GroupConsumer:
             self._read_at = time.monotonic()
         # Take the ends before applying the records, because the client keeps fetching meanwhile and learns of later ends.
         ends = _known_ends(consumer, messages)
-        # After a rebalance: commit the projection's position before any new effect, even if it is lower.
+        # After a rebalance, start committing the projection's position before any new effect, even if it is lower.
         self._commit(consumer, self._next, asynchronous=True)
         try:
             if self._lost_the_store:
@@ -334,7 +333,6 @@ class GroupConsumer:
             stop.wait(pause)
 
     def _take_all(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
-        """Handle the records that were read, and then those whose retry is due."""
         for message in messages[self._take_batch(messages) :]:
             if stop.is_set():
                 return
@@ -417,6 +415,7 @@ class GroupConsumer:
             return
         partition, end = _partition_of(message), int(message.offset() or 0)
         position = self._next.get(partition, end)
+        # If the log begins after the position, the gap has deleted records, which must not be passed as markers.
         if position < end and offsets_of(consumer, partition).start <= position:
             self._check_gap(partition, end)
             del self._gaps[partition]
@@ -424,7 +423,6 @@ class GroupConsumer:
             self._advance(partition, end)
 
     def _take_batch(self, messages: Sequence[Message]) -> int:
-        """Apply the leading records in one transaction if the projection can, and return how many those were."""
         ready = {partition: at for partition, at in self._next.items() if partition not in self._retries.waiting}
         batch = apply_batch(self._projection, messages, ready)
         if batch:
@@ -525,8 +523,7 @@ class GroupConsumer:
     def _reposition(self, consumer: Consumer) -> None:
         """Seek to the projection's position in every partition. Raises DependencyDown if the store is not available."""
         stored = self._projection.store.begin(self._next)
-        # Commit even unchanged positions. A seek waits for the Fetch in progress, and on tinykraft a commit ends a long one (ADR
-        # 0060).
+        # Commit even unchanged positions: a seek waits for the pending Fetch, which a commit ends on tinykraft (ADR 0060).
         self._uncommitted |= stored.keys()
         self._retries.waiting = {key: one for key, one in self._retries.waiting.items() if stored[key] == self._next[key]}
         self._next, self._lost_the_store = stored, False
@@ -556,6 +553,5 @@ class GroupConsumer:
 
 
 def make_consumer() -> GroupConsumer:
-    """Create the worker's consumer for the projection that the settings PROJECTION and GROUP describe."""
     projection = configured_projection()
     return GroupConsumer(bootstrap_servers(), settings.GROUP, projection.topics, projection.into(live_store()))

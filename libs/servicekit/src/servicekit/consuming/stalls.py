@@ -20,9 +20,10 @@ class _Unfinished(NamedTuple):
 
 
 class StallWatch:
-    """A consumer is stalled when one record stays unfinished for `limit_seconds`, or when it finishes none for that long.
+    """A consumer is stalled if one record stays unfinished for `limit_seconds`, or if it finishes none for that long.
 
-    Lag of a single partition is not enough: while the client catches up, it delivers the partitions one after another.
+    Time in which it is observed without lag does not count for the latter. Lag of a single partition is not enough: while the
+    client catches up, it delivers the partitions one after another.
     """
 
     def __init__(self, limit_seconds: float, now: Callable[[], float] = time.monotonic) -> None:
@@ -37,7 +38,6 @@ class StallWatch:
         self._unfinished[partition] = _Unfinished(position, first_try, now)
 
     def advanced(self, partition: Partition) -> None:
-        """Note that a record of this partition is finished."""
         self._unfinished.pop(partition, None)
         self._well_at = self._now()
 

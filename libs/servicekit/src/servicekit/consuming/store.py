@@ -27,7 +27,7 @@ from servicekit.consuming.positions import DependencyDown, NewerShape, Partition
 from servicekit.consuming.reads import Ranking, ReadResult, Reference
 
 TIMEOUT_SECONDS = 2.0
-# How many times a change is retried when another writer changes the same document.
+# How many times a change is tried while other writers keep changing the keys that it watches.
 TRIES_MAX = 20
 YIELD_SECONDS = 0.002
 DELETE_BATCH = 500
@@ -74,7 +74,6 @@ def connect(url: str) -> "Redis":
 
 @contextmanager
 def _guarded() -> Iterator[None]:
-    """Translate the errors of redis-py into DependencyDown, or StoreFull."""
     try:
         yield
     except OutOfMemoryError as error:
@@ -90,7 +89,7 @@ class ProjectionStore:
     - `shape` is the version of the document format that this release writes.
     - `apart` names large parts of a document that get a key of their own, because most reads do not need them.
     - `tell` builds an update from a document after each event. It is published on the channel `NAME:news`, for live pages.
-    - `generation` pins the store to one generation, for a rebuild. Without it, the store follows the live generation.
+    - `generation` pins the store to one generation, for a rebuild. Without it, and always in `read`, the live one is used.
 
     The methods raise DependencyDown if Valkey is not available.
     """
@@ -353,7 +352,7 @@ class ProjectionStore:
     # Comparing and pruning.
 
     def drop_parts(self, part: str, kind: str, index: str, keep: int) -> int:
-        """Delete a separately stored part of the documents older than the newest `keep` of an index. Return how many had it."""
+        """Delete a separately stored part of all documents with a lower id than the index's `keep`-th. Return how many had it."""
         with _guarded():
             prefix = self._prefix()
             last = cast("list[str]", self._client.zrevrange(f"{prefix}:index:{index}", keep - 1, keep - 1))
@@ -402,7 +401,6 @@ class ProjectionStore:
             self._client.set(f"{self._name}:{name}", json.dumps(value, ensure_ascii=False))
 
     def noted(self, name: str) -> Document | None:
-        """Return what `note` has stored under this name, or None."""
         with _guarded():
             text = self._client.get(f"{self._name}:{name}")
         return json.loads(text) if text is not None else None
@@ -441,7 +439,6 @@ class ProjectionStore:
         return before
 
     def clear(self) -> None:
-        """Delete all keys of this store's generation."""
         assert self._generation is not None
         with _guarded():
             self._unlink(self._client.scan_iter(match=f"{self._name}:{self._generation}:*", count=DELETE_BATCH))

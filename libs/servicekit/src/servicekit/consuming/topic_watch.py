@@ -90,6 +90,5 @@ def _fault(name: str, partitions: int, topic: Topic | None) -> str | None:
 
 
 def make_topic_watch() -> TopicWatch:
-    """Create the component for the worker."""
     topics = Topics(settings.KAFKA_BOOTSTRAP_SERVERS, f"{settings.GROUP}-topics")
     return TopicWatch(topics, configured_projection().partitions, live_store())

@@ -21,7 +21,7 @@ class Topic:
 
 
 class Topics:
-    """An admin client for one cluster. Its requests never make the broker create a topic."""
+    """An admin client for one cluster. Unlike a producer's Metadata request, `describe` never makes the broker create a topic."""
 
     def __init__(self, bootstrap_servers: str, client_id: str) -> None:
         self._admin = AdminClient(

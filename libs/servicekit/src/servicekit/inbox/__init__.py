@@ -1,7 +1,7 @@
 """The inbox: handlers that turn events into rows of Django models, with one effect for each event.
 
 Decorate a function with `handles` in the module `consumers` of an installed app, and run `manage.py worker`. The handler's
-writes, the event's id and the consumer's position are committed in one transaction, so a crash or a duplicate repeats nothing.
+writes, the event's id and the consumer's position are committed in one transaction, so a crash or a duplicate repeats no write.
 """
 
 from typing import TYPE_CHECKING

@@ -25,6 +25,7 @@ def note(envelope: Envelope) -> str | None:
     digest, source = _digest(envelope), {"source": envelope.source}
     if len(envelope.id) <= EVENT_ID_MAX and not exists(digest):
         row, is_new = _events().get_or_create(event_id=envelope.id, defaults=source)
+        # An empty source stands for any. If the id belongs to another source's event, fall back to the digest.
         if row.source in ("", envelope.source):
             return envelope.id if is_new else None
     return digest if _events().get_or_create(event_id=digest, defaults=source)[1] else None
@@ -45,11 +46,9 @@ def note_topic(envelope: Envelope, topic: str) -> str:
 
 
 def noted_topics(envelope: Envelope, topics: Iterable[str]) -> set[str]:
-    """Return those of the topics for which `note_topic` was called with this event."""
     keys = {_digest(envelope, topic): topic for topic in topics}
     return {keys[key] for key in _events().filter(event_id__in=keys).values_list("event_id", flat=True)}
 
 
 def exists(key: str) -> bool:
-    """Whether there is a row with this key."""
     return _events().filter(event_id=key).exists()

@@ -1,7 +1,7 @@
 """Registers the inbox's handlers, and calls them for each event.
 
 A handler's writes to the inbox's database, the event's id and the position after its record are committed in one transaction. So
-an event takes effect once, wherever a process dies, and also if the relay has sent it twice.
+those writes happen once, wherever a process dies, and also if the event arrives again within `positions.KEEP`.
 """
 
 import logging
@@ -96,14 +96,13 @@ class Inbox:
         self.topics = sorted(topics)
 
     def reads(self, topic: str) -> bool:
-        """Whether a handler has named this topic."""
         return any(_matches(named, topic) for named in self.topics)
 
     def subscriptions(self, event_type: str, topic: str | None = None) -> list[Subscription]:
         """Return the subscriptions that get this type on this topic, or on any topic if `topic` is None.
 
-        A topic that no subscription matches is treated like None, so that its events are not dropped. A project's tests make such
-        topics up, and librdkafka reads some regular expressions differently than Python.
+        A topic that no handler of any type has named is treated like None, so that its events are not dropped. A project's tests
+        make such topics up, and librdkafka reads some regular expressions differently than Python.
         """
         found = [one if isinstance(one, Subscription) else Subscription(one) for one in self._handlers[event_type]]
         return [one for one in found if topic is None or _matches(one.topic, topic) or not self.reads(topic)]
@@ -116,7 +115,8 @@ class Inbox:
         """Advance the positions and handle the events in one transaction. It is committed unless this raises an exception."""
         close_broken_connections()
         is_in_handler, committed = False, list[bool]()
-        # Inside a test's transaction nothing is committed, and the test may count the callbacks of its handlers.
+        # A callback tells whether the commit has happened. It is left out inside a test's transaction, which never commits, and
+        # where the test may count its handlers' callbacks.
         commits = not connections[database()].in_atomic_block
         with guarded(is_in_handler=lambda: is_in_handler), lock:
             try:
@@ -150,6 +150,7 @@ class Inbox:
             if len(here) < len(everywhere):
                 # The same event may arrive on several topics, and each of their handlers gets it once.
                 done = deduplication.noted_topics(envelope, {one.topic for one in everywhere if one.topic})
+                # The event is known from another topic, so only the handlers that have not had it there are due.
                 if done and key is None:
                     served = [one.handler for one in everywhere if one.topic in done]
                     due = [one for one in here if one.topic and one.handler not in served]
@@ -161,7 +162,7 @@ class Inbox:
 
 
 class BatchInbox(Inbox):
-    """An inbox that handles all events of one poll in one transaction, for the setting INBOX_IN_BATCHES.
+    """An inbox that handles the events of a poll in one transaction, for the setting INBOX_IN_BATCHES.
 
     If a batch fails, it is rolled back and its events are handled one by one, so a handler may run again for the same event.
     """
@@ -185,7 +186,6 @@ def _check_transaction(key: str) -> None:
 
 
 def make_inbox() -> Inbox:
-    """Import the module `consumers` of every installed app, and return an inbox with their handlers."""
     autodiscover_modules("consumers")
     return (BatchInbox if getattr(settings, "INBOX_IN_BATCHES", False) else Inbox)(_handlers, _topics)
 

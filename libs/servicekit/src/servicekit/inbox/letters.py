@@ -49,7 +49,7 @@ class Letter:
 
 
 def _letter(message: Message, topic: str) -> Letter:
-    """A record that somebody else wrote to the dead letter topic lacks our headers, and is named by its own offset."""
+    """Parse a letter. A record that somebody else wrote to this topic lacks our headers, and is named by its own offset."""
     headers = {name: value.decode(errors="replace") for name, value in headers_of(message) if isinstance(value, bytes)}
     try:
         partition, offset = int(headers["dlt.partition"]), int(headers["dlt.offset"])
@@ -68,7 +68,7 @@ class Letters:
     def open(self) -> Iterator[Letter]:
         """Yield the letters that were neither replayed nor dropped. Those of one key come in the order in which they failed."""
         with guarded():
-            # The positions have the topics that a regular expression stands for.
+            # A handler may name a regular expression. The stored positions tell which topics it has matched.
             read = set(ConsumedPosition.objects.using(database()).values_list("topic", flat=True))
             closed = set(ClosedLetter.objects.using(database()).values_list("digest", flat=True))
         topics = {topic for topic in read.union(self._inbox.topics) if self._inbox.reads(topic) and not topic.startswith("^")}
@@ -82,7 +82,7 @@ class Letters:
             raise DependencyDown(f"the dead letters cannot be read from {self._bootstrap_servers}: {error}") from error
 
     def _ranges(self, names: list[str]) -> dict[Partition, range]:
-        """The offsets of the partitions that have letters. A topic may not exist before its first letter."""
+        """Return the offsets of the partitions that have letters. A topic may not exist before its first letter."""
         cluster = Topics(self._bootstrap_servers, "dead-letters")
         found = cluster.describe(names) if names else {}
         partitions = [(name, number) for name, topic in found.items() for number in range(topic.partitions)]

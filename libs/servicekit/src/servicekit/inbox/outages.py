@@ -1,7 +1,7 @@
 """Tells a database outage, which the consumer waits out, from an error that an event has caused.
 
-The exception's class is not enough: both drivers raise OperationalError also for bad data, such as an integer overflow or a value
-that is too large for an index. So this module goes by the error code.
+The exception's class is not enough: the drivers of SQLite and PostgreSQL raise OperationalError also for bad data, such as an
+integer overflow or a value that is too large for an index. So this module goes by the error code.
 """
 
 import re
@@ -28,8 +28,8 @@ MISTAKE = re.compile("no such|has no column|syntax error")
 def is_outage(error: Error, *, of_handler: bool) -> bool:
     """Return whether waiting may help.
 
-    `of_handler` says that a handler raised the error. A statement timeout then counts as the event's fault, whereas the inbox's
-    own statements are never slow.
+    `of_handler` says that a handler raised the error. A statement timeout then counts as the event's fault, whereas one in the
+    inbox's own statements counts as an outage.
     """
     cause = error.__cause__
     if isinstance(cause, sqlite3.Error):

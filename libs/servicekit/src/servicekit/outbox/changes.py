@@ -1,8 +1,8 @@
 """Cache invalidation that is faster than events: a short-lived key in Valkey says that a subject has just changed.
 
 With the setting OUTBOX_NOTES_CHANGES, `publish` sets the key after the commit, and so before the writer gets its response. A
-cache of a service's responses checks the key before it serves an entry. The key is not set if Valkey is unreachable or the writer
-dies at that moment, so such a cache must not keep an entry for longer than NOTED_SECONDS.
+cache of a service's responses checks the key before it serves an entry. The key expires after NOTED_SECONDS, so such a cache must
+not keep an entry for longer. That also limits staleness when the key is not set, because Valkey or the writer has failed.
 """
 
 import logging
@@ -27,7 +27,6 @@ class Changes:
         self._quiet_until = 0.0
 
     def note(self, subject: str) -> None:
-        """Record that the subject has just changed."""
         self._send("SET", f"{KEY_PREFIX}:{subject}", "", "EX", NOTED_SECONDS)
 
     def is_quiet(self, subject: str) -> bool:

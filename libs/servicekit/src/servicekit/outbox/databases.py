@@ -28,7 +28,8 @@ SETTING = "OUTBOX_DATABASES"
 def aliases() -> tuple[str, ...]:
     """Return the aliases of the databases with an outbox: OUTBOX_DATABASES, or else those that the routers write to.
 
-    Raises ImproperlyConfigured if the setting is invalid or conflicts with REPUBLISH, or if the routers allow no outbox.
+    With REPUBLISH it is only the default one. Raises ImproperlyConfigured if the setting is invalid or conflicts with REPUBLISH,
+    or if the routers allow no outbox.
     """
     named, republishes = getattr(settings, SETTING, None), getattr(settings, "REPUBLISH", None)
     if named is None:

@@ -25,7 +25,7 @@ MoreHeaders = Callable[[OutboxEvent], list[tuple[str, str]]]
 class Delivery:
     """The state of one batch. Call `advance` until `is_done`, and then read the outcome:
 
-    - `acknowledged` has the ids of the rows that Kafka has stored, and `placed` has those rows with partition and offset.
+    - `acknowledged` has the ids of the rows that Kafka has stored, and `placed` has each one's partition and offset, if known.
     - `refused` maps each row that an immediate retry would not help to the name of its error.
     - `failed` has the rows with errors that are probably temporary, and `errors` has the messages of such errors.
 

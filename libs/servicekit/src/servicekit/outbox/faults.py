@@ -6,11 +6,11 @@ from enum import StrEnum
 class Fault(StrEnum):
     """A disagreement between log and database, from the mildest to the worst. A worse fault replaces a recorded one."""
 
-    CUT_LOG = "cut log"
-    OLDER_LOG = "older log"
-    OLDER_DATABASE = "older database"
-    LOST_LOG = "lost log"
-    LOST_DATABASE = "lost database"
+    CUT_LOG = "cut log"  # Records at the log's beginning were deleted before a republish had replaced them.
+    OLDER_LOG = "older log"  # The log lacks records that it had acknowledged.
+    OLDER_DATABASE = "older database"  # The log has events that the database does not know, as after restoring a backup.
+    LOST_LOG = "lost log"  # A topic was recreated, or the cluster is another one.
+    LOST_DATABASE = "lost database"  # The log has events that are older than the database itself.
 
 
 AGREES, NOT_EXAMINED = "agrees", "not examined"

@@ -13,7 +13,6 @@ _HASHED = "(hash)"
 
 
 def for_column(subject: str) -> str:
-    """Return the value of the column `key` for this subject."""
     # PostgreSQL cannot store NUL in a text.
     if len(subject) <= KEY_LENGTH_MAX and "\0" not in subject and not subject.startswith(_HASHED):
         return subject
@@ -21,7 +20,6 @@ def for_column(subject: str) -> str:
 
 
 def for_record(row: OutboxEvent) -> bytes:
-    """Return the key of the row's Kafka record."""
     subject: str = json.loads(bytes(row.value))["subject"] if row.key.startswith(_HASHED) else row.key
     return subject.encode()
 

@@ -1,6 +1,6 @@
 """The outbox's position table: where in the log the relay has put its events, and whether log and database still agree.
 
-Each record has a header that names the database and the row that it comes from, and the database stores the offset of the last
+Each record has a header that names the database and the row that it comes from, and the database stores the offset after the last
 record in each partition. By comparing the two, `servicekit.upkeep.republishing` can tell which of them was lost or replaced by an
 older copy. Such a fault stays recorded until a republish has ended.
 
@@ -61,7 +61,6 @@ class SourceHeader(NamedTuple):
 
 
 def is_enabled() -> bool:
-    """Return whether this service maintains the position table."""
     return bool(getattr(settings, "REPUBLISH", None))
 
 
@@ -92,7 +91,6 @@ def state() -> str:
 
 
 def cause(found: LogStanding) -> str:
-    """Describe the recorded fault and its evidence."""
     return f"{_CAUSES[Fault(found.fault)]} ({found.evidence})"
 
 

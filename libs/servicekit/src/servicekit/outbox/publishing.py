@@ -40,8 +40,7 @@ class NewEvent:
     """An event to publish. `publish` adds the rest of the envelope, such as the id, the time and the correlation id.
 
     - `type` names what has happened, such as `"order.placed"`.
-    - `subject` is the id of the thing that the event is about. It becomes the record's key, so events of one subject stay in
-      order.
+    - `subject` is the id of the thing that the event is about. It is the record's key, and so chooses the partition.
     - `data` is the payload, a JSON object.
     - `topic` is required, unless the type is described in `servicekit.envelope.KINDS`.
     - `source` names the publisher. It defaults to the service's name.
@@ -87,15 +86,16 @@ def unit_of_work(using: str | None = None) -> Iterator[None]:
 def publish(event: NewEvent | str, *after_topic: NewEvent, time: datetime | None = None, using: str | None = None) -> None:
     """Write an event into the outbox. The relay sends it after the transaction has committed, and never after a rollback.
 
-    Call it inside `transaction.atomic()` or `unit_of_work()`. Events of one subject are sent in the order of their commits if the
-    caller has locked the subject's row first, for example with `select_for_update()`.
+    Call it inside `transaction.atomic()` or `unit_of_work()`. Events of one subject and topic are sent in the order of their
+    commits if the caller has locked the subject's row first, for example with `select_for_update()`.
 
     `publish(topic, event)` is the same as an event with that `topic`. `time` is when the event happened, and defaults to now. The
     event is written to the database that has a transaction open. If several have one, it goes to the database that `using` names,
     or else to the main one (`default`, unless a router or OUTBOX_DATABASES says otherwise).
 
-    Raises TransactionManagementError outside a transaction, and ImproperlyConfigured on a database that no relay reads. Raises
-    ValueError if the topic is missing or invalid, and BadEvent if the event is invalid or too large to be sent.
+    Raises TransactionManagementError outside a transaction or if it is ambiguous which one is meant, and ImproperlyConfigured on
+    a database that no relay reads. Raises ValueError if the topic is missing or invalid, and BadEvent if the event is invalid or
+    too large to be sent.
     """
     if len(after_topic) != (1 if isinstance(event, str) else 0):
         raise TypeError("publish takes one event: publish(event) or publish(topic, event)")

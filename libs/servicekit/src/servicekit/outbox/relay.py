@@ -1,10 +1,10 @@
 """The relay polls the outbox table, sends unsent rows to Kafka, oldest first, and marks those that were acknowledged.
 
-Delivery is at least once: an event can be sent twice, but is never lost. These rules make it so:
+Delivery is at least once: an event can be sent more than once, but is never lost. These rules make it so:
 
 - The relay selects rows that are *unsent*, never rows with an id above the last one sent. An id is assigned before its
   transaction commits, so a lower id can become visible later.
-- Only one relay sends from an outbox at a time: the holder of the lease (`lease`).
+- Only the holder of the lease sends from an outbox. One that has stalled and lost it can still cause duplicates (`lease`).
 - A row is marked as sent only after all in-sync replicas have it (acks=all).
 - A row is sent only when all older rows of its topic and key are acknowledged (`delivery`).
 - A row that Kafka refuses blocks only later rows of its topic and key (`refusals`).
@@ -45,8 +45,10 @@ from servicekit.runtime.project import bootstrap_servers, kafka_options, outbox_
 log = logging.getLogger(__name__)
 BATCH_ROWS = 500
 POLL_SECONDS = 0.5
-# Once the outbox has been empty for IDLE_AFTER_SECONDS and wake-ups are reliable, the relay polls only to renew its lease.
+# Once the outbox has been empty for IDLE_AFTER_SECONDS and wake-ups are reliable, the relay polls only as often as it has to
+# renew its lease.
 IDLE_AFTER_SECONDS, IDLE_POLL_SECONDS = 10.0, RENEW_AFTER_MS / 1000
+# How long a batch waits for its next delivery report, and how long it may still take once the worker is stopping.
 FLUSH_SECONDS = 30.0
 STOP_FLUSH_SECONDS = 1.0
 BACK_OFF_SECONDS = (0.1, 0.5, 1.0, 2.0)
@@ -85,8 +87,7 @@ def make_producer() -> Producer:
             "topic.metadata.propagation.max.ms": MISSING_AFTER_MS,
             "reconnect.backoff.max.ms": 1000,
             "error_cb": lambda error: log.warning("the broker: %s", error.str()),
-            # librdkafka's default partitioner differs from Java's. All producers of a topic must put a key into the same
-            # partition.
+            # All producers of a topic must put a key into the same partition. This is Java's default, but not librdkafka's.
             "partitioner": "murmur2_random",
             **kafka_config.for_producer(),
         }
@@ -94,10 +95,7 @@ def make_producer() -> Producer:
 
 
 class Relay:
-    """The component of a worker that sends the outbox of one database to Kafka, in batches, while it holds the lease.
-
-    `using` is the alias of that database, and defaults to the main one.
-    """
+    """The component of a worker that sends the outbox of the database `using` (or the main one) while it holds the lease."""
 
     name = "relay"
 
@@ -154,6 +152,7 @@ class Relay:
 
         After a database or delivery error it records the problem, waits with backoff, and returns 0.
         """
+        # Assume that the relay is not idle. The time is put back below if this call finds nothing to do.
         idle_since, self._idle_since = min(self._idle_since, time.monotonic()), math.inf
         try:
             if not self._finds_table() or not self._hold():
@@ -178,11 +177,7 @@ class Relay:
         return count
 
     def _finds_table(self) -> bool:
-        """Return whether the outbox table exists.
-
-        A database that only the routers suggest may be of any kind. Whatever it raises becomes a warning, and does not end the
-        worker.
-        """
+        """Return whether the outbox table exists. Any error of a database that only the routers suggest is just a warning."""
         try:
             self._prepare_connection()
             self._has_table = self._has_table or databases.has_table(self._alias)
@@ -228,7 +223,7 @@ class Relay:
 
         Tasks that take longer than `task_wait_seconds` to be sent are marked by a later call.
 
-        Raises DeliveryFailed if an event was neither acknowledged nor refused. The other rows are marked nevertheless.
+        Raises DeliveryFailed after a temporary error, a timeout or the loss of the lease. Finished rows are marked nevertheless.
         """
         is_busy = self._sender.is_busy
         # An idle relay runs only this query, which is much cheaper without the ORM.

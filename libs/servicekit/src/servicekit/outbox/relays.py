@@ -1,8 +1,4 @@
-"""Runs one relay for each secondary database that has an outbox, each in a thread of its own.
-
-An outage of one database therefore does not delay the events of another. The main database's relay is a separate component of the
-worker.
-"""
+"""Runs a relay for each secondary database with an outbox, each in its own thread, so that an outage of one delays no other."""
 
 import threading
 from collections.abc import Callable, Mapping

@@ -21,7 +21,7 @@ from servicekit.outbox.refusals import TASK_NOT_SENT
 log = logging.getLogger(__name__)
 # A task whose sending takes longer is shown as refused until the call returns.
 STALLED_SECONDS = 10.0
-# After a failure a batch gets this long, so that new tasks do not wait behind many that fail slowly.
+# A batch with a failure stops once it has run this long, so that new tasks do not wait behind many that fail slowly.
 FAILING_BATCH_SECONDS = 2.0
 
 
@@ -48,10 +48,7 @@ class _Batch:
 
 
 class TaskSender:
-    """Sends one batch of tasks at a time.
-
-    Its thread starts with the first task and stays, as Celery has connections per thread.
-    """
+    """Sends one batch of tasks at a time. Its thread is reused for all batches, because Celery has connections per thread."""
 
     def __init__(self) -> None:
         self._batch: _Batch | None = None

@@ -36,8 +36,8 @@ def enqueue(task: Any, *arguments: Any, using: str | None = None, **keywords: An
     `task` is a Celery task, its name, or a signature, which can carry options such as `countdown`. The other arguments are those
     of `delay()`, except `using`, which names the transaction's database as for `publish`.
 
-    A task may be sent twice, so it must be idempotent. Pass ids rather than personal data: the arguments stay in topics, dead
-    letters and logs, where no purge erases them.
+    A task may be sent more than once, so it must be idempotent. Pass ids rather than personal data: the arguments stay in topics,
+    dead letters and logs, where no purge erases them.
 
     Raises TransactionManagementError outside a transaction, and ImproperlyConfigured without Celery or a Celery app. Raises
     TypeError if `task` is not a single task or does not take these arguments, and ValueError if the task cannot be serialized or

@@ -88,8 +88,7 @@ class WakeupListener:
         except RedisError:
             was_reliable = self.is_reliable
             self.close()
-            # If the subscription was reliable, the caller chose a long wait because of that. Return at once, so that it polls
-            # more often.
+            # The caller chose a long wait if the subscription was reliable. Then return at once, so that it polls more often.
             if not was_reliable:
                 time.sleep(max(0.0, seconds - (time.monotonic() - started)))
 

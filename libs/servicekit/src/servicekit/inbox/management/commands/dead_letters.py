@@ -75,7 +75,7 @@ class Command(BaseCommand):
 
 
 def _chosen(letters: Letters, ids: list[str]) -> Iterator[Letter]:
-    """The open letters with these ids. CommandError before the first one if an id is unknown."""
+    """Return the open letters with these ids. Raises CommandError, before any is returned, if an id is unknown."""
     if ids == [ALL]:
         return letters.open()
     found = [letter for letter in letters.open() if letter.id in ids]
