@@ -59,6 +59,7 @@ def test_caught_up_is_who_has_what_there_was_when_it_asked_before() -> None:
     state = leader()
     state.observe_fetch(2, 5, 10, 100)
     assert state.voters[2].last_caught_up_ms == -1
+    state.heard_of(2, 200)  # as the core does before it compares the logs
     state.observe_fetch(2, 10, 20, 200)
     assert state.voters[2].last_caught_up_ms == 100
     state.observe_fetch(2, 20, 20, 300)

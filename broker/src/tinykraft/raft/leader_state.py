@@ -22,8 +22,10 @@ class Progress:
     end_offset: int = UNKNOWN
     last_fetch_ms: int = UNKNOWN
     last_caught_up_ms: int = UNKNOWN
-    # The leader's log end offset at the previous fetch. A replica that has now reached it was caught up as of that fetch.
+    # The leader's log end offset at the previous fetch, and when that was: a replica that has now reached it was caught up then.
+    # `last_fetch_ms` cannot serve as that time, because `heard_of` has already advanced it.
     leader_end_offset: int = UNKNOWN
+    observed_ms: int = UNKNOWN
 
     @property
     def asked(self) -> bool:
@@ -34,8 +36,8 @@ class Progress:
         if offset >= leader_end_offset:
             self.last_caught_up_ms = now
         elif self.leader_end_offset != UNKNOWN and offset >= self.leader_end_offset:
-            self.last_caught_up_ms = self.last_fetch_ms
-        self.last_fetch_ms = now
+            self.last_caught_up_ms = self.observed_ms
+        self.last_fetch_ms = self.observed_ms = now
         self.leader_end_offset = leader_end_offset
         self.end_offset = max(self.end_offset, offset)
 
