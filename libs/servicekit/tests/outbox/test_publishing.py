@@ -14,6 +14,7 @@ from fake_broker import FakeBroker
 from servicekit.correlation import correlated
 from servicekit.envelope import BadEvent, decode
 from servicekit.outbox import publishing
+from servicekit.outbox.changes import Changes
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import NewEvent, now, publish
 from servicekit.outbox.relay import Relay
@@ -184,3 +185,9 @@ def test_what_json_cannot_hold_is_refused_with_its_place(subject: Any, data: dic
         with pytest.raises(BadEvent, match=f"^{place}"):
             publish(NewEvent("order.placed", subject, data, topic="orders"))
         assert OutboxEvent.objects.count() == 0
+
+
+def test_a_change_is_noted_without_an_error_where_the_url_has_valkeys_own_scheme(settings, caplog) -> None:
+    settings.VALKEY_URL = "valkey://127.0.0.1:1/0"
+    Changes().note("1")
+    assert "connecting to 127.0.0.1:1" in caplog.text

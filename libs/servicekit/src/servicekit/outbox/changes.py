@@ -9,15 +9,16 @@ import logging
 import time
 from functools import cache
 
-from redis import Redis, RedisError
+from redis import RedisError
 
-from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS
+from servicekit.outbox.waking import QUIET_SECONDS, valkey_client
 from servicekit.runtime.project import valkey_url
 
 log = logging.getLogger(__name__)
 NOTED_SECONDS = 2
 # All services share these keys, so they do not begin with the name of a service.
 KEY_PREFIX = "changed"
+_client = cache(valkey_client)
 
 
 class Changes:
@@ -44,11 +45,6 @@ class Changes:
             self._quiet_until = time.monotonic() + QUIET_SECONDS
             log.warning("the notes about changes are not available: %s", error)
             return None
-
-
-@cache
-def _client(url: str) -> Redis:
-    return Redis.from_url(url, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
 
 
 changes = Changes()
