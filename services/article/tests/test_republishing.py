@@ -6,11 +6,13 @@ from datetime import timedelta
 from io import StringIO
 
 import pytest
-from article import events, moderation, services
+from article import events, moderation, services, writers
 from article.models import Article, Tombstone
+from article.republishing import Articles
 from confluent_kafka import Producer
 from django.core.management import CommandError, call_command
-from django.db import connection
+from django.db import connection, transaction
+from django.test.utils import CaptureQueriesContext
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
 from repeats import soak_after
 from safe_cuts import safe_cuts
@@ -22,6 +24,7 @@ from servicekit.rest.identity import Caller
 from servicekit.upkeep import dumps
 from servicekit.upkeep.republishing import run
 from servicekit.upkeep.republishing.run import RepublishFailed
+from servicekit.upkeep.republishing.tables import Logged
 
 # ruff: noqa: F811 - the fixture
 WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
@@ -306,3 +309,13 @@ def test_without_the_former_log_a_lost_database_has_no_copy_to_protect(stores: S
     stores.lose_log()
     assert stores.republish().deleted == 0
     assert stores.fault() == ""
+
+
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+def test_articles_are_locked_in_the_same_order_as_by_the_removal_of_an_account(database) -> None:
+    write()
+    with CaptureQueriesContext(connection) as queries, transaction.atomic():
+        writers.articles_remove(writer_id=WRITER.id, by=WRITER, reason="")
+        list(Articles().restate({0: Logged(Articles(), {})}))
+    locks = [one["sql"] for one in queries if "FOR UPDATE" in one["sql"] and "ORDER BY" in one["sql"]]
+    assert [sql.rpartition("ORDER BY ")[2].split()[1] for sql in locks] == ["DESC", "DESC"]

@@ -46,7 +46,8 @@ class Articles(Table):
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
         """Lock these articles, and yield the events for their current state. A deleted article yields `article.deleted`."""
-        articles = {one.id: one for one in Article.objects.select_for_update().filter(id__in=logged).order_by("id")}
+        # The order is the same as in `writers.articles_remove`, so that the two cannot deadlock.
+        articles = {one.id: one for one in Article.objects.select_for_update().filter(id__in=logged).order_by("-id")}
         tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
         for article_id, in_log in logged.items():
             if article_id in articles:
