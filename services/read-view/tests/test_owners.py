@@ -3,7 +3,7 @@
 import threading
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 from event_histories import History
@@ -240,3 +240,10 @@ def test_an_older_event_after_the_answer_changes_nothing(asking, owners: FakeOwn
     before = stored(store)
     feed.deliver(*known.events)
     assert stored(store) == before
+
+
+def test_a_finished_request_is_not_shared_though_it_is_still_listed(asking, owners: FakeOwners) -> None:
+    owners.know(history())
+    finished = asking._flights["100",] = Future()
+    finished.set_result([None])
+    assert asking.articles(["100"])[0]["content"]["version"] == 1

@@ -72,7 +72,7 @@ class ArticleListOutput(serializers.Serializer[Any]):
     sort = serializers.ChoiceField(
         SORTS, required=False, help_text="The order of the items: `new` until the requested one is available. Not with `ids`."
     )
-    total = serializers.IntegerField(help_text="The number of articles in the list; a lower bound if `X-Source` is `origin`.")
+    total = serializers.IntegerField(help_text="The number of articles in the list; an estimate if `X-Source` is `origin`.")
     deleted = serializers.ListField(child=IdField(), required=False, help_text="Those of `ids` that were deleted.")
 
 

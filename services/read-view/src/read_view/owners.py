@@ -105,7 +105,8 @@ class OwningServices:
         """Return the future of the request for these ids that is in flight, or start one."""
         with self._lock:
             flight = self._flights.get(article_ids)
-            if flight is None:
+            # A future wakes its waiters before its callback removes it, and one of them may be back for a newer response.
+            if flight is None or flight.done():
                 # Copying the context carries the correlation id into the pool's thread.
                 flight = self._pool.submit(copy_context().run, self._fetch, article_ids)
                 self._flights[article_ids] = flight
