@@ -11,7 +11,7 @@ from functools import cache
 
 from redis import RedisError
 
-from servicekit.outbox.waking import QUIET_SECONDS, valkey_client
+from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
 from servicekit.runtime.project import valkey_url
 
 log = logging.getLogger(__name__)
@@ -40,7 +40,7 @@ class Changes:
         if url is None or time.monotonic() < self._quiet_until:
             return None
         try:
-            return _client(url).execute_command(*command)  # type: ignore[no-untyped-call]
+            return _client(url, TIMEOUT_SECONDS).execute_command(*command)  # type: ignore[no-untyped-call]
         except RedisError as error:
             self._quiet_until = time.monotonic() + QUIET_SECONDS
             log.warning("the notes about changes are not available: %s", error)

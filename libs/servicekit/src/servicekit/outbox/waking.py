@@ -20,11 +20,11 @@ TIMEOUT_SECONDS = 0.2
 QUIET_SECONDS = 2.0
 
 
-def valkey_client(url: str) -> Redis:
-    """Return a client whose short timeouts keep a slow Valkey from delaying requests."""
+def valkey_client(url: str, timeout: float) -> Redis:
+    """Return a client with this timeout in seconds. A short one keeps a slow Valkey from delaying requests."""
     # A project may have this setting for Valkey's own client, whose schemes redis-py does not know.
     url = re.sub("^valkey", "redis", url)
-    return Redis.from_url(url, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
+    return Redis.from_url(url, socket_timeout=timeout, socket_connect_timeout=timeout)
 
 
 def _channel() -> str:
@@ -43,7 +43,7 @@ class _Waker:
             return
         try:
             with self._lock:
-                self._client = self._client or valkey_client(url)
+                self._client = self._client or valkey_client(url, TIMEOUT_SECONDS)
             self._client.publish(_channel(), b"")
         except RedisError as error:
             self._quiet_until = time.monotonic() + QUIET_SECONDS
@@ -79,7 +79,7 @@ class WakeupListener:
         started = time.monotonic()
         try:
             if self._subscription is None:
-                self._subscription = valkey_client(url).pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
+                self._subscription = valkey_client(url, TIMEOUT_SECONDS).pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
                 self._subscription.subscribe(_channel())
                 self._subscribed_at = started
             while (left := seconds - (time.monotonic() - started)) > 0:
