@@ -175,7 +175,10 @@ def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
     write("a3")
     write("a parcel", "parcels")
     drain_until(relay, ["a2", "a3"])
-    assert "1 refused by orders: the topic does not exist" in (relay.problem() or "")
+    # The first attempt may end with a transient error, when the client loses the partition in the middle of a request.
+    refused = "1 refused by orders: the topic does not exist"
+    wait_until(lambda: relay._run_once(threading.Event()) == 0 and refused in (relay.problem() or ""), "the refusal")
+    assert unsent() == ["a2", "a3"]
     assert "orders" not in admin.list_topics(timeout=30).topics
     admin.create_topics([NewTopic("orders", 1)])["orders"].result(30)
     drain_until(relay, [])
