@@ -39,7 +39,7 @@ POLL_SECONDS = 0.1
 # Between two lines of progress where they cannot replace each other, as in a log.
 PROGRESS_SECONDS = 20
 # Suites in real time wait more than they compute: four of them keep two cores busy, or three if two run whole systems.
-LANES, LANES_OF_SYSTEMS = 4, 3
+LANES, LANES_OF_SYSTEMS, LANES_BESIDE_COMPOSE = 4, 3, 2
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
 # What a shell may have for other programs, and would change what the tests do, by the beginning of its name.
@@ -138,6 +138,8 @@ def lanes(suites: list[Suite], plan: Plan) -> int:
         return 1
     if suites[0].cpu_bound:
         return max(2, os.cpu_count() or 1)
+    if plan.tier != QUICK and any(suite.kind == "compose" for suite in suites):
+        return LANES_BESIDE_COMPOSE
     return LANES_OF_SYSTEMS if plan.tier != QUICK and sum(suite.tier == FULL for suite in suites) > 1 else LANES
 
 

@@ -81,7 +81,6 @@ SUITES = (
     Suite("browser", "end to end", "tests/browser", FULL),
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("conformance", "conformance", "tests/conformance", FULL),
-    Suite("compose", "compose", "tests/compose", FULL),
     Suite("web", "services", "services/web"),
     Suite("celery", "unit", "libs/celery/tests"),
     Suite("servicekit", "services", "libs/servicekit"),
@@ -91,4 +90,6 @@ SUITES = (
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     *(Suite(name, "services", f"services/{name}") for name in SERVICES if name != "web"),
     Suite("cluster", "unit", "libs/cluster/tests"),
+    # It comes last and runs nearly alone: beside other suites, its thirty containers miss their timeouts on two slow cores.
+    Suite("compose", "compose", "tests/compose", FULL),
 )

@@ -216,6 +216,8 @@ def test_suites_that_compute_never_run_beside_those_that_wait(runner: types.Modu
     assert runner.may_begin(waits, [waits] * 3, plan) and not runner.may_begin(waits, [waits] * 4, plan)
     system = Suite("system", "", "", FULL)
     assert not runner.may_begin(waits, [system, system, waits], runner.parse(["--full"]))
+    compose = Suite("compose", "compose", "", FULL)
+    assert not runner.may_begin(compose, [waits, waits], runner.parse(["--full"]))
 
 
 @pytest.mark.full
