@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -75,7 +76,9 @@ def test_it_ends_with_the_process_that_started_it_even_if_that_is_killed(tmp_pat
         try:
             with socket.create_connection(("127.0.0.1", port), TIMEOUT_MS / 1000) as connection:
                 starter.kill()
-                assert connection.recv(1) == b""  # closed by its end; a broker that lives on would be silent
+                # A broker that lives on would be silent. One that ends before it has accepted the connection resets it.
+                with suppress(ConnectionResetError):
+                    assert connection.recv(1) == b""
         except TimeoutError:
             os.kill(broker, signal.SIGKILL)
             raise
