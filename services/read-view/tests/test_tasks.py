@@ -98,7 +98,7 @@ def test_what_was_falsified_is_right_after_the_next_run(
     assert found == seen(began=found["began"], compared=5, repaired=1)
     assert contents(client, LIVE) == before
     assert f"repaired: 101: {part} was " in caplog.text
-    assert "compared 5 with their owners, repaired 1" in caplog.text
+    assert "compared 5 with their origins, repaired 1" in caplog.text
 
 
 def test_a_whole_text_is_compared_too(histories: list[History], client: Redis) -> None:
