@@ -53,6 +53,7 @@ TOOLS = {
     "log-dirs": "org.apache.kafka.tools.LogDirsCommand",
     "metadata-quorum": "org.apache.kafka.tools.MetadataQuorumCommand",
     "metadata-shell": "org.apache.kafka.shell.MetadataShell",
+    "reassign-partitions": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
     "share-groups": "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
     "storage": "kafka.tools.StorageTool",
     "topics": "org.apache.kafka.tools.TopicCommand",
@@ -82,13 +83,13 @@ class KafkaNode:
         assert self.process is not None, "the broker is not running"
         return self.process.pid
 
-    def format(self, settings: Mapping[str, str], scram_users: Sequence[str] = ()) -> None:
-        """Write its server.properties, and make its directories as an installation does."""
+    def format(self, settings: Mapping[str, str], scram_users: Sequence[str] = (), flags: Sequence[str] = ()) -> None:
+        """Write its server.properties, and make its directories as an installation does. `flags` go to kafka-storage."""
         Path(settings["log.dirs"]).mkdir(parents=True)
         properties = self.directory / "server.properties"
         properties.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
         users = [word for user in scram_users for word in ("--add-scram", user)]
-        done = tool("storage", "format", "-t", CLUSTER_ID, "-c", str(properties), *users)
+        done = tool("storage", "format", "-t", CLUSTER_ID, "-c", str(properties), *users, *flags)
         if done.returncode != 0:
             raise PeerMissing(f"kafka-storage format failed: {done.stdout}{done.stderr}")
 
@@ -139,7 +140,11 @@ class KafkaNode:
 
 
 class ApacheKafka(Access):
-    """One to N combined brokers in a temporary directory, as a context manager; `as_shipped` for measurements."""
+    """One to N brokers in a temporary directory, as a context manager; `as_shipped` for measurements.
+
+    The brokers are also the controllers, unless there are separate `controllers`, whose ids follow theirs. `racks` has one rack
+    for each broker.
+    """
 
     def __init__(
         self,
@@ -149,15 +154,19 @@ class ApacheKafka(Access):
         overrides: dict[str, str] | None = None,
         as_shipped: bool = False,
         security: Security | None = None,
+        controllers: int = 0,
+        racks: Sequence[str] | None = None,
     ) -> None:
         self.directory = Path(tempfile.mkdtemp(prefix="apache-kafka-"))
         super().__init__(security, self.directory)
-        ports = free_ports(brokers * 2)
+        ports = free_ports(brokers + (controllers or brokers))
         self.ports, self.controller_ports = ports[:brokers], ports[brokers:]
+        self._voters = dict(enumerate(self.controller_ports, brokers + 1 if controllers else 1))
+        self._racks = dict(enumerate(racks or (), 1))
         self.overrides = overrides or {}
         self.nodes = {
             node_id: KafkaNode(self.directory / str(node_id), heap=heap, as_shipped=as_shipped)
-            for node_id in range(1, brokers + 1)
+            for node_id in range(1, brokers + controllers + 1)
         }
 
     @property
@@ -224,11 +233,16 @@ class ApacheKafka(Access):
 
     def format(self, node_id: int) -> None:
         replication = min(3, len(self.ports))
-        voters = ",".join(f"{i}@{HOST}:{port}" for i, port in enumerate(self.controller_ports, 1))
+        voters = ",".join(f"{i}@{HOST}:{port}" for i, port in self._voters.items())
+        listeners = {}
+        if node_id <= len(self.ports):
+            listeners["broker"] = f"PLAINTEXT://{HOST}:{self.ports[node_id - 1]}"
+        if node_id in self._voters:
+            listeners["controller"] = f"CONTROLLER://{HOST}:{self._voters[node_id]}"
         settings = {
             "node.id": str(node_id),
-            "process.roles": "broker,controller",
-            "listeners": f"PLAINTEXT://{HOST}:{self.ports[node_id - 1]},CONTROLLER://{HOST}:{self.controller_ports[node_id - 1]}",
+            "process.roles": ",".join(listeners),
+            "listeners": ",".join(listeners.values()),
             "controller.listener.names": "CONTROLLER",
             "controller.quorum.voters": voters,
             "log.dirs": str(self.data_directory(node_id)),
@@ -238,6 +252,7 @@ class ApacheKafka(Access):
             "share.coordinator.state.topic.replication.factor": str(replication),
             "share.coordinator.state.topic.min.isr": str(max(1, replication - 1)),
             "group.initial.rebalance.delay.ms": "0",
+            **({"broker.rack": self._racks[node_id]} if node_id in self._racks else {}),
             **self.overrides,
         }
         if self.credentials is None:
