@@ -194,8 +194,6 @@ def test_a_bad_topic_value_names_the_topics_key() -> None:
     [
         ("preallocate", "false", "true"),
         ("remote.storage.enable", "false", "true"),
-        ("leader.replication.throttled.replicas", "", "*"),
-        ("follower.replication.throttled.replicas", "", "0:1"),
     ],
 )
 def test_a_value_that_cannot_be_honoured_is_refused_by_name(name: str, default: str, text: str) -> None:
@@ -239,3 +237,11 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
 def _without_annotations(text: str) -> str:
     """Declared attributes are not read by that."""
     return re.sub(r"^    \w+: .*$", "", text, flags=re.MULTILINE)
+
+
+def test_throttled_replicas_are_a_wildcard_or_pairs():
+    name = "leader.replication.throttled.replicas"
+    assert [parse_topic(name, text) for text in ("", "*", "0:1, 10:2")] == [(), ("*",), ("0:1", "10:2")]
+    for text in ("1", "0:1,*", "a:b", "0:-1"):
+        with pytest.raises(ConfigError, match="alone, or a list of partition:broker"):
+            parse_topic(name, text)

@@ -165,7 +165,7 @@ def test_settings_of_one_broker_and_of_all(cluster: Cluster) -> None:
         (("node.id", SET, "5"), "INVALID_REQUEST", "Cannot update these configs dynamically: [node.id]"),
         (("log.retention.ms", SET, "x"), "INVALID_REQUEST", "log.retention.ms=x is not allowed"),
         (("no.such", SET, "5"), "INVALID_CONFIG", "no.such is not a setting of this broker"),
-        (("leader.replication.throttled.rate", SET, "5"), "INVALID_CONFIG", "Apache Kafka that is not supported yet; leave it"),
+        (("leader.replication.throttled.rate", SET, "-5"), "INVALID_REQUEST", "it takes a whole number from 0"),
         (("max.connection.creation.rate", SET, "5"), "INVALID_CONFIG", "Apache Kafka that is not supported yet; leave it"),
     ],
 )

@@ -7,7 +7,7 @@ that this broker lacks are in `later`: none is silently ignored. Leaves out: rea
 from typing import Any
 
 from tinykraft.config.group_definitions import GROUP_COORDINATOR_SETTINGS
-from tinykraft.config.later import LATER, THROTTLES
+from tinykraft.config.later import LATER
 from tinykraft.config.security import SECURITY_SETTINGS, SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, nearest
 
@@ -17,6 +17,8 @@ MINUTE_MS = 60_000
 HOUR_MS = 60 * MINUTE_MS
 DAY_MS = 24 * HOUR_MS
 ONLY_TIERED = "as in Kafka, it applies only to tiered storage"
+CORDONED_LOG_DIRS = "cordoned.log.dirs"
+RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 
 BROKER_SETTINGS = (
@@ -112,8 +114,8 @@ BROKER_SETTINGS = (
         "list",
         (),
         "The endpoints of a quorum with dynamic voters.",
-        without_effect="the voters are static; controller.quorum.voters names them",
     ),
+    Setting("controller.quorum.auto.join.enable", "boolean", False, "Whether this controller adds itself to a dynamic quorum."),
     Setting("log.dirs", "list", (), "The directory of all data; one for now."),
     Setting("log.dir", "string", "/tmp/board-broker-logs", "The data directory when log.dirs is not set."),  # noqa: S108
     Setting("num.partitions", "int", 1, "Default number of partitions of a topic.", low=1),
@@ -540,6 +542,35 @@ BROKER_SETTINGS = (
         low=0,
     ),
     Setting("broker.session.timeout.ms", "int", 9000, "Time without a heartbeat after which a broker is fenced.", low=1),
+    Setting("replica.selector.class", "string", "", f"{RACK_AWARE_SELECTOR} lets consumers fetch from a replica in their rack."),
+    Setting(
+        CORDONED_LOG_DIRS,
+        "list",
+        (),
+        "The log directories that get no new replicas; * for all.",
+        dynamic=True,
+        wildcard_or=(".+", "log directories"),
+    ),
+    *(
+        Setting(
+            f"{side}.replication.throttled.rate",
+            "long",
+            LONG_MAX,
+            f"Bytes per second for all replicas in {side}.replication.throttled.replicas together.",
+            low=0,
+            dynamic=True,
+        )
+        for side in ("leader", "follower")
+    ),
+    Setting(
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+        "long",
+        LONG_MAX,
+        "Bytes per second for moves between the log directories of one broker.",
+        low=0,
+        dynamic=True,
+        without_effect="a broker has one log directory",
+    ),
     *SECURITY_SETTINGS,
 )
 BY_NAME = {setting.name: setting for setting in BROKER_SETTINGS}
@@ -556,7 +587,7 @@ TOPIC_ONLY = (
             "list",
             (),
             f"The replicas whose replication is throttled at the {side}.",
-            unsupported="replication cannot be throttled",
+            wildcard_or=("[0-9]{1,10}:[0-9]{1,10}", "partition:broker"),
         )
         for side in ("leader", "follower")
     ),
@@ -569,7 +600,7 @@ TOPIC_SETTINGS |= {setting.name: setting for setting in TOPIC_ONLY}
 def find(name: str) -> Setting:
     """The broker setting of that name; raises ConfigError with the nearest name if there is none."""
     setting = BY_NAME.get(name)
-    if name in LATER or name in THROTTLES:
+    if name in LATER:
         raise ConfigError(f"{name} is a setting of Apache Kafka that is not supported yet; leave it out to do without")
     if setting is None:
         raise ConfigError(f"{name} is not a setting of this broker{nearest(name, list(BY_NAME))}")

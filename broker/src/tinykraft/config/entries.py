@@ -7,7 +7,7 @@ from enum import IntEnum
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_SETTINGS
 from tinykraft.config.groups import GROUP_SETTINGS
-from tinykraft.config.later import DYNAMIC_TUNING
+from tinykraft.config.later import DYNAMIC_TUNING, THROTTLES
 from tinykraft.config.listeners import find_override
 from tinykraft.config.setting import Setting
 
@@ -87,7 +87,7 @@ def broker_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[Confi
         value = None if setting.default is None else setting.render(setting.default)
         synonyms = _broker_synonyms(broker, setting, dynamic)
         found.append(_entry(setting.name, setting, value, synonyms, read_only=not setting.dynamic))
-    return found
+    return [entry for entry in found if entry.name not in THROTTLES or entry.source is not ConfigSource.DEFAULT]
 
 
 def cluster_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[ConfigEntry]:

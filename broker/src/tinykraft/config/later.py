@@ -14,9 +14,9 @@ alter.config.policy.class.name
 alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
 background.threads client.quota.callback.class
 config.providers
-controller.performance.always.log.threshold.ms controller.performance.sample.period.ms controller.quorum.auto.join.enable
+controller.performance.always.log.threshold.ms controller.performance.sample.period.ms
 controller.quorum.fetch.max.bytes controller.quorum.fetch.snapshot.max.bytes controller.quota.window.num
-controller.quota.window.size.seconds controller.socket.timeout.ms cordoned.log.dirs create.topic.policy.class.name
+controller.quota.window.size.seconds controller.socket.timeout.ms create.topic.policy.class.name
 delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.max.lifetime.ms
 delegation.token.secret.key delete.records.purgatory.purge.interval.requests early.start.listeners
 fetch.purgatory.purge.interval.requests follower.fetch.last.tiered.offset.enable
@@ -47,7 +47,7 @@ remote.log.manager.thread.pool.size remote.log.metadata.custom.metadata.max.byte
 remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix remote.log.metadata.manager.listener.name
 remote.log.reader.max.pending.tasks remote.log.reader.threads remote.log.storage.manager.class.name
 remote.log.storage.manager.class.path remote.log.storage.manager.impl.prefix remote.log.storage.system.enable
-replica.selector.class replica.socket.receive.buffer.bytes replica.socket.timeout.ms replication.quota.window.num
+replica.socket.receive.buffer.bytes replica.socket.timeout.ms replication.quota.window.num
 replication.quota.window.size.seconds request.timeout.ms sasl.client.callback.handler.class sasl.kerberos.kinit.cmd
 sasl.kerberos.min.time.before.relogin sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
 sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor sasl.login.class sasl.login.connect.timeout.ms
@@ -71,12 +71,12 @@ unstable.feature.versions.enable
 # Refused: they restrict access, protect records, say where data is stored, or load the user's own classes.
 _RELIED_ON = """
 alter.config.policy.class.name client.quota.callback.class config.providers
-controller.quorum.auto.join.enable cordoned.log.dirs create.topic.policy.class.name delegation.token.secret.key
+create.topic.policy.class.name delegation.token.secret.key
 max.connection.creation.rate max.connections.per.ip.overrides
 principal.builder.class remote.log.storage.system.enable security.providers ssl.engine.factory.class ssl.provider
 """
 LATER = frozenset(_NAMES.split())
-# Kafka has these only at run time.
+# These are supported. Kafka has them only at run time, so DescribeConfigs shows them only where they are set.
 THROTTLES = (
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
@@ -91,7 +91,7 @@ TUNING = frozenset(name for name in LATER if not name.startswith("sasl.") or nam
 TUNING -= frozenset(_RELIED_ON.split())
 # Kafka's defaults of the refused settings, where they are not empty.
 _DEFAULTS = """
-controller.quorum.auto.join.enable=false max.connection.creation.rate=2147483647
+max.connection.creation.rate=2147483647
 principal.builder.class=org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder
 remote.log.storage.system.enable=false sasl.oauthbearer.assertion.algorithm=RS256
 sasl.oauthbearer.assertion.claim.exp.seconds=300 sasl.oauthbearer.assertion.claim.jti.include=false

@@ -58,6 +58,8 @@ class Setting:
     per_mechanism: bool = False
     # What any negative number stands for at the start, where Kafka takes that for "no limit".
     when_negative: int | None = None
+    # For a list that is either a lone `*` or has entries of one form: their regular expression, and the form in words.
+    wildcard_or: tuple[str, str] | None = None
 
     def parse(self, text: str) -> Any:
         """The typed value; raises ConfigError, which says what is allowed, if it is invalid."""
@@ -73,10 +75,7 @@ class Setting:
         if self.type == "double":
             return self._fraction(text)
         if self.type == "list":
-            values = tuple(part.strip() for part in text.split(",") if part.strip())
-            if self.choices and not set(values) <= set(self.choices):
-                raise self._refusal(text, "a list of " + ", ".join(self.choices))
-            return values
+            return self._list(text)
         if self.choices and text not in self.choices:
             raise self._refusal(text, " or ".join(self.choices))
         return text
@@ -92,6 +91,16 @@ class Setting:
         if self.unsupported and value != self.default:
             raise ConfigError(f"{self.name}={text.strip()} is not supported yet: {self.unsupported}")
         return value
+
+    def _list(self, text: str) -> tuple[str, ...]:
+        values = tuple(part.strip() for part in text.split(",") if part.strip())
+        if self.choices and not set(values) <= set(self.choices):
+            raise self._refusal(text, "a list of " + ", ".join(self.choices))
+        if self.wildcard_or and values != ("*",):
+            pattern, form = self.wildcard_or
+            if "*" in values or not all(re.fullmatch(pattern, value) for value in values):
+                raise self._refusal(text, f"* alone, or a list of {form}")
+        return values
 
     def _password(self, text: str) -> Password:
         """The other lines of a key that was cut short would be taken for names of settings, and shown in the next error."""
