@@ -163,6 +163,7 @@ def _of_admins(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]:
         ApiKey.INCREMENTAL_ALTER_CONFIGS: [resources()],
         ApiKey.LIST_CONFIG_RESOURCES: [{}],
         ApiKey.DESCRIBE_LOG_DIRS: [{"topics": _topics("topic", partitions=[0])}],
+        ApiKey.ALTER_PARTITION_REASSIGNMENTS: [{"topics": _topics(partitions=[{"replicas": [1]}])}],
         ApiKey.LIST_PARTITION_REASSIGNMENTS: [{"topics": _topics(partition_indexes=[0])}],
         ApiKey.ELECT_LEADERS: [{"topic_partitions": _topics("topic", partitions=[0])}],
         ApiKey.UPDATE_FEATURES: [{"feature_updates": [{"feature": "transaction.version", "max_version_level": 2}]}],

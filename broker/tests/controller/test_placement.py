@@ -108,3 +108,25 @@ def test_assignments_are_checked() -> None:
         with pytest.raises(KafkaError) as caught:
             check_assignment(context, replicas)
         assert caught.value.code is ErrorCode.INVALID_REPLICA_ASSIGNMENT
+
+
+def in_racks(racks, fenced=()):
+    """Broker n is in the rack with the nth letter, counted from 0."""
+    cluster = Cluster(())
+    cluster.replay([RegisterBrokerRecord(broker_id=n, rack=rack, fenced=n in fenced) for n, rack in enumerate(racks)])
+    return cluster.context
+
+
+@pytest.mark.parametrize("racks", ["aabb", "aabbcc", "aaaab", "abcd"])
+@pytest.mark.parametrize("factor", [2, 3, 4])
+def test_a_partition_uses_as_many_racks_as_it_can_and_no_fenced_leader(racks, factor):
+    for replicas in place(in_racks(racks, fenced=(0, 1)), 24, factor):
+        assert len(set(replicas)) == factor
+        assert len({racks[one] for one in replicas}) == min(factor, len(set(racks)))
+        assert replicas[0] not in (0, 1)
+
+
+def test_equal_racks_give_every_broker_the_same_share_of_leaders_and_followers():
+    placed = place(in_racks("aabbcc"), 12, 4)
+    for position in range(4):
+        assert sorted(replicas[position] for replicas in placed) == sorted([*range(6)] * 2)

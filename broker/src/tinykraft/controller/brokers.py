@@ -41,7 +41,13 @@ from tinykraft.controller.features import level_records, one_minimum, room_for_o
 from tinykraft.core import Result
 from tinykraft.metadata.features import NEWEST_LEVELS, metadata_version
 from tinykraft.metadata.image import BrokerImage, MetadataImage
-from tinykraft.metadata.records import CONTROLLER_RECORDS_SINCE, DIRECTORY_RECORDS_SINCE, ELR_FEATURE, METADATA_VERSION_FEATURE
+from tinykraft.metadata.records import (
+    CONTROLLER_RECORDS_SINCE,
+    CORDON_RECORDS_SINCE,
+    DIRECTORY_RECORDS_SINCE,
+    ELR_FEATURE,
+    METADATA_VERSION_FEATURE,
+)
 
 log = logging.getLogger("tinykraft.controller")
 PRODUCER_ID_BLOCK = 1000
@@ -231,7 +237,17 @@ def heartbeat(request: BrokerHeartbeatRequest, context: DecisionContext) -> Resu
     if step.in_controlled_shutdown and (records or session.shutdown_offset < 0):
         session.shutdown_offset = context.next_offset + len(records) - 1
     response = BrokerHeartbeatResponse(is_caught_up=caught_up, is_fenced=step.fenced, should_shut_down=step.shut_down)
-    return Result(response, records)
+    return Result(response, [*records, *_cordon(known, request, context)])
+
+
+def _cordon(known: BrokerImage, request: BrokerHeartbeatRequest, context: DecisionContext) -> list[Record]:
+    """Record a change of the broker's cordoned log directories (KIP-1066). It sends None until it knows its dynamic settings."""
+    reported = request.cordoned_log_dirs
+    if reported is None or metadata_version(context.image) < CORDON_RECORDS_SINCE:
+        return []
+    if set(reported) == set(known.cordoned_directories or ()):
+        return []
+    return [BrokerRegistrationChangeRecord(broker_id=known.broker_id, broker_epoch=known.epoch, cordoned_log_dirs=reported)]
 
 
 def _step_of_shutdown(known: BrokerImage, shutdown_offset: int, context: DecisionContext) -> _Next:

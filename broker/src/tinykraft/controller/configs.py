@@ -21,7 +21,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_wire.protocol.messages.metadata_records import ClearElrRecord, ConfigRecord
 
 from tinykraft.config import ConfigError, TopicConfig
-from tinykraft.config.definitions import find, find_topic, parse_topic
+from tinykraft.config.definitions import CORDONED_LOG_DIRS, find, find_topic, parse_topic
 from tinykraft.config.groups import check_group, find_group, parse_group
 from tinykraft.config.later import DYNAMIC_TUNING, TUNING
 from tinykraft.config.listeners import find_override
@@ -31,7 +31,7 @@ from tinykraft.controller.context import DecisionContext
 from tinykraft.core import Result
 from tinykraft.metadata.features import has_elr, metadata_version
 from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
-from tinykraft.metadata.records import ELR_RECORDS_SINCE
+from tinykraft.metadata.records import CORDON_RECORDS_SINCE, ELR_RECORDS_SINCE
 
 MIN_INSYNC_REPLICAS = "min.insync.replicas"
 PARSERS = {TOPIC_RESOURCE: parse_topic, GROUP_RESOURCE: parse_group}
@@ -147,8 +147,21 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
         except ConfigError as error:
             raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
     else:
+        _check_cordon(name, settings, context)
         _check_defaults({**context.dynamic, **settings} if name else settings, context)
     return changed
+
+
+def _check_cordon(broker: str, settings: Mapping[str, str], context: DecisionContext) -> None:
+    """Allow log directories to be cordoned only for one broker at a time, and only if the metadata can record it."""
+    if not settings.get(CORDONED_LOG_DIRS):
+        return
+    if not broker:
+        problem = f"Cannot update these configs at default cluster level, broker id must be specified: [{CORDONED_LOG_DIRS}]"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
+    if metadata_version(context.image) < CORDON_RECORDS_SINCE:
+        problem = f"{CORDONED_LOG_DIRS} needs metadata.version 4.3-IV0; raise it with `tinykraft features upgrade`."
+        raise KafkaError(ErrorCode.INVALID_CONFIG, problem)
 
 
 def _check_defaults(dynamic: Mapping[str, str], context: DecisionContext) -> None:

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from tinykraft_wire.protocol.acls import CLUSTER_NAME
+from tinykraft_wire.protocol.types import ZERO_UUID
 
 from tinykraft.authorizer.port import Authorizer, Permission
 from tinykraft.clock.randomness import Randomness
@@ -68,4 +69,9 @@ class DecisionContext:
     @property
     def usable_brokers(self) -> list[int]:
         """Ids of registered brokers that may hold new replicas."""
-        return sorted(b.broker_id for b in self.image.brokers.values() if not b.in_controlled_shutdown)
+        return sorted(b.broker_id for b in self.image.brokers.values() if not b.in_controlled_shutdown and not b.is_cordoned)
+
+    def default_directory(self, broker_id: int) -> UUID:
+        """Return the log directory of a new replica: the broker's only one, or else the id that means "unassigned"."""
+        known = self.image.brokers.get(broker_id)
+        return known.directories[0] if known is not None and len(known.directories) == 1 else ZERO_UUID

@@ -72,7 +72,10 @@ def _assign(context: DecisionContext, topic: TopicImage, index: int, broker_id: 
             lambda replica: replica != broker_id and is_active(context, replica),
             target_isr=tuple(replica for replica in before.isr if replica != broker_id),
         )
-    directories = [directory if one == broker_id else old for one, old in zip(before.replicas, known, strict=True)]
+    by_replica = dict(zip(before.replicas, known, strict=True)) | {broker_id: directory}
+    # The change may also have completed a reassignment.
+    replicas = before.replicas if record is None or record.replicas is None else record.replicas
+    directories = [by_replica[replica] for replica in replicas]
     if record is None and directories == list(known):
         return []
     record = record or PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id)

@@ -1,4 +1,4 @@
-"""Computes a partition's new leader, ISR and ELR when its brokers change. All such changes go through `change_partition`.
+"""Computes a partition's new replicas, leader, ISR and ELR. All such changes go through `change_partition`.
 
 The ELR (eligible leader replicas, KIP-966) holds replicas whose departure left the ISR below min.insync.replicas, so they
 still have every committed record. Where that feature is off, the last replica stays in the ISR instead.
@@ -10,20 +10,23 @@ The leader is the first live replica, in assignment order, from:
 - all replicas, if unclean elections are allowed.
 
 The last two are unclean elections, in which `recovery` substitutes a replica with a more complete log. This corresponds to
-Kafka's ``PartitionChangeBuilder``, without reassignments and without checking that a replica's log directory is online.
+Kafka's ``PartitionChangeBuilder``, without checking that a replica's log directory is online.
 """
 
 from collections.abc import Callable, Iterator
 from enum import Enum
+from uuid import UUID
 
 from tinykraft_wire.protocol.message import Record
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 
 from tinykraft.config import TopicConfig
 from tinykraft.controller import recovery
+from tinykraft.controller.assignment import Assignment
 from tinykraft.controller.context import DecisionContext
-from tinykraft.metadata.features import has_elr
+from tinykraft.metadata.features import has_elr, metadata_version
 from tinykraft.metadata.image import NO_LEADER, TOPIC_RESOURCE, PartitionImage, TopicImage
+from tinykraft.metadata.records import DIRECTORY_RECORDS_SINCE
 
 RECOVERED, RECOVERING = 0, 1
 # The values by which a PartitionChangeRecord says that the leader, or the recovery state, does not change.
@@ -45,7 +48,8 @@ class PartitionChange:
 
     `acceptable(replica)` says whether a replica is alive and may lead. `target_isr` is the wanted ISR, by default the current
     one. Replicas in `unclean_shutdowns` may have lost records, and are kept out of the ELR. In an unclean election, `improve`
-    gets Kafka's choice and returns the replica to elect instead, or NO_LEADER to wait.
+    gets Kafka's choice and returns the replica to elect instead, or NO_LEADER to wait. `assignment` starts or cancels a
+    reassignment. Any change completes one that is ready.
     """
 
     def __init__(
@@ -60,27 +64,34 @@ class PartitionChange:
         leader_recovery_state: int | None = None,
         improve: Callable[[int], int] = lambda replica: replica,
         with_elr: bool = True,
+        assignment: Assignment | None = None,
     ) -> None:
         # If the ISR became empty before the feature was turned off, the ELR is all that is left to elect from.
         self._with_elr = with_elr or not before.isr
         self._improve = improve
         self._before = before
-        self._minimum = min(min_insync_replicas, len(before.replicas))
+        self._min_insync_replicas = min_insync_replicas
+        self._assignment = assignment or Assignment.of(before)
         self._acceptable = acceptable
         self._election = election
         self._unclean_shutdowns = unclean_shutdowns
-        self._isr = before.isr if target_isr is None else target_isr
+        self._isr = self._assigned(before.isr if target_isr is None else target_isr)
         self._elr: Replicas = before.elr
         self._recovery_state = before.leader_recovery_state if leader_recovery_state is None else leader_recovery_state
 
     def record(self, topic: TopicImage, index: int) -> PartitionChangeRecord | None:
         """Run the election and return the record to append, or None if nothing changes."""
         before = self._before
+        self._complete_reassignment()
         self._fill_elr()
         leader, unclean = self._elect()
         made = PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id)
         if leader != before.leader:
             self._install(made, leader, unclean=unclean)
+            if unclean:
+                # The election may have put the awaited replica into the ISR, and no other change need follow.
+                self._complete_reassignment()
+        self._note_assignment(made)
         if self._elr != before.elr:
             made.eligible_leader_replicas = list(self._elr)
         # Without the ELR an empty ISR is not recorded: its last member stays, so that it can be elected when it returns.
@@ -91,21 +102,47 @@ class PartitionChange:
             made.leader_recovery_state = self._recovery_state
         return made if made != PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id) else None
 
+    def _assigned(self, replicas: Replicas) -> Replicas:
+        """Leave out the replicas that this change drops. Their logs will be deleted, so they must never be elected."""
+        return tuple(replica for replica in replicas if replica in self._assignment.replicas)
+
+    def _complete_reassignment(self) -> None:
+        if self._assignment.can_complete(self._isr):
+            self._assignment = Assignment(self._assignment.target)
+            self._isr = self._assigned(self._isr)
+
+    def _note_assignment(self, made: PartitionChangeRecord) -> None:
+        """Put the changes of the assignment into the record."""
+        before, after = self._before, self._assignment
+        if after.adding != before.adding:
+            made.adding_replicas = list(after.adding)
+        if after.removing != before.removing:
+            made.removing_replicas = list(after.removing)
+        if after.replicas == before.replicas:
+            return
+        made.replicas = list(after.replicas)
+        if made.leader == NO_LEADER_CHANGE and self._assigned(before.replicas) != before.replicas:
+            # Naming the leader again raises the leader epoch, which fences the fetches of the dropped replicas.
+            made.leader = before.leader
+        if not self._isr and not self._with_elr:
+            # An unclean cancellation has dropped the whole ISR, which cannot be empty without the ELR.
+            self._isr = after.replicas[:1]
+
     def _fill_elr(self) -> None:
         """Empty the ELR if the ISR is large enough. Otherwise add the departing replicas: the high watermark is frozen."""
-        if len(self._isr) >= self._minimum or not self._with_elr:
+        if len(self._isr) >= min(self._min_insync_replicas, len(self._assignment.replicas)) or not self._with_elr:
             self._elr = ()
             return
-        candidates = dict.fromkeys((*self._elr, *self._before.isr))
+        candidates = dict.fromkeys(self._assigned((*self._elr, *self._before.isr)))
         self._elr = tuple(one for one in candidates if one not in self._isr and one not in self._unclean_shutdowns)
 
     # Electing.
 
     def _elect(self) -> tuple[int, bool]:
         """Return the new leader or NO_LEADER, and whether the election is unclean."""
-        before = self._before
-        first = before.replicas[0] if self._election is Election.PREFERRED else before.leader
-        for replica in (first, before.leader, *before.replicas):
+        before, replicas = self._before, self._assignment.replicas
+        first = replicas[0] if self._election is Election.PREFERRED else before.leader
+        for replica in (first, before.leader, *replicas):
             if self._is_valid(replica):
                 return replica, False
         usual = self._unclean_choice()
@@ -116,7 +153,7 @@ class PartitionChange:
         if self._can_elect_last_known_leader():
             return self._before.last_known_elr[0]
         if self._election is Election.UNCLEAN:
-            return next(filter(self._acceptable, self._before.replicas), NO_LEADER)
+            return next(filter(self._acceptable, self._assignment.replicas), NO_LEADER)
         return NO_LEADER
 
     def _is_valid(self, replica: int) -> bool:
@@ -126,7 +163,7 @@ class PartitionChange:
 
     def _can_elect_last_known_leader(self) -> bool:
         """Return whether both ISR and ELR are empty and the last known leader, then the best choice, is alive."""
-        known = self._before.last_known_elr
+        known = self._assigned(self._before.last_known_elr)
         return self._with_elr and not self._elr and not self._isr and len(known) == 1 and self._acceptable(known[0])
 
     def _install(self, made: PartitionChangeRecord, leader: int, *, unclean: bool) -> None:
@@ -145,9 +182,9 @@ class PartitionChange:
     def _note_last_leader(self, made: PartitionChangeRecord) -> None:
         """Remember the leader when the partition loses it, and forget it when one is elected. The field is `last_known_elr`."""
         known = self._before.last_known_elr
-        if made.leader == NO_LEADER and not known and self._with_elr:
+        if made.leader == NO_LEADER and not known and self._with_elr and self._before.leader in self._assignment.replicas:
             made.last_known_elr = [self._before.leader]
-        elif made.leader >= 0 and known:
+        elif known and (made.leader >= 0 or not self._assigned(known)):
             made.last_known_elr = []
 
 
@@ -162,8 +199,9 @@ def change_partition(
     unclean_shutdowns: Replicas = (),
     leader_recovery_state: int | None = None,
     at_once: bool = False,
+    assignment: Assignment | None = None,
 ) -> PartitionChangeRecord | None:
-    """Return the record that changes a partition's leader, ISR or ELR, or None if nothing changes.
+    """Return the record that changes a partition's replicas, leader, ISR or ELR, or None if nothing changes.
 
     The arguments are those of `PartitionChange`; without `election`, the topic's settings choose the type. An unclean election
     waits for the replicas to report their log ends, unless `at_once` is set.
@@ -172,6 +210,10 @@ def change_partition(
     allowed = Election.UNCLEAN if config.unclean_leader_election_enable else Election.ONLINE
 
     def improve(usual: int) -> int:
+        if assignment is not None:
+            # The reported log ends may be those of dropped replicas, so the election waits for the new assignment.
+            recovery.begin_wait(context, topic, index, usual, for_absent=allowed is Election.ONLINE)
+            return NO_LEADER
         if at_once:
             return recovery.best_at_hand(context, topic, index, acceptable, usual)
         # A topic that enables unclean elections prefers availability, so it does not wait for brokers that are down.
@@ -188,8 +230,20 @@ def change_partition(
         leader_recovery_state=leader_recovery_state,
         improve=improve,
         with_elr=has_elr(context.image),
+        assignment=assignment,
     )
-    return change.record(topic, index)
+    record = change.record(topic, index)
+    if record is not None and record.replicas is not None:
+        record.directories = _directories(context, topic.partitions[index], record.replicas)
+    return record
+
+
+def _directories(context: DecisionContext, before: PartitionImage, replicas: list[int]) -> list[UUID] | None:
+    """Return the log directory of each of `replicas`, or None if the metadata has no directories yet."""
+    if not before.directories and metadata_version(context.image) < DIRECTORY_RECORDS_SINCE:
+        return None
+    known = dict(zip(before.replicas, before.directories, strict=False))
+    return [known.get(replica, context.default_directory(replica)) for replica in replicas]
 
 
 def topic_config(context: DecisionContext, name: str) -> TopicConfig:

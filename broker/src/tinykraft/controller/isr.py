@@ -66,7 +66,8 @@ def _alter(
         records.append(record)
         after = _after(context.image, topic, data.partition_index, record)
         if after.leader != leader_id:
-            # The leader has left itself out of the ISR. The change is made, and this code tells it that it no longer leads.
+            # The leader has left itself out of the ISR, or has completed a reassignment that removes it. The change is made, and
+            # this code tells it that it no longer leads.
             return ResponsePartitionData(partition_index=data.partition_index, error_code=ErrorCode.NEW_LEADER_ELECTED)
     return ResponsePartitionData(
         partition_index=data.partition_index,

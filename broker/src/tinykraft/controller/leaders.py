@@ -19,9 +19,17 @@ from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRec
 
 from tinykraft.controller import recovery
 from tinykraft.controller.context import DecisionContext
-from tinykraft.controller.elections import Election, change_partition, is_active, partitions, topic_config
+from tinykraft.controller.elections import (
+    NO_STATE_CHANGE,
+    RECOVERING,
+    Election,
+    change_partition,
+    is_active,
+    partitions,
+    topic_config,
+)
 from tinykraft.core import Result
-from tinykraft.metadata.image import NO_LEADER, TopicImage
+from tinykraft.metadata.image import NO_LEADER, PartitionImage, TopicImage
 from tinykraft.metadata.topic_names import NAME_MAX
 
 PREFERRED, UNCLEAN = 0, 1
@@ -129,9 +137,17 @@ def unclean_elections(records: Iterable[Record], context: DecisionContext) -> li
     for record in records:
         if isinstance(record, PartitionChangeRecord) and record.leader >= 0:
             topic, index = context.image.topic_by_id(record.topic_id), record.partition_id
-            if topic is not None and record.leader not in (*topic.partitions[index].isr, *topic.partitions[index].elr):
+            if topic is not None and _is_unclean(record, topic.partitions[index]):
                 found.append(f"broker {record.leader} for {topic.name}-{index}: {recovery.describe(context, topic, index)}")
     return found
+
+
+def _is_unclean(record: PartitionChangeRecord, before: PartitionImage) -> bool:
+    if record.leader in (*before.isr, *before.elr):
+        return False
+    # The record that completes a reassignment may cleanly elect the replica that it adds to the ISR.
+    state = before.leader_recovery_state if record.leader_recovery_state == NO_STATE_CHANGE else record.leader_recovery_state
+    return record.replicas is None or state == RECOVERING
 
 
 def balance(context: DecisionContext) -> list[Record]:

@@ -86,7 +86,13 @@ DECISIONS: dict[type[Request], tuple[Decide, Refuse]] = {
 
 
 # Modules with `DECISIONS` of their own. They are loaded with their first request, since most clusters never see one.
-LOADED_LATER: dict[int, str] = {ApiKey.CREATE_ACLS: "acls", ApiKey.DELETE_ACLS: "acls", ApiKey.ALTER_CLIENT_QUOTAS: "quotas"}
+LOADED_LATER: dict[int, str] = {
+    ApiKey.CREATE_ACLS: "acls",
+    ApiKey.DELETE_ACLS: "acls",
+    ApiKey.ALTER_CLIENT_QUOTAS: "quotas",
+    ApiKey.ALTER_PARTITION_REASSIGNMENTS: "reassignments",
+    ApiKey.LIST_PARTITION_REASSIGNMENTS: "reassignments",
+}
 
 
 def _decision(request: Request) -> tuple[Decide, Refuse]:

@@ -1,58 +1,92 @@
-"""Assigns the replicas of new partitions to brokers, round-robin from a random start, with unfenced brokers first.
+"""Assigns the replicas of new partitions to brokers, round-robin over the racks and over the brokers within each rack.
 
-Each partition starts one broker further than the previous one. After a full round the order is shuffled, so that the same brokers
-do not always share partitions. This corresponds to Kafka's ``StripedReplicaPlacer``, without rack awareness.
+A partition uses as many racks as it can, even if that gives the brokers of a small rack more replicas. Brokers without
+``broker.rack`` count as one rack. Apart from that, unfenced brokers come first. This corresponds to Kafka's
+``StripedReplicaPlacer``.
 """
+
+from collections import Counter
+from collections.abc import Iterator
+from itertools import count, zip_longest
+from typing import TypeVar
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord
-from tinykraft_wire.protocol.types import UUID, ZERO_UUID
+from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.clock.randomness import Randomness
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import is_active
 from tinykraft.metadata.features import metadata_version
+from tinykraft.metadata.image import BrokerImage
 from tinykraft.metadata.records import DIRECTORY_RECORDS_SINCE
+
+T = TypeVar("T")
 
 
 def place(context: DecisionContext, partitions: int, replication_factor: int) -> list[list[int]]:
     """Return the replicas of each new partition. Raises KafkaError if there are too few brokers, or all are fenced."""
-    usable = context.usable_brokers
-    unfenced = [broker_id for broker_id in usable if not context.image.brokers[broker_id].fenced]
-    fenced = [broker_id for broker_id in usable if context.image.brokers[broker_id].fenced]
+    usable = [context.image.brokers[broker_id] for broker_id in context.usable_brokers]
+    _check_enough(context, usable, replication_factor)
+    racks: dict[str, list[BrokerImage]] = {}
+    for broker in usable:
+        racks.setdefault(broker.rack or "", []).append(broker)
+    # Only a rack with an unfenced broker can come first, because the first replica leads.
+    live = [name for name, brokers in racks.items() if not all(broker.fenced for broker in brokers)]
+    down = [name for name in racks if name not in live]
+    _shuffle(live, context.randomness)
+    rotations = {name: _rotations(brokers, context.randomness) for name, brokers in racks.items()}
+    placed = []
+    for number in range(partitions):
+        if number % len(live) == 0:
+            # Every rack has led a partition, so each of them puts its next broker first.
+            order = {name: next(rotation) for name, rotation in rotations.items()}
+        stripe: list[BrokerImage] = []
+        for one_of_each_rack in zip_longest(*(order[name] for name in _rotated(live, number) + _rotated(down, number))):
+            stripe += sorted(filter(None, one_of_each_rack), key=lambda broker: broker.fenced)
+        placed.append([broker.broker_id for broker in stripe[:replication_factor]])
+    return placed
+
+
+def _check_enough(context: DecisionContext, usable: list[BrokerImage], replication_factor: int) -> None:
+    has_cordons = any(broker.is_cordoned for broker in context.image.brokers.values())
+    cordons = " or some brokers have all their log directories cordoned" if has_cordons else ""
     if replication_factor > len(usable):
         raise KafkaError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
             f"Unable to replicate the partition {replication_factor} time(s): The target replication factor of "
-            f"{replication_factor} cannot be reached because only {len(usable)} broker(s) are registered.",
+            f"{replication_factor} cannot be reached because only {len(usable)} broker(s) are registered{cordons}.",
         )
-    if not unfenced:
-        raise KafkaError(ErrorCode.INVALID_REPLICATION_FACTOR, "All brokers are currently fenced.")
-    random = context.randomness
-    start, fenced_start = random.randint(0, len(unfenced) - 1), random.randint(0, max(len(fenced) - 1, 0))
-    placed = []
-    for number in range(partitions):
-        if number and number % len(unfenced) == 0 and len(unfenced) > 1:
+    if all(broker.fenced for broker in usable):
+        raise KafkaError(ErrorCode.INVALID_REPLICATION_FACTOR, f"All brokers are currently fenced{cordons}.")
+
+
+def _rotations(rack: list[BrokerImage], random: Randomness) -> Iterator[list[BrokerImage]]:
+    """Yield the brokers of a rack endlessly, unfenced ones first, each time starting one further from a random start."""
+    unfenced = [broker for broker in rack if not broker.fenced]
+    fenced = [broker for broker in rack if broker.fenced]
+    start, fenced_start = (random.randint(0, max(len(brokers) - 1, 0)) for brokers in (unfenced, fenced))
+    for number in count():
+        if number and len(unfenced) > 1 and number % len(unfenced) == 0:
+            # The order changes after each full round, so that the same brokers do not always share partitions.
             _shuffle(unfenced, random)
             _shuffle(fenced, random)
-        stripe = _rotated(unfenced, start + number) + _rotated(fenced, fenced_start + number)
-        placed.append(stripe[:replication_factor])
-    return placed
+        yield _rotated(unfenced, start + number) + _rotated(fenced, fenced_start + number)
 
 
-def _rotated(brokers: list[int], by: int) -> list[int]:
-    cut = by % len(brokers) if brokers else 0
-    return brokers[cut:] + brokers[:cut]
+def _rotated(items: list[T], by: int) -> list[T]:
+    cut = by % len(items) if items else 0
+    return items[cut:] + items[:cut]
 
 
-def _shuffle(brokers: list[int], random: Randomness) -> None:
-    for last in range(len(brokers) - 1, 0, -1):
+def _shuffle(items: list[T], random: Randomness) -> None:
+    for last in range(len(items) - 1, 0, -1):
         other = random.randint(0, last)
-        brokers[last], brokers[other] = brokers[other], brokers[last]
+        items[last], items[other] = items[other], items[last]
 
 
 def check_assignment(context: DecisionContext, replicas: list[int]) -> None:
-    """Raise KafkaError if a manual assignment is empty, names a broker twice, or names one that is not registered."""
+    """Raise KafkaError if a manual assignment is empty, names a broker twice, or names one that is unregistered or cordoned."""
     if not replicas:
         raise KafkaError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, "The manual partition assignment includes an empty replica list.")
     if len(set(replicas)) != len(replicas):
@@ -66,10 +100,15 @@ def check_assignment(context: DecisionContext, replicas: list[int]) -> None:
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
                 f"The manual partition assignment includes broker {broker_id}, but no such broker is registered.",
             )
+        if context.image.brokers[broker_id].is_cordoned:
+            raise KafkaError(
+                ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+                f"The manual partition assignment includes broker {broker_id}, but all its log directories are cordoned.",
+            )
 
 
 def _twice(replicas: list[int]) -> int:
-    return next(broker_id for broker_id in replicas if replicas.count(broker_id) > 1)
+    return next(broker_id for broker_id, times in Counter(replicas).items() if times > 1)
 
 
 def new_partition(context: DecisionContext, topic_id: UUID, index: int, replicas: list[int]) -> PartitionRecord:
@@ -90,10 +129,5 @@ def new_partition(context: DecisionContext, topic_id: UUID, index: int, replicas
         leader=isr[0],
         leader_epoch=0,
         partition_epoch=0,
-        directories=[_directory(context, broker_id) for broker_id in replicas] if has_directories else [],
+        directories=[context.default_directory(broker_id) for broker_id in replicas] if has_directories else [],
     )
-
-
-def _directory(context: DecisionContext, broker_id: int) -> UUID:
-    directories = context.image.brokers[broker_id].directories
-    return directories[0] if len(directories) == 1 else ZERO_UUID

@@ -42,6 +42,7 @@ from tinykraft.authorizer.port import (
 from tinykraft.config import ConfigError
 from tinykraft.config.definitions import find_topic, parse_topic
 from tinykraft.config.entries import DynamicSettings, topic_entries
+from tinykraft.controller.assignment import Assignment
 from tinykraft.controller.configs import check_together
 from tinykraft.controller.context import RECORDS_PER_REQUEST_MAX, DecisionContext
 from tinykraft.controller.placement import check_assignment, new_partition, place
@@ -306,7 +307,7 @@ def _add_partitions(topic: CreatePartitionsTopic, context: DecisionContext) -> l
     more = topic.count - have
     if more > PARTITIONS_PER_REQUEST_MAX:
         raise TOO_MANY_PARTITIONS
-    factor = len(known.partitions[0].replicas)
+    factor = len(Assignment.of(known.partitions[0]).target)
     if topic.assignments is None:
         replicas = place(context, more, factor)
     else:

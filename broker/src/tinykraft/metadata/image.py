@@ -36,7 +36,7 @@ class PartitionImage:
     last_known_elr: tuple[int, ...] = ()
     # 1 after an unclean election, until the ISR changes again (KIP-704).
     leader_recovery_state: int = 0
-    # While Apache Kafka moves the partition.
+    # Those of `replicas` that a reassignment in progress removes and adds.
     removing: tuple[int, ...] = ()
     adding: tuple[int, ...] = ()
 
@@ -86,6 +86,11 @@ class BrokerImage:
     features: tuple[FeatureRange, ...] = ()
     # Where its registration stands in the metadata log.
     registered_at: int = -1
+
+    @property
+    def is_cordoned(self) -> bool:
+        """Whether all its log directories are cordoned, so that it takes no new replicas."""
+        return bool(self.directories) and set(self.directories).issubset(self.cordoned_directories or ())
 
     def endpoint(self, listener_name: str) -> EndpointImage | None:
         return next((endpoint for endpoint in self.endpoints if endpoint.name == listener_name), None)

@@ -32,13 +32,15 @@ SUPPORTED_FEATURES = {
 }
 # The metadata versions from which controllers register, replicas have log directories, and partitions an ELR.
 CONTROLLER_RECORDS_SINCE, DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE = 15, 17, 23
+# The metadata version from which a broker's registration has its cordoned log directories.
+CORDON_RECORDS_SINCE = 30
 TYPES: dict[int, type[Record]] = {
     cls.API_KEY: cls for cls in vars(records).values() if isinstance(cls, type) and issubclass(cls, Record) and cls is not Record
 }
 # For each version of a record after its first: the metadata version from which it is written.
 VERSIONS_SINCE: dict[type[Record], tuple[int, ...]] = {
-    records.RegisterBrokerRecord: (7, 8, DIRECTORY_RECORDS_SINCE, 30),
-    records.BrokerRegistrationChangeRecord: (7, DIRECTORY_RECORDS_SINCE, 30),
+    records.RegisterBrokerRecord: (7, 8, DIRECTORY_RECORDS_SINCE, CORDON_RECORDS_SINCE),
+    records.BrokerRegistrationChangeRecord: (7, DIRECTORY_RECORDS_SINCE, CORDON_RECORDS_SINCE),
     records.PartitionRecord: (DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE),
     records.PartitionChangeRecord: (DIRECTORY_RECORDS_SINCE, ELR_RECORDS_SINCE),
 }

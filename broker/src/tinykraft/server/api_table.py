@@ -151,6 +151,7 @@ TABLE = (
     Api(ApiKey.CREATE_PARTITIONS, 0, 3, 2, BOTH, permission=each(ALTER_TOPIC)),
     Api(ApiKey.DELETE_GROUPS, 0, 2, 2, permission=each(DELETE_GROUP)),
     Api(ApiKey.INCREMENTAL_ALTER_CONFIGS, 0, 1, 1, BOTH, permission=each(ALTER_TOPIC_CONFIGS, ALTER_CLUSTER_CONFIGS)),
+    Api(ApiKey.ALTER_PARTITION_REASSIGNMENTS, 0, 1, 0, BOTH, permission=ALTER_CLUSTER),
     Api(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0, 0, BOTH, permission=DESCRIBE_CLUSTER),
     Api(ApiKey.ELECT_LEADERS, 0, 2, 2, BOTH, permission=ALTER_CLUSTER),
     Api(ApiKey.OFFSET_DELETE, 0, 0, None, permission=DELETE_GROUP),

@@ -1,55 +1,46 @@
 """ListPartitionReassignments (API key 46), version 0: partitions that are being moved.
 
-Only Apache Kafka's controllers reassign partitions, but clients may ask a broker of ours about it. As in Kafka, unknown topics
-are left out.
+The controller answers, so that a client sees a move that it has just started. If no controller responds, this node answers from
+its own metadata, because ``kafka-topics --describe`` sends this request and is needed most while the quorum is down.
 """
 
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsResponse,
-    OngoingPartitionReassignment,
-    OngoingTopicReassignment,
 )
 
-from tinykraft.metadata.image import MetadataImage, TopicImage
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.controller.reassignments import moving, refuse_list
+from tinykraft.server.in_parts import NO_CONTROLLER
+from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+
+# The client gets this node's answer after the first time. The forwarded request has a longer timeout, because its expiry closes
+# the connection that the requests of other clients share.
+FALLBACK_MS, FORWARD_TIMEOUT_MS = 2_000, 15_000
 
 
 def handle(
     request: ListPartitionReassignmentsRequest, context: RequestContext, broker: BrokerServices
-) -> ListPartitionReassignmentsResponse:
-    return ListPartitionReassignmentsResponse(error_message=None, topics=moving(broker.metadata.image, request))
+) -> ListPartitionReassignmentsResponse | Deferred:
+    def own_answer() -> ListPartitionReassignmentsResponse:
+        return ListPartitionReassignmentsResponse(error_message=None, topics=moving(broker.metadata.image, request))
 
+    if broker.quorum.leader_id < 0:
+        return own_answer()
+    has_responded = False
 
-def moving(image: MetadataImage, request: ListPartitionReassignmentsRequest) -> list[OngoingTopicReassignment]:
-    if request.topics is None:
-        asked = {name: list(topic.partitions) for name, topic in image.topics.items()}
-    else:
-        asked = {one.name: one.partition_indexes for one in request.topics if one.name in image.topics}
-    found = [OngoingTopicReassignment(name=name, partitions=_of(image.topics[name], asked[name])) for name in sorted(asked)]
-    return [topic for topic in found if topic.partitions]
+    def respond(response: ListPartitionReassignmentsResponse) -> None:
+        nonlocal has_responded
+        if not has_responded:
+            has_responded = True
+            fallback.cancel()
+            context.respond(own_answer() if response.error_code in NO_CONTROLLER else response)
 
-
-def _of(topic: TopicImage, indexes: list[int]) -> list[OngoingPartitionReassignment]:
-    known = {index: topic.partitions[index] for index in sorted(set(indexes)) if index in topic.partitions}
-    return [
-        OngoingPartitionReassignment(
-            partition_index=index,
-            replicas=list(partition.replicas),
-            adding_replicas=list(partition.adding),
-            removing_replicas=list(partition.removing),
-        )
-        for index, partition in known.items()
-        if partition.adding or partition.removing
-    ]
+    fallback = broker.clock.call_at(broker.clock.monotonic_ms() + FALLBACK_MS, lambda: respond(own_answer()))
+    request.timeout_ms = FORWARD_TIMEOUT_MS
+    broker.controller.submit(request, context.api_version, respond, context)
+    return DEFERRED
 
 
 def refuse(request: ListPartitionReassignmentsRequest, version: int, error: KafkaError) -> ListPartitionReassignmentsResponse:
-    topics = [
-        OngoingTopicReassignment(
-            name=topic.name, partitions=[OngoingPartitionReassignment(partition_index=one) for one in topic.partition_indexes]
-        )
-        for topic in request.topics or ()
-    ]
-    return ListPartitionReassignmentsResponse(error_code=error.code, error_message=error.message, topics=topics)
+    return refuse_list(request, error)

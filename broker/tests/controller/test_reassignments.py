@@ -1,0 +1,181 @@
+"""Reassignments start, complete and are cancelled by Kafka's rules, and never leave a dropped replica electable."""
+
+import random
+
+import pytest
+from tinykraft.controller import brokers, elections, isr, leaders, reassignments, topics
+from tinykraft.metadata.image import NO_LEADER
+from tinykraft.metadata.records import ELR_FEATURE
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.alter_partition import AlterPartitionRequest, PartitionData, TopicData
+from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    ReassignablePartition,
+    ReassignableTopic,
+)
+from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
+from tinykraft_wire.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
+from tinykraft_wire.protocol.messages.metadata_records import FeatureLevelRecord
+from tinykraft_wire.protocol.types import UUID
+
+from .cluster import Cluster, create, topic
+
+
+class Moving(Cluster):
+    """Six brokers and one partition."""
+
+    def __init__(self, replicas=(1, 2, 3), *, elr=True, **configs):
+        super().__init__(range(1, 7), unclean_recovery_timeout_ms="0")
+        levels = {"metadata.version": 30, ELR_FEATURE: int(elr)}
+        self.replay([FeatureLevelRecord(name=name, feature_level=level) for name, level in levels.items()])
+        self.decide(topics.create_topics, create(topic("t", -1, -1, [(0, replicas)], **configs)))
+
+    @property
+    def partition(self):
+        return self.image.topics["t"].partitions[0]
+
+    @property
+    def assignment(self):
+        return self.partition.replicas, self.partition.adding, self.partition.removing
+
+    def move(self, *targets, name="t", index=0, **options):
+        asked = [ReassignablePartition(partition_index=index, replicas=target) for target in targets]
+        request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=name, partitions=asked)], **options)
+        return ErrorCode(self.decide(reassignments.alter_reassignments, request).responses[0].partitions[0].error_code).name
+
+    def in_sync(self, *members):
+        now = self.partition
+        data = PartitionData(leader_epoch=now.leader_epoch, partition_epoch=now.partition_epoch, new_isr=list(members))
+        asked = TopicData(topic_id=self.image.topics["t"].topic_id, partitions=[data])
+        request = AlterPartitionRequest(broker_id=now.leader, broker_epoch=now.leader, topics=[asked])
+        return ErrorCode(self.decide(isr.alter_partition, request).topics[0].partitions[0].error_code).name
+
+    def heartbeat(self, broker_id, **fields):
+        offset = self.image.offset
+        request = BrokerHeartbeatRequest(broker_id=broker_id, broker_epoch=broker_id, current_metadata_offset=offset, **fields)
+        self.decide(brokers.heartbeat, request)
+
+
+def test_old_replicas_are_dropped_when_all_new_ones_are_in_sync():
+    cluster = Moving()
+    assert cluster.move([5, 1, 4]) == "NONE"
+    cluster.in_sync(1, 2, 3, 4)
+    assert (cluster.assignment, cluster.partition.leader_epoch) == (((5, 1, 4, 2, 3), (4, 5), (2, 3)), 0)
+    assert cluster.in_sync(1, 2, 3, 4, 5) == "NONE"
+    assert cluster.assignment == ((5, 1, 4), (), ())
+    assert (cluster.partition.isr, cluster.partition.leader, cluster.partition.leader_epoch) == ((1, 4, 5), 1, 1)
+
+
+def test_a_removed_leader_hands_over_in_a_clean_election():
+    cluster = Moving([1])
+    cluster.move([2])
+    before = cluster.context
+    assert cluster.in_sync(1, 2) == "NEW_LEADER_ELECTED"
+    assert (cluster.partition.leader, cluster.partition.isr) == (2, (2,))
+    assert leaders.unclean_elections(cluster.records, before) == []
+
+
+def test_a_new_order_elects_nobody():
+    cluster = Moving()
+    cluster.move([3, 2, 1])
+    assert (cluster.assignment, cluster.partition.leader, cluster.partition.leader_epoch) == (((3, 2, 1), (), ()), 1, 0)
+
+
+def test_a_lower_replication_factor_waits_for_the_whole_target():
+    cluster = Moving()
+    cluster.in_sync(1, 3)
+    cluster.move([1, 2])
+    assert cluster.partition.removing == (3,)
+    cluster.in_sync(1, 2, 3)
+    assert cluster.assignment == ((1, 2), (), ())
+
+
+def test_a_dead_broker_that_stays_does_not_block_a_move():
+    cluster = Moving(min_insync_replicas="3")
+    cluster.heartbeat(2, want_fence=True)
+    cluster.move([1, 2, 4])
+    cluster.in_sync(1, 3, 4)
+    assert (cluster.assignment, cluster.partition.elr) == (((1, 2, 4), (), ()), (2,))
+
+
+@pytest.mark.parametrize(
+    ("second", "expected"),
+    [
+        (None, ((1, 2, 3), (), ())),
+        ([1, 2, 3], ((1, 2, 3), (), ())),
+        ([1, 2, 4], ((1, 2, 4, 3), (4,), (3,))),
+        ([1, 2, 3, 4], ((1, 2, 3, 4), (4,), ())),
+        ([1, 2, 5], ((1, 2, 5, 3, 4), (5,), (3, 4))),
+    ],
+)
+def test_a_second_request_replaces_the_first(second, expected):
+    cluster = Moving()
+    cluster.move([1, 2, 4])
+    assert (cluster.move(second), cluster.assignment) == ("NONE", expected)
+
+
+@pytest.mark.parametrize(
+    ("targets", "options", "code"),
+    [
+        ([[4]], {"name": "other"}, "UNKNOWN_TOPIC_OR_PARTITION"),
+        ([[4]], {"index": 1}, "UNKNOWN_TOPIC_OR_PARTITION"),
+        ([[]], {}, "INVALID_REPLICA_ASSIGNMENT"),
+        ([[4, 4]], {}, "INVALID_REPLICA_ASSIGNMENT"),
+        ([[9]], {}, "INVALID_REPLICA_ASSIGNMENT"),
+        ([[4]], {"allow_replication_factor_change": False}, "INVALID_REPLICATION_FACTOR"),
+        ([None], {}, "NO_REASSIGNMENT_IN_PROGRESS"),
+        ([[1], [2]], {}, "INVALID_REQUEST"),
+    ],
+)
+def test_refusals(targets, options, code):
+    cluster = Moving()
+    assert (cluster.move(*targets, **options), cluster.records) == (code, [])
+
+
+@pytest.mark.parametrize("elr", [True, False])
+@pytest.mark.parametrize(("unclean", "code", "leader"), [("false", "INVALID_REPLICA_ASSIGNMENT", 2), ("true", "NONE", 1)])
+def test_cancelling_when_only_new_replicas_are_in_sync(elr, unclean, code, leader):
+    cluster = Moving([1], elr=elr, unclean_leader_election_enable=unclean)
+    cluster.move([2, 3])
+    cluster.in_sync(1, 2)
+    cluster.heartbeat(1, want_fence=True)
+    assert cluster.move(None) == code
+    cluster.heartbeat(1)
+    assert cluster.partition.leader == leader
+
+
+def test_partitions_that_are_added_during_a_move_get_the_replication_factor_of_its_target():
+    cluster = Moving()
+    cluster.move([4, 5, 6])
+    more = CreatePartitionsTopic(name="t", count=2, assignments=None)
+    cluster.decide(topics.create_partitions, CreatePartitionsRequest(topics=[more]))
+    assert len(cluster.image.topics["t"].partitions[1].replicas) == 3
+
+
+def test_a_cordoned_broker_gets_no_replicas_until_it_reports_otherwise():
+    cluster = Moving()
+    cluster.heartbeat(4, cordoned_log_dirs=[UUID(int=104)])
+    cluster.heartbeat(4, cordoned_log_dirs=None)
+    assert cluster.move([1, 2, 4]) == "INVALID_REPLICA_ASSIGNMENT"
+    assert "cordoned" in cluster.decide(topics.create_topics, create(topic("u", 1, 6))).topics[0].error_message
+    cluster.heartbeat(4, cordoned_log_dirs=[])
+    assert cluster.move([1, 2, 4]) == "NONE"
+
+
+@pytest.mark.parametrize("elr", [True, False])
+@pytest.mark.parametrize("unclean", ["true", "false"])
+def test_any_sequence_of_changes_keeps_the_partition_consistent(elr, unclean):
+    cluster = Moving(elr=elr, min_insync_replicas="2", unclean_leader_election_enable=unclean)
+    for _ in range(400):
+        before, broker_id, step = cluster.partition, random.randint(1, 6), random.randrange(6)
+        if step == 0:
+            cluster.move(random.sample(range(1, 7), random.randint(0, 4)) or None)
+        elif step < 3 and before.leader != NO_LEADER:
+            cluster.in_sync(*{*before.isr, random.choice(before.replicas)})
+        else:
+            cluster.heartbeat(broker_id, want_fence=step == 3)
+        after = cluster.partition
+        assert {*after.isr, *after.elr, *after.last_known_elr, *after.adding, *after.removing} <= set(after.replicas)
+        assert after.leader == NO_LEADER or (after.leader in after.isr and elections.is_active(cluster.context, after.leader))
+        assert [directory.int - 100 for directory in after.directories] == list(after.replicas)
+        assert set(before.replicas) <= set(after.replicas) or after.leader_epoch > before.leader_epoch
