@@ -19,6 +19,8 @@ COMMANDS = {
     "metadata-quorum": "describe the metadata quorum",
     "features": "describe, raise and lower feature levels, such as transaction.version",
     "migrate": "check whether a cluster can move to Apache Kafka, or back",
+    "rebalance": "spread replicas, leaders and bytes over brokers and racks",
+    "decommission": "move all replicas off a broker, and unregister it",
     "leader-election": "elect leaders: preferred replicas, or any",
     "get-offsets": "print the offsets of partitions, the latest or at a time",
     "delete-records": "delete records before an offset",
@@ -56,7 +58,7 @@ def _run(arguments: list[str]) -> int:
 
 
 def _usage() -> str:
-    lines = [f"  {name:<18}{text}" for name, text in COMMANDS.items()]
+    lines = [f"  {name:<21}{text}" for name, text in COMMANDS.items()]
     return "\n".join(["usage: tinykraft COMMAND [options]; `tinykraft COMMAND --help` shows them", *lines])
 
 

@@ -82,6 +82,17 @@ def make_parser(name: str, description: str | None, *, controllers: bool = False
     return made
 
 
+def at_least(least: int) -> Callable[[str], int]:
+    """The `type` of an option that is a whole number, small enough for the protocol's 64 bits."""
+
+    def parse(text: str) -> int:
+        if not re.fullmatch("-?[0-9]{1,19}", text) or not least <= int(text) < 2**63:
+            raise argparse.ArgumentTypeError(f"{text} is not a whole number from {least} to 2^63-1")
+        return int(text)
+
+    return parse
+
+
 # Running.
 
 

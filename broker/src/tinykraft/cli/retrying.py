@@ -6,7 +6,10 @@ from typing import TypeVar
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
+from tinykraft.cli.failures import Unavailable
+
 RETRY_S = 30.0
+FAILOVER_S = 90.0
 PAUSE_S = 0.1
 T = TypeVar("T")
 
@@ -19,5 +22,18 @@ def with_retries(ask: Callable[[], T], retriable: Collection[ErrorCode], seconds
             return ask()
         except KafkaError as error:
             if error.code not in retriable or time.monotonic() > deadline:
+                raise
+            time.sleep(PAUSE_S)
+
+
+def through_failover(ask: Callable[[], T]) -> T:
+    """What `ask` gives, asked again while a broker or the controller is away. It must be safe to repeat."""
+    deadline = time.monotonic() + FAILOVER_S
+    retriable = (ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.LEADER_NOT_AVAILABLE)
+    while True:
+        try:
+            return with_retries(ask, retriable, deadline - time.monotonic())
+        except Unavailable:
+            if time.monotonic() > deadline:
                 raise
             time.sleep(PAUSE_S)

@@ -1,0 +1,137 @@
+"""The requests that the reassignment tools share: brokers, replicas and their sizes; starting, cancelling and listing moves."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse,
+    ReassignablePartition,
+    ReassignableTopic,
+)
+from tinykraft_wire.protocol.messages.describe_log_dirs import (
+    DescribeLogDirsRequest,
+    DescribeLogDirsResponse,
+    DescribeLogDirsResult,
+)
+from tinykraft_wire.protocol.messages.list_partition_reassignments import (
+    ListPartitionReassignmentsRequest,
+    ListPartitionReassignmentsResponse,
+)
+from tinykraft_wire.protocol.messages.metadata import MetadataResponsePartition
+
+from tinykraft.cli.cluster import Cluster
+from tinykraft.cli.failures import check, meaning
+from tinykraft.cli.offsets import TopicPartition
+from tinykraft.cli.wire import Connection
+
+# A controller writes the records of a request as one batch, whose size is limited.
+PARTITIONS_PER_REQUEST = 1000
+
+
+class Move(NamedTuple):
+    """A reassignment of one partition. While it lasts, `replicas` has both the old and the new ones."""
+
+    replicas: Sequence[int]
+    adding: Sequence[int]
+    removing: Sequence[int]
+
+    @classmethod
+    def between(cls, sources: Sequence[int], target: Sequence[int]) -> "Move":
+        removing = [broker for broker in sources if broker not in target]
+        return cls([*target, *removing], [broker for broker in target if broker not in sources], removing)
+
+    @property
+    def sources(self) -> tuple[int, ...]:
+        return tuple(broker for broker in self.replicas if broker not in self.adding)
+
+    @property
+    def target(self) -> tuple[int, ...]:
+        return tuple(broker for broker in self.replicas if broker not in self.removing)
+
+
+Moves = dict[TopicPartition, Move]
+PartitionStates = dict[TopicPartition, MetadataResponsePartition]
+
+
+def list_moves(node: Connection, timeout_s: float | None = None) -> Moves:
+    """The reassignments in progress, as the active controller knows them."""
+    response = node.ask(ListPartitionReassignmentsRequest(), ListPartitionReassignmentsResponse, timeout_s=timeout_s)
+    check(response.error_code, "listing reassignments", response.error_message)
+    return {
+        (topic.name, one.partition_index): Move(one.replicas, one.adding_replicas, one.removing_replicas)
+        for topic in response.topics
+        for one in topic.partitions
+    }
+
+
+def reassign(node: Connection, targets: Mapping[TopicPartition, Sequence[int] | None], *, same_factor: bool = False) -> list[str]:
+    """Start reassignments, or cancel those whose target is None. Returns a line for each partition that was refused."""
+    keys, refused = sorted(targets), []
+    for start in range(0, len(keys), PARTITIONS_PER_REQUEST):
+        request = AlterPartitionReassignmentsRequest(allow_replication_factor_change=not same_factor, topics=[])
+        for name, indexes in by_topic(keys[start : start + PARTITIONS_PER_REQUEST]).items():
+            partitions = [_reassignable(index, targets[name, index]) for index in indexes]
+            request.topics.append(ReassignableTopic(name=name, partitions=partitions))
+        response = node.ask(request, AlterPartitionReassignmentsResponse)
+        check(response.error_code, "reassigning partitions", response.error_message)
+        refused += [
+            f"{topic.name}-{one.partition_index}: {meaning(one.error_code, one.error_message)}"
+            for topic in response.responses
+            for one in topic.partitions
+            # A move that ended before it could be cancelled is no failure.
+            if one.error_code not in (ErrorCode.NONE, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
+        ]
+    return refused
+
+
+def _reassignable(index: int, target: Sequence[int] | None) -> ReassignablePartition:
+    return ReassignablePartition(partition_index=index, replicas=None if target is None else list(target))
+
+
+def partition_states(cluster: Cluster, topics: Collection[str] | None = None, *, must_exist: bool = False) -> PartitionStates:
+    """Leader, replicas and ISR of the partitions of some topics, or of all."""
+    found = {}
+    for topic in cluster.metadata(None if topics is None else sorted(set(topics))).topics:
+        if topic.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            check(topic.error_code, f"topic '{topic.name}'")
+        elif must_exist:
+            raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Topic {topic.name} not found.")
+        for one in topic.partitions:
+            found[str(topic.name), one.partition_index] = one
+    return found
+
+
+def log_directories(cluster: Cluster, broker: int) -> list[DescribeLogDirsResult]:
+    """The log directories of a broker that are online."""
+    response = cluster.node(broker).ask(DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse)
+    check(response.error_code, f"the log directories of broker {broker}")
+    return [one for one in response.results if not one.error_code]
+
+
+def replica_sizes(directories: Iterable[DescribeLogDirsResult]) -> dict[TopicPartition, int]:
+    """The bytes of each replica in these directories."""
+    return {
+        (topic.name, one.partition_index): one.partition_size
+        for directory in directories
+        for topic in directory.topics
+        for one in topic.partitions
+        if not one.is_future_key
+    }
+
+
+def by_topic(keys: Iterable[TopicPartition]) -> dict[str, list[int]]:
+    found = defaultdict(list)
+    for topic, index in sorted(keys):
+        found[topic].append(index)
+    return dict(found)
+
+
+def name_of(key: TopicPartition) -> str:
+    return f"{key[0]}-{key[1]}"
+
+
+def joined(things: Iterable[object]) -> str:
+    return ",".join(map(str, things))

@@ -1,0 +1,185 @@
+"""Properties of plans. Small clusters are compared with an exhaustive search, large ones with bounds that need no search."""
+
+from collections import Counter
+from collections.abc import Iterable
+from itertools import combinations
+from random import Random
+
+import pytest
+from repeats import soak_after
+from tinykraft.cli.failures import Failure
+from tinykraft.cli.planner import Assignment, Broker, Partition, plan
+
+SEEDS = soak_after(1, range(20))
+
+
+def brokers_in(racks: str) -> list[Broker]:
+    """A broker for each letter, from 1 on; a dash is no rack."""
+    return [Broker(number, None if rack == "-" else rack) for number, rack in enumerate(racks, 1)]
+
+
+def striped(topic: str, count: int, factor: int, brokers: int, size: int = 0) -> list[Partition]:
+    return [Partition(topic, index, tuple((index + n) % brokers + 1 for n in range(factor)), size) for index in range(count)]
+
+
+def scattered(random: Random, count: int, brokers: int, factors: list[int]) -> list[Partition]:
+    ids = range(1, random.randint(max(factors), brokers) + 1)
+    return [
+        Partition(random.choice("xyz"), index, tuple(random.sample(ids, random.choice(factors))), random.randrange(1000))
+        for index in range(count)
+    ]
+
+
+def applied(partitions: list[Partition], targets: Assignment) -> list[Partition]:
+    return [one._replace(replicas=targets.get(one.key, one.replicas)) for one in partitions]
+
+
+def counts(partitions: Iterable[Partition], brokers: list[Broker], first: int | None = None) -> list[int]:
+    found = Counter(broker for one in partitions for broker in one.replicas[:first])
+    return [found[one.id] for one in brokers]
+
+
+def sizes(partitions: list[Partition], brokers: list[Broker]) -> list[int]:
+    return [sum(one.size for one in partitions if broker.id in one.replicas) for broker in brokers]
+
+
+def spread(numbers: list[int]) -> int:
+    return max(numbers) - min(numbers)
+
+
+def copies(before: list[Partition], after: list[Partition]) -> int:
+    return sum(len(set(new.replicas) - set(old.replicas)) for old, new in zip(before, after, strict=True))
+
+
+def in_most_racks(brokers: list[Broker], factor: int, keep: set[int]) -> list[set[int]]:
+    options = [some for some in combinations(brokers, factor) if keep <= {one.id for one in some}]
+    racks = [len({one.rack or one.id for one in some}) for some in options]
+    return [{one.id for one in some} for some, count in zip(options, racks, strict=True) if count == max(racks)]
+
+
+def assert_optimal(brokers: list[Broker], before: list[Partition], after: list[Partition], choices: list[list[set[int]]]) -> None:
+    """No combination of the choices has more equal counts, or as equal ones with fewer copies."""
+    cheapest = {(0,) * len(brokers): 0}
+    for old, new, options in zip(before, after, choices, strict=True):
+        assert set(new.replicas) in options
+        earlier, cheapest = cheapest, {}
+        for loads, cost in earlier.items():
+            for option in options:
+                key = tuple(load + (broker.id in option) for load, broker in zip(loads, brokers, strict=True))
+                total = cost + len(option - set(old.replicas))
+                cheapest[key] = min(total, cheapest.get(key, total))
+    best = min((sum(load**2 for load in loads), cost) for loads, cost in cheapest.items())
+    assert (sum(load**2 for load in counts(after, brokers)), copies(before, after)) == best
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", SEEDS)
+def test_no_assignment_is_more_even_or_needs_fewer_copies(seed: int) -> None:
+    random = Random(seed)
+    for _ in range(150):
+        brokers = brokers_in("".join(random.choices(random.choice(["-", "ab", "abc", "ab-"]), k=random.randint(3, 5))))
+        before = scattered(random, random.randint(1, 7), len(brokers) + 1, [1, 2, 3])
+        factor = random.choice([None, None, 1, 2, 3])
+        after = applied(before, plan(brokers, before, replication_factor=factor))
+        assert_optimal(brokers, before, after, [in_most_racks(brokers, factor or len(one.replicas), set()) for one in before])
+        assert plan(brokers, after) == {}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_only_the_replicas_of_a_leaving_broker_move_and_to_the_best_places(seed: int) -> None:
+    random = Random(seed)
+    for _ in range(50):
+        brokers = brokers_in("".join(random.choices("abc-", k=5)))
+        before = scattered(random, 8, 5, [1, 2, 3])
+        targets = plan(brokers, before, leaving=1)
+        assert set(targets) == {one.key for one in before if 1 in one.replicas}
+        choices = [in_most_racks(brokers[1:], len(one.replicas), set(one.replicas) - {1}) for one in before]
+        assert_optimal(brokers, before, applied(before, targets), choices)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_replicas_and_leaders_differ_by_at_most_one(seed: int) -> None:
+    random = Random(seed)
+    for _ in range(10):
+        brokers = brokers_in(random.choice(["-", "ab", "abc", "abcd"]) * random.randint(3, 5))
+        before = scattered(random, random.randint(1, 100), len(brokers), [random.randint(1, 3)])
+        targets = plan(brokers, before)
+        after = applied(before, targets)
+        assert spread(counts(after, brokers)) <= 1 and spread(counts(after, brokers, 1)) <= 1
+        assert plan(brokers[::-1], before[::-1]) == targets
+        # Writes go on, so a second run sees other sizes.
+        assert plan(brokers, [one._replace(size=random.randrange(1000)) for one in after]) == {}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_fenced_and_cordoned_brokers_get_nothing(seed: int) -> None:
+    random = Random(seed)
+    for _ in range(40):
+        first, second, *others = brokers_in("".join(random.choices("abc-", k=6)))
+        brokers = [first._replace(fenced=True), second._replace(cordoned=True), *others]
+        before = scattered(random, 15, 6, [1, 2, 3])
+        options = random.choice([{}, {"leaving": 3}, {"replication_factor": 3}])
+        after = applied(before, plan(brokers, before, **options))
+        for old, new in zip(before, after, strict=True):
+            assert len(new.replicas) == options.get("replication_factor", len(old.replicas))
+            assert (1 in new.replicas) == (1 in old.replicas)
+            assert new.replicas[0] != 1 or old.replicas[0] == 1
+            assert new == old or 2 not in new.replicas
+            assert new == old or 2 not in old.replicas or options
+        assert plan(brokers, after, **options) == {}
+
+
+@pytest.mark.parametrize(("racks", "peers"), [("----", [0, 1, 2, 3]), ("------", range(6)), ("abca", [0, 3])])
+def test_new_brokers_get_their_share_of_every_topic(racks: str, peers: Iterable[int]) -> None:
+    brokers = brokers_in(racks)
+    topics = {"offsets": (50, 0), "large": (12, 10**9), "small": (6, 1000), "few": (3, 10**6)}
+    before = [one for name, (count, size) in topics.items() for one in striped(name, count, 3, 3, size)]
+    after = applied(before, plan(brokers, before))
+    for name in topics:
+        assert spread(counts((one for one in after if one.topic == name), [brokers[n] for n in peers])) <= 1, name
+        assert spread(counts((one for one in after if one.topic == name), brokers, 1)) <= 2, name
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("topics", [1, 10, 120])
+def test_new_brokers_get_their_share_of_the_bytes_without_further_copies(seed: int, topics: int) -> None:
+    random, brokers = Random(seed), brokers_in("-----")
+    before = [
+        one._replace(topic=str(one.partition % topics), size=int(random.expovariate(1e-6))) for one in striped("", 120, 2, 3)
+    ]
+    after = applied(before, plan(brokers, before))
+    assert copies(before, after) == 240 * 2 // 5
+    assert min(sizes(after, brokers)) >= 0.85 * max(sizes(after, brokers))
+
+
+def test_bytes_cost_further_copies_only_on_request() -> None:
+    brokers = brokers_in("---")
+    before = [one._replace(size=1000 if one.replicas == (1,) else 1) for one in striped("t", 18, 1, 3)]
+    assert plan(brokers, before) == {}
+    after = applied(before, plan(brokers, before, even_bytes=True))
+    assert sizes(after, brokers) == [2004] * 3
+    assert copies(before, after) == 8
+    assert plan(brokers, after, even_bytes=True) == {}
+
+
+def test_a_lower_replication_factor_drops_the_fenced_replica() -> None:
+    brokers = [Broker(1, fenced=True), Broker(2), Broker(3)]
+    assert plan(brokers, striped("t", 1, 3, 3), replication_factor=2) == {("t", 0): (2, 3)}
+
+
+def test_too_few_brokers_are_refused_by_name() -> None:
+    with pytest.raises(Failure, match=r"t-0 needs 3 replica.*only 2 broker.*4 is cordoned.*--topic t --replication-factor 2"):
+        plan([*brokers_in("---"), Broker(4, cordoned=True)], striped("t", 1, 3, 3), leaving=3)
+
+
+def test_nothing_to_plan() -> None:
+    assert plan(brokers_in("--"), []) == plan([Broker(1, fenced=True)], striped("t", 2, 1, 1)) == {}
+
+
+@pytest.mark.full
+def test_ten_thousand_partitions() -> None:
+    brokers = brokers_in("abc" * 4)
+    before = [one for topic in range(100) for one in striped(str(topic), 100, 3, 9, topic)]
+    after = applied(before, plan(brokers, before))
+    assert counts(after, brokers) == [2500] * 12
+    assert copies(before, after) == 7500
