@@ -66,6 +66,9 @@ BROKER_IN_REAL_TIME = (
 # They have boards of their own, and mostly wait.
 DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 
+# About half of web's tests. In one process, they would still run on one core when all other quick suites have ended.
+WEB_PAGES = ("tests/console", "tests/pages")
+
 # The longest begin first, so that no lane ends long after the others.
 SUITES = (
     Suite("simulation", "simulation", "simulation/tests", cpu_bound=True, parallel=True),
@@ -81,7 +84,8 @@ SUITES = (
     Suite("browser", "end to end", "tests/browser", FULL),
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
     Suite("conformance", "conformance", "tests/conformance", FULL),
-    Suite("web", "services", "services/web"),
+    Suite("web", "services", "services/web", without=WEB_PAGES),
+    Suite("web.pages", "services", "services/web", only=WEB_PAGES),
     Suite("celery", "unit", "libs/celery/tests"),
     Suite("servicekit", "services", "libs/servicekit"),
     Suite("promises", "promises", "tests/promises"),
