@@ -162,6 +162,7 @@ def _of_admins(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]:
         ApiKey.ALTER_CONFIGS: [resources()],
         ApiKey.INCREMENTAL_ALTER_CONFIGS: [resources()],
         ApiKey.LIST_CONFIG_RESOURCES: [{}],
+        ApiKey.ALTER_REPLICA_LOG_DIRS: [{"dirs": [{"path": "/none", "topics": _topics(partitions=[0])}]}],
         ApiKey.DESCRIBE_LOG_DIRS: [{"topics": _topics("topic", partitions=[0])}],
         ApiKey.ALTER_PARTITION_REASSIGNMENTS: [{"topics": _topics(partitions=[{"replicas": [1]}])}],
         ApiKey.LIST_PARTITION_REASSIGNMENTS: [{"topics": _topics(partition_indexes=[0])}],

@@ -147,6 +147,7 @@ TABLE = (
     Api(ApiKey.TXN_OFFSET_COMMIT, 0, 5, 3, permission=WRITE_TRANSACTION),
     Api(ApiKey.DESCRIBE_CONFIGS, 1, 4, 4, BOTH, permission=each(DESCRIBE_TOPIC_CONFIGS, DESCRIBE_CLUSTER_CONFIGS)),
     Api(ApiKey.ALTER_CONFIGS, 0, 2, 2, BOTH, permission=each(ALTER_TOPIC_CONFIGS, ALTER_CLUSTER_CONFIGS)),
+    Api(ApiKey.ALTER_REPLICA_LOG_DIRS, 1, 2, 2, permission=ALTER_CLUSTER),
     Api(ApiKey.DESCRIBE_LOG_DIRS, 1, 5, 2, permission=DESCRIBE_CLUSTER),
     Api(ApiKey.CREATE_PARTITIONS, 0, 3, 2, BOTH, permission=each(ALTER_TOPIC)),
     Api(ApiKey.DELETE_GROUPS, 0, 2, 2, permission=each(DELETE_GROUP)),

@@ -36,6 +36,7 @@ KAFKA_4_3 = {
     "ListTransactions": (66, 0, 2, 0, "b"),
     "DescribeConfigs": (32, 1, 4, 4, "bc"),
     "AlterConfigs": (33, 0, 2, 2, "bc"),
+    "AlterReplicaLogDirs": (34, 1, 2, 2, "b"),
     "DescribeLogDirs": (35, 1, 5, 2, "b"),
     "CreatePartitions": (37, 0, 3, 2, "bc"),
     "DeleteGroups": (42, 0, 2, 2, "b"),

@@ -1,0 +1,44 @@
+"""AlterReplicaLogDirs (API key 34), versions 1-2: confirms that replicas are in this broker's only log directory.
+
+Nothing ever moves. ``kafka-reassign-partitions`` sends this request for a plan that names directories, as its rollback plans do.
+"""
+
+from collections.abc import Callable
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.alter_replica_log_dirs import (
+    AlterReplicaLogDirPartitionResult,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirsResponse,
+    AlterReplicaLogDirTopicResult,
+)
+
+from tinykraft.server.services import BrokerServices, RequestContext
+
+
+def handle(request: AlterReplicaLogDirsRequest, context: RequestContext, broker: BrokerServices) -> AlterReplicaLogDirsResponse:
+    def code(path: str, name: str, index: int) -> ErrorCode:
+        if path != broker.logs.directory:
+            return ErrorCode.LOG_DIR_NOT_FOUND
+        topic = broker.metadata.image.topics.get(name)
+        if topic is None or index not in topic.partitions:
+            return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        # The tool retries on this error, until its reassignment has created the replica.
+        return ErrorCode.NONE if (name, index) in broker.replicas.partitions else ErrorCode.REPLICA_NOT_AVAILABLE
+
+    return _response(request, code)
+
+
+def refuse(request: AlterReplicaLogDirsRequest, version: int, error: KafkaError) -> AlterReplicaLogDirsResponse:
+    return _response(request, lambda *_: error.code)
+
+
+def _response(request: AlterReplicaLogDirsRequest, code: Callable[[str, str, int], ErrorCode]) -> AlterReplicaLogDirsResponse:
+    results: dict[str, AlterReplicaLogDirTopicResult] = {}
+    for directory in request.dirs:
+        for topic in directory.topics:
+            results.setdefault(topic.name, AlterReplicaLogDirTopicResult(topic_name=topic.name)).partitions += [
+                AlterReplicaLogDirPartitionResult(partition_index=index, error_code=code(directory.path, topic.name, index))
+                for index in topic.partitions
+            ]
+    return AlterReplicaLogDirsResponse(results=list(results.values()))

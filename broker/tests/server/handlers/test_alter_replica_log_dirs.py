@@ -1,0 +1,19 @@
+"""AlterReplicaLogDirs accepts only the directory in which a replica already is."""
+
+import pytest
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.alter_replica_log_dirs import (
+    AlterReplicaLogDir,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirTopic,
+)
+
+
+@pytest.mark.parametrize(
+    ("path", "index", "code"),
+    [("/data", 0, "NONE"), ("/other", 0, "LOG_DIR_NOT_FOUND"), ("/data", 1, "UNKNOWN_TOPIC_OR_PARTITION")],
+)
+def test_one_directory(node, path, index, code):
+    node.topic("t")
+    directory = AlterReplicaLogDir(path=path, topics=[AlterReplicaLogDirTopic(name="t", partitions=[index])])
+    assert node.ask(AlterReplicaLogDirsRequest(dirs=[directory])).results[0].partitions[0].error_code == ErrorCode[code]
