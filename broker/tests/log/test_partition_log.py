@@ -429,3 +429,22 @@ def test_jitter_closes_each_segment_at_another_age() -> None:
     ages_ms = {50 * (after.base_offset - one.base_offset) for one, after in pairwise(log.segments)}
     assert len(ages_ms) > 2
     assert 500 < min(ages_ms) <= max(ages_ms) <= 1050
+
+
+def test_a_failed_roll_at_a_large_gap_leaves_the_end_offset() -> None:
+    disk = Disk()
+    log = disk.open()
+    append(log)
+    far = batch(base_offset=2**32, leader_epoch=0)
+    disk.storage.capacity_bytes = disk.storage.used_bytes
+    assert code(lambda: log.append_as_follower(far)) is ErrorCode.KAFKA_STORAGE_ERROR
+    assert log.log_end_offset == 1
+    disk.storage.capacity_bytes = None
+    log.append_as_follower(far)
+    assert [header.base_offset for header in headers(log)] == [0, 2**32]
+
+
+def test_a_follower_copies_batches_from_before_segment_bytes_was_lowered() -> None:
+    log = Disk().open(Config(segment_bytes=100))
+    log.append_as_follower(batch(base_offset=0, leader_epoch=0) + batch(base_offset=1, leader_epoch=0))
+    assert [segment.base_offset for segment in log.segments] == [0, 1]

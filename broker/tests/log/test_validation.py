@@ -214,3 +214,9 @@ def test_records_are_opened_only_when_they_must_be() -> None:
     assert refusal(pack_header(header) + batch[61:], rules(keys_required=True)).code is ErrorCode.INVALID_RECORD
     assert isinstance(header, BatchHeader)
     assert CRC_START == 21
+
+
+def test_a_topic_with_create_time_clears_a_clients_log_append_time() -> None:
+    batch = build_batch([Record(0, NOW, b"k", b"v")], timestamp_type=TimestampType.LOG_APPEND_TIME)
+    expected = build_batch([Record(0, NOW, b"k", b"v")])
+    assert validate_client_batch(batch, read_header(batch), rules(), NOW) == (read_header(expected), expected)

@@ -116,10 +116,15 @@ class PartitionLog(LocalLog):
         """Write as many of the leader's batches as fit into one segment, with one write. Return how many."""
         first = batches[0][0]
         now_ms = first.max_timestamp
+        end_offset = self.log_end_offset
         if first.last_offset - self.active.base_offset > RELATIVE_OFFSET_MAX:
             # The next segment must begin at this batch, so that its relative offsets fit however large the gap is.
             self.log_end_offset = first.base_offset
-        self._roll_for(first, first.size, now_ms)
+        try:
+            self._roll_for(first, first.size, now_ms)
+        except KafkaError:
+            self.log_end_offset = end_offset
+            raise
         size = count = 0
         for header, _ in batches:
             size += header.size
@@ -136,7 +141,11 @@ class PartitionLog(LocalLog):
 
     def _write(self, header: BatchHeader, buffers: list[Buffer], now_ms: int) -> None:
         """Append one batch as the leader, rolling first if necessary. On a full disk nothing is appended."""
-        self._roll_for(header, header.size, now_ms)
+        # Only a leader checks this: a new replica must be able to copy batches from before segment.bytes was lowered.
+        if (size := header.size) > self.config.segment_bytes:
+            why = f"the batch has {size} bytes, more than segment.bytes={self.config.segment_bytes}"
+            raise KafkaError(ErrorCode.RECORD_LIST_TOO_LARGE, why)
+        self._roll_for(header, size, now_ms)
         self._append((header,), buffers)
         if header.producer_id >= 0:
             self._note_producer(header, buffers)
@@ -173,12 +182,7 @@ class PartitionLog(LocalLog):
         return spread % min(self.config.segment_jitter_ms, self._segment_ms)
 
     def _roll_for(self, header: BatchHeader, size: int, now_ms: int) -> None:
-        """Roll the segment if this batch needs a new one. Raises KafkaError if it is larger than a segment, or the roll fails."""
-        if size > self.config.segment_bytes:
-            raise KafkaError(
-                ErrorCode.RECORD_LIST_TOO_LARGE,
-                f"the batch has {size} bytes, more than segment.bytes={self.config.segment_bytes}",
-            )
+        """Roll the segment if this batch needs a new one. Raises KafkaError if the roll fails."""
         try:
             if self._is_due(header, size, now_ms):
                 self.roll(now_ms)

@@ -3,8 +3,9 @@
 Normally only the header and the checksum are checked. The records are decoded only if:
 - the topic is compacted, so each record needs a key;
 - `message.timestamp.before.max.ms` is set, since the header lacks the oldest timestamp;
-- a timestamp is invalid, and the response must name the records; or
-- the header has no max timestamp.
+- a timestamp is invalid, and the response must name the records;
+- the header has no max timestamp; or
+- it claims LogAppendTime, which only a broker may set. As in Kafka, a topic with CreateTime clears the flag.
 
 Retention, ListOffsets and producer expiry rely on the max timestamp, so it is corrected whenever the records are decoded, and
 trusted otherwise (docs/adr/0001). A batch with another codec than the topic's is recompressed (`conversion`). Decoding and
@@ -18,6 +19,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import (
     CODEC_MASK,
     HEADER_SIZE,
+    LOG_APPEND_TIME_FLAG,
     LOG_OVERHEAD,
     MAGIC,
     MAGIC_POSITION,
@@ -233,17 +235,17 @@ def _validate_header(batch: Buffer, header: BatchHeader, rules: ValidationRules)
 
 
 def _repaired(batch: Buffer, header: BatchHeader, max_timestamp: int) -> tuple[BatchHeader, Buffer] | None:
-    if max_timestamp == header.max_timestamp:
+    if max_timestamp == header.max_timestamp and header.timestamp_type is TimestampType.CREATE_TIME:
         return None
-    repaired, parts = stamp(batch, header, timestamp_type=header.timestamp_type, max_timestamp=max_timestamp)
+    repaired, parts = stamp(batch, header, timestamp_type=TimestampType.CREATE_TIME, max_timestamp=max_timestamp)
     return repaired, b"".join(parts)
 
 
 def _needs_records(header: BatchHeader, rules: ValidationRules, now_ms: int) -> bool:
-    if rules.keys_required:
+    if rules.keys_required or header.attributes & LOG_APPEND_TIME_FLAG:
         return True
     if rules.timestamp_type is TimestampType.LOG_APPEND_TIME:
-        return header.timestamp_type is TimestampType.LOG_APPEND_TIME
+        return False
     if header.max_timestamp == NO_TIMESTAMP:
         # Sarama left the field to the broker until February 2025.
         return True
