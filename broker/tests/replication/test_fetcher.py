@@ -352,6 +352,8 @@ def test_a_replica_manager_has_a_fetcher_for_each_leader() -> None:
 
         def remove(self, partition: Partition) -> None: ...
 
+        def release_unthrottled(self) -> None: ...
+
         def close(self) -> None:
             closed.append(self.leader_id)
 

@@ -8,6 +8,7 @@ from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.clock.slices import BUDGET_MS
 from tinykraft.log.file_names import DELETE_DIRECTORY, PARTITION_METADATA
 from tinykraft.metadata.image import BROKER_RESOURCE
+from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.records import encode_record
 from tinykraft.replication.local_partitions import dynamic_broker_settings
 from tinykraft.storage.simulated import SimulatedStorage
@@ -168,7 +169,17 @@ def test_a_replica_that_is_moved_away_is_deleted_and_returns_empty() -> None:
     assert node.replicas.find("t", 0).log.log_end_offset == 0
 
 
-def test_a_replica_that_was_moved_away_while_the_node_was_down_is_set_aside() -> None:
+def test_a_replica_is_moved_away_again_before_its_first_log_is_gone() -> None:
+    node = Node()
+    node.create()
+    for to in (2, 1, 2):
+        move(node, to)
+    assert (len(node.names()), node.failures) == (2, [])
+    node.settle(61_000)
+    assert node.names() == []
+
+
+def test_a_replica_that_was_moved_away_while_the_node_was_down_is_deleted() -> None:
     node = Node()
     node.create()
     node.replicas.append(node.replicas.find("t", 0), batch(), 1)
@@ -176,9 +187,21 @@ def test_a_replica_that_was_moved_away_while_the_node_was_down_is_set_aside() ->
         encode_record(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), replicas=[2], isr=[2], leader=2))
     )
     node.crash()
-    assert node.names() == [f"t-0.{topic_id(1).hex}-stray"]
+    node.settle()
+    assert node.names() == []
     move(node, 1)
     assert node.replicas.find("t", 0).log.log_end_offset == 0
+
+
+def test_the_log_of_another_topic_is_kept_though_its_name_is_assigned_elsewhere() -> None:
+    node = Node()
+    node.create()
+    node.agreed.clear()
+    node.metadata = MetadataPublisher()
+    node.create(number=2, replicas=[2], isr=[2], leader=2)
+    node.crash()
+    node.settle()
+    assert node.names() == [f"t-0.{topic_id(1).hex}-stray"]
 
 
 def test_a_replica_that_is_moved_away_before_its_turn_is_not_opened() -> None:

@@ -13,7 +13,7 @@ import json
 import logging
 import posixpath
 import uuid
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
@@ -336,6 +336,17 @@ class LogManager:
         except (ValueError, KeyError):
             return None
 
+    def delete_reassigned(self, elsewhere: Mapping[Key, uuid.UUID], delay_ms: int) -> None:
+        """At startup, delete the logs of these partitions, which exist with these topic ids but have no replica here any more."""
+        for name in self._storage.list_directory(self.directory):
+            key = partition_in_name(name)
+            # A directory whose topic id cannot be read is left to `set_strays_aside`.
+            with contextlib.suppress(ReadError):
+                if key is not None and key in elsewhere and self._topic_id(self._path(name)) == elsewhere[key]:
+                    log.info("%s was reassigned to other brokers; deleting its log", name)
+                    self.topic_ids[key] = elsewhere[key]
+                    self.delete(*key, delay_ms)
+
     def set_strays_aside(self, known: Collection[Key] = ()) -> None:
         """Rename the directories of partitions that the cluster does not assign to this node. Call this after opening the rest.
 
@@ -357,13 +368,18 @@ class LogManager:
         found = None
         with contextlib.suppress(ReadError):
             found = self._topic_id(self._path(f"{topic}-{partition}"))
-        number = found.int if found is not None else 0
-        while self._storage.exists(target := self._path(set_aside_name(topic, partition, f"{number:032x}", STRAY_DIRECTORY))):
-            number += 1
+        target = self._unused_path(key, found, STRAY_DIRECTORY)
         log.warning(
             "stray replica %s-%d: the cluster has no topic with its id on this node; renamed its directory to %s", *key, target
         )
         self._storage.rename(self._path(f"{topic}-{partition}"), target)
+
+    def _unused_path(self, key: Key, topic_id: uuid.UUID | None, suffix: str) -> str:
+        """Return a new name for a partition's directory. A replica can be removed again before its previous log is gone."""
+        number = topic_id.int if topic_id is not None else 0
+        while self._storage.exists(path := self._path(set_aside_name(*key, f"{number:032x}", suffix))):
+            number += 1
+        return path
 
     def close_torn(self, key: Key, high_watermark: int) -> None:
         """Close a log whose truncation or segment swap was left half done. When it is reopened, all of it is checked."""
@@ -392,7 +408,7 @@ class LogManager:
             closed.producers = ProducerState()
         elif not self._storage.exists(directory):
             return
-        target = self._path(set_aside_name(topic, partition, topic_id.hex, DELETE_DIRECTORY))
+        target = self._unused_path(key, topic_id, DELETE_DIRECTORY)
 
         def removed(error: OSError | None) -> None:
             if error is not None:

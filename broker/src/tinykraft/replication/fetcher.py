@@ -4,11 +4,10 @@ One Fetch is in flight at a time. Each partition fetches from its log end offset
 leader can tell where the logs diverge; records that the leader lacks are truncated before anything is appended. A response is
 used only if the partition still follows in the leader epoch of the request.
 
-A partition is left out of the requests while it backs off after an error, and while flush.messages requires an fsync, because a
-fetch offset acknowledges everything before it.
+A partition is left out of the requests while it backs off after an error, while it waits for the throttle
+(`throttled_partitions`), and while flush.messages requires an fsync, because a fetch offset acknowledges everything before it.
 
-This corresponds to Kafka's ``AbstractFetcherThread``, ``ReplicaFetcherThread`` and ``FetchSessionHandler``. Fetching from
-followers and replication throttles are not supported.
+This corresponds to Kafka's ``AbstractFetcherThread``, ``ReplicaFetcherThread`` and ``FetchSessionHandler``.
 """
 
 import logging
@@ -31,7 +30,12 @@ from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.client import ClientConnection
 from tinykraft.clock.port import Clock, Timer
+from tinykraft.replication.metrics import PartitionMetrics
+from tinykraft.replication.missed_tombstones import may_have_missed_tombstones
 from tinykraft.replication.partition import DivergingEpoch, Partition
+from tinykraft.replication.throttle import Throttle
+from tinykraft.replication.throttled_partitions import ThrottledPartitions
+from tinykraft.storage.port import Buffer
 
 log = logging.getLogger("tinykraft.replication")
 VERSION = 17
@@ -97,6 +101,9 @@ class ReplicaFetcher:
         self.on_fetched: Callable[[Partition], None] = lambda partition: None
         # Maps the configured maximum wait to the one to request, which may be shorter.
         self.wait_ms: Callable[[int], int] = lambda configured_ms: configured_ms
+        # The replica manager replaces the throttle and the metrics with those of the whole node.
+        self.throttled = ThrottledPartitions(Throttle(clock), leader_id, limits.partition_max_bytes)
+        self.metrics = PartitionMetrics()
         # What the next request must tell the session: partitions that may have a new position, and partitions to forget.
         self._changed: dict[Key, None] = {}
         self._dropped: dict[Key, None] = {}
@@ -112,12 +119,23 @@ class ReplicaFetcher:
     # Which partitions are fetched.
 
     def follow(self, partitions: Iterable[Partition]) -> None:
+        if self.throttled.waiting and self._timer is not None:
+            # The timer waits for the throttle, which may have changed and does not apply to every new partition.
+            self._timer.cancel()
+            self._timer = None
         for partition in partitions:
             key = (partition.topic_id, partition.index)
             if key not in self._partitions:
                 self._partitions[key] = partition
                 self._changed[key] = None
         self._schedule()
+
+    def release_unthrottled(self) -> None:
+        """Fetch the partitions again that a change of the metadata has freed from the throttle."""
+        self._include(self.throttled.release())
+
+    def _include(self, partitions: Iterable[Partition]) -> None:
+        self._changed.update(((one.topic_id, one.index), None) for one in partitions)
 
     def remove(self, partition: Partition) -> None:
         key = (partition.topic_id, partition.index)
@@ -126,6 +144,7 @@ class ReplicaFetcher:
             self._paused_until.pop(key, None)
             self._skew_ms.pop(key, None)
             self._flushing.discard(key)
+            self.throttled.remove(partition)
             self._drop(key)
 
     def flushed(self, partition: Partition) -> None:
@@ -143,6 +162,7 @@ class ReplicaFetcher:
     def _leave_out_unflushed(self, keys: Iterable[Key]) -> None:
         for key in [key for key in keys if key not in self._paused_until and self._partitions[key].is_flush_due]:
             self._flushing.add(key)
+            self.throttled.end_turn(self._partitions[key])
             self._drop(key)
 
     def _pause_while_rebuilding(self, keys: Iterable[Key]) -> None:
@@ -151,6 +171,18 @@ class ReplicaFetcher:
             partition = self._partitions[key]
             if partition.log.is_rebuilding_producers and key not in self._paused_until and key not in self._flushing:
                 self._pause(key, partition, "its producer state is being rebuilt", self._doubled_backoff_ms(key))
+
+    def _apply_throttle(self, keys: Iterable[Key]) -> bool:
+        """Leave out the partitions that must wait, and include those whose turn it is. Return whether there are any of these."""
+        for key in list(keys):
+            if self._is_fetchable(key) and self.throttled.hold(self._partitions[key]):
+                self._drop(key)
+        admitted = self.throttled.admit()
+        self._include(admitted)
+        return bool(admitted)
+
+    def _is_fetchable(self, key: Key) -> bool:
+        return not (key in self._paused_until or key in self._flushing or self._partitions[key] in self.throttled.waiting)
 
     def _drop(self, key: Key) -> None:
         """Leave a partition out of the requests for now, and have the leader's session forget it."""
@@ -172,7 +204,7 @@ class ReplicaFetcher:
             self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._send)
 
     def _send(self) -> None:
-        """Send the next Fetch. If every partition is backing off or waiting for an fsync, wait for the first instead."""
+        """Send the next Fetch. If every partition is left out, wait until the first returns instead."""
         for timer in (self._timer, self._hold):
             if timer is not None:
                 timer.cancel()
@@ -184,14 +216,30 @@ class ReplicaFetcher:
         due = self._partitions if self._session_id == NO_SESSION else self._changed
         self._pause_while_rebuilding(due)
         self._leave_out_unflushed(due)
-        if len(self._paused_until) + len(self._flushing) == len(self._partitions):
-            if self._paused_until:
-                rest_ms = max(1, min(self._paused_until.values()) - self._clock.monotonic_ms())
-                self._schedule(min(rest_ms, FLUSH_WAIT_MS) if self._flushing else rest_ms)
+        has_admitted = self.throttled.throttle.is_on and self._apply_throttle(due)
+        left_out = len(self._paused_until) + len(self._flushing) + len(self.throttled.waiting)
+        if left_out == len(self._partitions):
+            if left_out > len(self._flushing):
+                self._schedule(self._until_one_returns_ms(max(1, self._limits.backoff_ms)))
             return
+        wait_ms = self.wait_ms(self._limits.max_wait_ms)
+        if left_out:
+            # An admitted partition may have nothing to copy, and must not keep the queue waiting.
+            wait_ms = 0 if has_admitted else self._until_one_returns_ms(wait_ms)
         self._in_flight = True
         timeout_ms = self._limits.max_wait_ms + REQUEST_SLACK_MS
-        self._connection.submit(self._request(), timeout_ms, self._on_response, version_max=VERSION)
+        self._connection.submit(self._request(wait_ms), timeout_ms, self._on_response, version_max=VERSION)
+
+    def _until_one_returns_ms(self, longest_ms: int) -> int:
+        """Return the time until a partition that is left out may be fetched again, at most `longest_ms`."""
+        waits = [longest_ms]
+        if self._flushing:
+            waits.append(FLUSH_WAIT_MS)
+        if self._paused_until:
+            waits.append(max(1, min(self._paused_until.values()) - self._clock.monotonic_ms()))
+        if self.throttled.waiting and not self.throttled.admitted:
+            waits.append(max(1, self.throttled.throttle.wait_ms(self.leader_id)))
+        return min(waits)
 
     def _resume_paused(self) -> None:
         now = self._clock.monotonic_ms()
@@ -199,11 +247,11 @@ class ReplicaFetcher:
             del self._paused_until[key]
             self._changed[key] = None
 
-    def _request(self) -> FetchRequest:
+    def _request(self, wait_ms: int) -> FetchRequest:
         """Build the next Fetch. Without a session it lists all partitions; in a session, only the changed and forgotten ones."""
         if self._session_id == NO_SESSION:
             self._sent_positions, self._dropped = {}, {}
-            self._changed = {key: None for key in self._partitions if key not in self._paused_until and key not in self._flushing}
+            self._changed = dict.fromkeys(filter(self._is_fetchable, self._partitions))
         changed, self._changed = self._changed, {}
         dropped, self._dropped = self._dropped, {}
         topics: dict[UUID, FetchTopic] = {}
@@ -220,17 +268,16 @@ class ReplicaFetcher:
                     fetch_offset=offset,
                     last_fetched_epoch=last_epoch,
                     log_start_offset=start,
-                    partition_max_bytes=self._limits.partition_max_bytes,
+                    partition_max_bytes=self.throttled.admitted.get(one, self._limits.partition_max_bytes),
                 )
                 topics.setdefault(key[0], FetchTopic(topic_id=key[0])).partitions.append(data)
         forgotten: dict[UUID, ForgottenTopic] = {}
         for key in dropped:
             del self._sent_positions[key]
             forgotten.setdefault(key[0], ForgottenTopic(topic_id=key[0])).partitions.append(key[1])
-        wait_ms = self.wait_ms(self._limits.max_wait_ms)
         return FetchRequest(
             replica_state=ReplicaState(replica_id=self._node_id, replica_epoch=self._own_epoch()),
-            max_wait_ms=min(wait_ms, FLUSH_WAIT_MS) if self._flushing else wait_ms,
+            max_wait_ms=wait_ms,
             min_bytes=self._limits.min_bytes,
             max_bytes=self._limits.response_max_bytes,
             session_id=self._session_id,
@@ -315,10 +362,20 @@ class ReplicaFetcher:
             else:
                 assert not isinstance(data.records, list | tuple)
                 self._skew_ms.pop(key, None)
-                partition.take_from_leader(data.records or b"", data.high_watermark, data.log_start_offset)  # type: ignore[arg-type]
+                self._append(partition, data.records or b"", data)  # type: ignore[arg-type]
         except KafkaError as error:
             self._pause(key, partition, f"{error.code.name}: {error.message}")
         self.on_fetched(partition)
+
+    def _append(self, partition: Partition, records: Buffer, data: PartitionData) -> None:
+        if partition.continues_older_copy and may_have_missed_tombstones(partition, records, self._clock.wall_ms()):
+            log.info("%s lacks records that its leader %d has compacted; copying the log again", partition, self.leader_id)
+            partition.restart_at(data.log_start_offset)
+            return
+        partition.take_from_leader(records, data.high_watermark, data.log_start_offset)
+        self.metrics.copied(len(records), is_being_added=partition.is_being_added)
+        if partition.is_follower_throttled and self.throttled.throttle.is_on:
+            self.throttled.fetched(partition, len(records))
 
     def _backoff_ms(self, key: Key, code: ErrorCode) -> int:
         return self._doubled_backoff_ms(key) if code in SKEW else self._limits.backoff_ms
@@ -335,6 +392,7 @@ class ReplicaFetcher:
             return  # It was taken offline.
         log.debug("%s pauses fetching from its leader %d: %s", partition, self.leader_id, why)
         self._paused_until[key] = self._clock.monotonic_ms() + (self._limits.backoff_ms if rest_ms is None else rest_ms)
+        self.throttled.end_turn(partition)
         self._drop(key)
 
     def _out_of_range(self, partition: Partition, data: PartitionData) -> None:
@@ -343,8 +401,11 @@ class ReplicaFetcher:
         This corresponds to Kafka's ``AbstractFetcherThread.fetchOffsetAndTruncate``.
         """
         if data.log_start_offset > partition.log.log_end_offset:
+            # It is normal for a new replica, which begins at offset 0.
+            level = logging.INFO if partition.is_being_added else logging.WARNING
             partition.restart_at(data.log_start_offset)
-            log.warning(
+            log.log(
+                level,
                 "%s restarted at offset %d, the log start offset of its leader %d",
                 partition,
                 data.log_start_offset,

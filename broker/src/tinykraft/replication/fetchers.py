@@ -43,6 +43,8 @@ class Fetchers:
                 del self._addresses[leader_id]
         for leader_id, followed in sorted(wanted.items()):
             self.follow(leader_id, followed, image)
+        for fetcher in self._fetchers.values():
+            fetcher.release_unthrottled()
 
     def follow(self, leader_id: int, partitions: Iterable[Partition], image: MetadataImage) -> None:
         fetcher = self._fetchers.get(leader_id) or self._open(leader_id, image)

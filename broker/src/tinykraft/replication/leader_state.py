@@ -7,10 +7,11 @@ never decreases. This corresponds to Kafka's ``Partition`` and ``Replica`` (KIP-
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from tinykraft.metadata.image import PartitionImage
 from tinykraft.replication.follower_session import LONG_AGO_MS, FollowerSession
+from tinykraft.replication.throttle import JOIN_MS
 
 UNKNOWN_OFFSET = -1
 NO_BROKER_EPOCH = -1
@@ -29,6 +30,8 @@ class Follower:
     leader_end_at_fetch: int = -1
     # Set while the partition is quiet in this session (see `follower_session`): each of its fetches proves it caught up.
     quiet: FollowerSession | None = None
+    # The ticket of the last throttled transfer (see `throttle`). The follower joins the ISR only when that is paid.
+    ticket: int = 0
 
     def observe_fetch(self, offset: int, start_offset: int, broker_epoch: int, leader_end: int, now_ms: int) -> None:
         """Record a fetch from `offset`, which acknowledges everything before it.
@@ -85,6 +88,8 @@ class PartitionLeader:
     pending_isr: tuple[int, ...] | None = None
     # False once the controller has refused an ISR as invalid, as Apache Kafka's always does for one without its leader.
     may_hand_over: bool = True
+    # Whether the topic lists throttled replicas, on any broker.
+    has_throttled_replicas: bool = False
 
     @classmethod
     def elected(
@@ -139,7 +144,15 @@ class PartitionLeader:
 
     def _is_about_to_join(self, replica: int, leader_end: int, now_ms: int) -> bool:
         follower = self.followers[replica]
-        return follower.is_caught_up(leader_end, now_ms, self.lag_max_ms) and self.eligible(replica, follower.broker_epoch)
+        # Producers must not wait for a follower that a throttle holds back.
+        lag_max_ms = min(JOIN_MS, self.lag_max_ms) if self.has_throttled_replicas else self.lag_max_ms
+        return follower.is_caught_up(leader_end, now_ms, lag_max_ms) and self.eligible(replica, follower.broker_epoch)
+
+    def is_catching_up(self, replica: int, leader_end: int, now_ms: int) -> bool:
+        """Return whether `replica` is a follower that the high watermark does not wait for, so that it may be throttled."""
+        if replica not in self.followers or replica in self.maximal_isr:
+            return False
+        return not self._is_about_to_join(replica, leader_end, now_ms)
 
     def low_watermark(self, leader_start: int) -> int:
         """Return the smallest log start offset of the replicas that are not fenced or shutting down; -1 if one is unknown."""
@@ -179,6 +192,9 @@ class PartitionLeader:
 
     def settle(self, image: PartitionImage) -> bool:
         """Adopt a newer partition state from the controller, which ends a pending proposal. Return False if it is not newer."""
+        if image.partition_epoch == self.image.partition_epoch and not image.adding:
+            # An AlterPartition response has only the ISR. The metadata tells that the same change has completed a reassignment.
+            self.image = replace(self.image, adding=())
         if image.partition_epoch <= self.image.partition_epoch:
             return False
         for replica in image.replicas:

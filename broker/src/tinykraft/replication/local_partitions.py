@@ -4,7 +4,7 @@ Many new partitions are opened in time slices, so that heartbeats continue. This
 ``ReplicaManager.applyDelta``. `partition` implements the roles, `hosting` opens the logs, and `manager` serves the requests.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
@@ -20,6 +20,7 @@ from tinykraft.replication.leader_state import NO_BROKER_EPOCH
 from tinykraft.replication.metrics import PartitionMetrics
 from tinykraft.replication.partition import Limits, Partition
 from tinykraft.replication.purgatory import Purgatory
+from tinykraft.replication.throttle import listed_partitions
 
 
 class LocalPartitions:
@@ -48,6 +49,8 @@ class LocalPartitions:
         self._hosting = Hosting(logs, slices)
         self.partitions: dict[Key, Partition] = {}
         self.topic_configs: dict[str, TopicConfig] = {}
+        # For each topic that lists throttled replicas, its partitions that this node throttles as leader and as follower.
+        self._throttled: dict[str, tuple[Container[int], Container[int]]] = {}
         self.image = MetadataImage()
         self._dynamic: Mapping[str, str] = {}
         # New partitions that wait for a time slice to be opened in.
@@ -66,7 +69,8 @@ class LocalPartitions:
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
         """Apply a new image: open new partitions, delete removed or reassigned ones, and update roles and settings.
 
-        The first image has all that was committed before this node started, so logs that it lacks are renamed to `…-stray`.
+        The first image has all that was committed before this node started, so logs that it assigns to other brokers are
+        deleted, and logs that it does not know are renamed to `…-stray`.
         """
         if self._begun:
             self._follow(before, after)
@@ -74,12 +78,15 @@ class LocalPartitions:
         with self._logs.first_opening(cluster_has_transactions=TRANSACTION_STATE in after.topics):
             self._follow(before, after)
         self._begun = True
-        assigned = {
-            (topic.name, index)
-            for topic in after.topics.values()
-            for index, state in topic.partitions.items()
-            if self._config.node_id in state.replicas
-        }
+        assigned, elsewhere = set(), {}
+        for topic in after.topics.values():
+            for index, state in topic.partitions.items():
+                if self._config.node_id in state.replicas:
+                    assigned.add((topic.name, index))
+                else:
+                    elsewhere[topic.name, index] = topic.topic_id
+        # No response can be reading these files, so they need no delay.
+        self._logs.delete_reassigned(elsewhere, 0)
         self._logs.set_strays_aside(assigned)
 
     def _follow(self, before: MetadataImage, after: MetadataImage) -> None:
@@ -99,9 +106,15 @@ class LocalPartitions:
     def _update(self, topic: TopicImage, image: MetadataImage, dynamic: Mapping[str, str]) -> None:
         config = TopicConfig.from_overrides(self._config, image.config(TOPIC_RESOURCE, topic.name), dynamic)
         self.topic_configs[topic.name] = config
+        leaders, followers = config.leader_replication_throttled_replicas, config.follower_replication_throttled_replicas
+        if leaders or followers:
+            node_id = self._config.node_id
+            self._throttled[topic.name] = listed_partitions(leaders, node_id), listed_partitions(followers, node_id)
+        else:
+            self._throttled.pop(topic.name, None)
         for index, state in topic.partitions.items():
             if self._config.node_id not in state.replicas:
-                # Apache Kafka's controller can reassign a partition. A log that stayed would be stale if it were assigned again.
+                # The partition may have been reassigned. A log that stayed would be stale if it were assigned again.
                 self._delete((topic.name, index), config.file_delete_delay_ms)
             elif (topic.name, index) not in self.partitions and not self._may_open(topic.name):
                 self._open_later([(topic.name, index)])
@@ -122,6 +135,10 @@ class LocalPartitions:
                 self._on_configured(partition)
         if state is not partition.image:
             self._change_role(partition, state)
+        as_leader, as_follower = self._throttled.get(topic.name, ((), ()))
+        partition.is_leader_throttled, partition.is_follower_throttled = index in as_leader, index in as_follower
+        if partition.leader is not None:
+            partition.leader.has_throttled_replicas = topic.name in self._throttled
 
     def _limits(self, config: TopicConfig) -> Limits:
         return Limits(config.min_insync_replicas, self._config.replica_lag_time_max_ms, config.flush_messages, config.flush_ms)
@@ -185,6 +202,7 @@ class LocalPartitions:
 
     def _forget(self, topic: TopicImage) -> None:
         config = self.topic_configs.pop(topic.name, None)
+        self._throttled.pop(topic.name, None)
         delay = config.file_delete_delay_ms if config is not None else 0
         for index in topic.partitions:
             self._delete((topic.name, index), delay)

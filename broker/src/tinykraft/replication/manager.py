@@ -14,6 +14,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft.clock.port import Clock, Timer
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig, TopicConfig
+from tinykraft.config.definitions import RACK_AWARE_SELECTOR
 from tinykraft.log.file_slice import Batches
 from tinykraft.log.log_manager import LogManager
 from tinykraft.log.partition_log import AppendInfo
@@ -21,6 +22,7 @@ from tinykraft.log.transactions import MARKER_BYTES, TxnMarker
 from tinykraft.log.verification import VerificationGuard
 from tinykraft.metadata.image import TOPIC_RESOURCE, MetadataImage
 from tinykraft.metadata.topic_names import TRANSACTION_STATE
+from tinykraft.replication.fetcher import ReplicaFetcher
 from tinykraft.replication.fetchers import Fetchers, MakeFetcher
 from tinykraft.replication.flushing import Flusher
 from tinykraft.replication.follower_session import FollowerSession
@@ -33,6 +35,7 @@ from tinykraft.replication.lull import Lull
 from tinykraft.replication.metrics import PartitionMetrics
 from tinykraft.replication.partition import ALL_REPLICAS, DivergingEpoch, FollowerFetch, Partition
 from tinykraft.replication.purgatory import Purgatory
+from tinykraft.replication.throttle import Throttle
 from tinykraft.replication.waiting import OnResponse
 from tinykraft.storage.port import Buffer
 
@@ -62,11 +65,16 @@ class ReplicaManager:
         self._logs = logs
         self.metrics = PartitionMetrics()
         self._isr_updates = IsrUpdates(config.node_id, clock, controller, own_epoch, self._settled)
-        self._purgatory = Purgatory(clock)
+        # Whether consumers are sent to a replica in their rack (KIP-392).
+        self.is_rack_aware: bool = config.value("replica.selector.class") == RACK_AWARE_SELECTOR
+        self.leader_throttle, self._follower_throttle = Throttle(clock), Throttle(clock)
+        self._configure_throttles(config)
+        self._purgatory = Purgatory(clock, followers_serve_consumers=self.is_rack_aware)
         self._flusher = Flusher(clock, self._flushed)
         self._group_commit = GroupCommit(clock, self._pass_on)
         self.lull = Lull(clock)
-        self._fetchers = Fetchers(config, make_fetcher, self._fetched, self.lull.wait_ms)
+        self._make_fetcher = make_fetcher
+        self._fetchers = Fetchers(config, self._new_fetcher, self._fetched, self.lull.wait_ms)
         self._local = LocalPartitions(
             config,
             clock,
@@ -82,6 +90,11 @@ class ReplicaManager:
         self.topic_configs = self._local.topic_configs
         logs.on_unreadable, logs.on_torn = self._hand_over, self._local.take_offline
         self._lag_timer: Timer | None = None
+
+    def _new_fetcher(self, leader_id: int, host: str, port: int) -> ReplicaFetcher:
+        fetcher = self._make_fetcher(leader_id, host, port)
+        fetcher.throttled.throttle, fetcher.metrics = self._follower_throttle, self.metrics
+        return fetcher
 
     def start(self) -> None:
         self._schedule_lag_check()
@@ -112,7 +125,14 @@ class ReplicaManager:
 
     def apply(self, before: MetadataImage, after: MetadataImage) -> None:
         self.lull.disturb()
+        dynamic = dynamic_broker_settings(after, self._config.node_id)
+        if dynamic != dynamic_broker_settings(before, self._config.node_id):
+            self._configure_throttles(self._config.changed_by(dynamic))
         self._local.apply(before, after)
+
+    def _configure_throttles(self, config: BrokerConfig) -> None:
+        self.leader_throttle.configure(config.value("leader.replication.throttled.rate"))
+        self._follower_throttle.configure(config.value("follower.replication.throttled.rate"))
 
     # Lookup.
 
@@ -177,6 +197,8 @@ class ReplicaManager:
 
     def _fetched(self, partition: Partition) -> None:
         self._flusher.check(partition)
+        if partition.consumers:
+            self._purgatory.progressed(partition)
         self.lull.disturb()
 
     def when_flushed(self, partition: Partition, info: AppendInfo, timeout_ms: int, answer: OnResponse) -> None:
@@ -265,7 +287,8 @@ class ReplicaManager:
             self._purgatory.progressed(partition)
         partition.complete_deletions()
         isr = leader.expanded_isr(fetch.replica_id, partition.high_watermark)
-        if isr is not None:
+        # Waiting for the last ticket holds the rate even for a move of a few batches.
+        if isr is not None and not (partition.is_leader_throttled and self.leader_throttle.until_paid_ms(follower.ticket)):
             self._isr_updates.propose(partition, isr)
 
     def follower_waits(self, session: FollowerSession, look: Callable[[], None], answer: Callable[[], None]) -> None:

@@ -17,6 +17,10 @@ class PartitionMetrics:
     isr_shrinks: int = 0
     isr_expands: int = 0
     elections: int = 0
+    replication_bytes_in: int = 0
+    # The part of the replication bytes that is for replicas which a reassignment adds (KIP-352).
+    reassignment_bytes_in: int = 0
+    reassignment_bytes_out: int = 0
 
     def appended(self, info: AppendInfo, size: int) -> None:
         """Count a batch that this node has appended as the leader, unless it was a duplicate."""
@@ -30,8 +34,16 @@ class PartitionMetrics:
         else:
             self.bytes_out += size
 
+    def copied(self, size: int, *, is_being_added: bool) -> None:
+        """Count the batches that this node has fetched as a follower."""
+        self.replication_bytes_in += size
+        if is_being_added:
+            self.reassignment_bytes_in += size
+
     def led(self, before: PartitionImage, after: PartitionImage) -> None:
         """Count the election or ISR change between two states of a partition that this node now leads."""
         self.elections += before.leader != after.leader
-        self.isr_shrinks += len(after.isr) < len(before.isr)
-        self.isr_expands += len(after.isr) > len(before.isr)
+        # A replica that a reassignment removes has not fallen behind.
+        kept = sum(replica in after.replicas for replica in before.isr)
+        self.isr_shrinks += len(after.isr) < kept
+        self.isr_expands += len(after.isr) > kept

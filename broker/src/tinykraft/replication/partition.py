@@ -88,6 +88,10 @@ class Partition:
         self.high_watermark = min(high_watermark, log.log_end_offset)
         # For a follower: how many committed records it lacks, according to the leader's last response.
         self.lag = 0
+        # For a follower: whether it has records from an earlier leader epoch, and has not caught up in this one.
+        self.continues_older_copy = False
+        # Whether the topic lists this replica in leader. and in follower.replication.throttled.replicas.
+        self.is_leader_throttled = self.is_follower_throttled = False
         self._node_id = node_id
         self._eligible = eligible
         # Produce requests with acks=all, which wait for the high watermark.
@@ -169,6 +173,9 @@ class Partition:
 
     def follow(self, image: PartitionImage) -> None:
         """Become a follower of the leader in `image`, if there is one. Requests that waited for this node as the leader fail."""
+        if image.leader_epoch != self.leader_epoch:
+            has_records = self.log.log_start_offset < self.log.log_end_offset
+            self.continues_older_copy = has_records and self.log.epochs.latest < image.leader_epoch
         self.image = image
         self.leader, self.held_from = None, NEVER
         self.mark()
@@ -193,6 +200,20 @@ class Partition:
     @property
     def is_leader(self) -> bool:
         return self.leader is not None
+
+    @property
+    def is_in_isr(self) -> bool:
+        return self.image is not None and self._node_id in self.image.isr
+
+    @property
+    def is_being_added(self) -> bool:
+        """Whether a reassignment that adds this replica is in progress."""
+        return self.image is not None and self._node_id in self.image.adding
+
+    def check_readable(self, claimed_epoch: int) -> None:
+        """As `leading`, but a follower in the ISR passes too (KIP-392). Any other would leave its consumers behind."""
+        if not self.is_in_isr or claimed_epoch not in (NO_EPOCH, self.leader_epoch) or self.log.is_rebuilding_producers:
+            self.leading(claimed_epoch)
 
     def leading(self, claimed_epoch: int = NO_EPOCH, *, for_follower: bool = False) -> PartitionLeader:
         """Return the leader's state. Raises KafkaError if this node does not lead, or not in `claimed_epoch` (-1 for any).
@@ -347,6 +368,8 @@ class Partition:
             self._make_room_for_first_batch(records)
             self.log.append_as_follower(records)
         self.lag = max(0, high_watermark - self.log.log_end_offset)
+        if not self.lag:
+            self.continues_older_copy = False
         self.high_watermark = max(self.high_watermark, min(high_watermark, self.log.log_end_offset))
         self.log.producers.transactions.replicated(self.high_watermark)
         if log_start_offset > self.log.log_start_offset:
@@ -385,3 +408,4 @@ class Partition:
         """Discard the whole log and continue at `offset`, because none of its records can be matched with the leader's."""
         self.log.truncate_fully(offset)
         self.high_watermark = offset
+        self.continues_older_copy = False

@@ -11,10 +11,14 @@ from tinykraft.replication.waiting import SWEEP_MS, OnResponse, ProduceWaiters
 
 
 class Purgatory:
-    """Turns events of partitions into wake-ups of the requests that wait for them."""
+    """Turns events of partitions into wake-ups of the requests that wait for them.
 
-    def __init__(self, clock: Clock) -> None:
+    If `followers_serve_consumers`, followers are woken for a new high watermark too, and not only for new records.
+    """
+
+    def __init__(self, clock: Clock, *, followers_serve_consumers: bool = False) -> None:
         self._clock = clock
+        self._followers_serve_consumers = followers_serve_consumers
         # The sessions with a waiting fetch, by the follower id that they claim.
         self._waiting: dict[int, dict[FollowerSession, None]] = {}
         # The partitions whose consumers, and whose followers, are to be woken after this turn of the event loop.
@@ -42,6 +46,8 @@ class Purgatory:
         partition.complete_produces()
         if partition.consumers:
             self._wake_soon(self._woken_consumers, partition)
+        if self._followers_serve_consumers and partition.is_leader:
+            self._wake_soon(self._woken_followers, partition)
 
     def leader_changed(self, partition: Partition) -> None:
         """Wake all fetches that wait for a partition which has a new leader epoch or was deleted."""

@@ -2,23 +2,32 @@
 
 For a consumer all of its partitions are checked, and it reads up to the high watermark, or with read_committed up to the last
 stable offset. For a follower only those that have changed are checked (`replication.follower_session`), and it reads everything;
-its fetch offsets show how far it has replicated.
+its fetch offsets show how far it has replicated. Each has a subclass, so that an unused feature costs nothing: consumers
+that may read from followers (KIP-392), and followers of a broker with a replication throttle (KIP-73).
 Leaves out: how long a fetch waits, and its response (`handlers.fetch`).
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.fetch import FetchRequest
 
+from tinykraft.clock.port import Timer
 from tinykraft.log.file_slice import Batches
 from tinykraft.log.transactions import AbortedTransaction
 from tinykraft.replication.follower_session import FollowerSession, PartitionKey
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import DivergingEpoch, FollowerFetch, Partition
+from tinykraft.replication.replica_selector import NO_REPLICA, preferred_read_replica
 from tinykraft.server.fetch_sessions import FetchContext, Wanted
+
+
+class Redirect(NamedTuple):
+    """The follower that a consumer should fetch a partition from."""
+
+    replica_id: int
 
 
 @dataclass(slots=True)
@@ -37,6 +46,7 @@ class Found:
     aborted: Sequence[AbortedTransaction] = ()
     high_watermark: int = -1
     log_start_offset: int = -1
+    redirect: Redirect | None = None
 
 
 class Reader(Protocol):
@@ -50,8 +60,8 @@ class Reader(Protocol):
 
     def read(
         self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
-    ) -> Batches | DivergingEpoch | None:
-        """The available batches, or where the reader's log diverges.
+    ) -> Batches | DivergingEpoch | Redirect | None:
+        """The available batches, or where the reader's log diverges, or the replica to ask instead.
 
         Raises KafkaError if the partition cannot be read at this offset.
         """
@@ -67,6 +77,9 @@ class Reader(Protocol):
 
     def leave(self) -> None:
         """Stop waiting."""
+
+    def sent(self, one: Found) -> None:
+        """The batches of this partition are in the response."""
 
 
 def _nothing() -> None:
@@ -90,7 +103,7 @@ class ConsumerReader:
     def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
         return self._asked.partitions.items()
 
-    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | None:
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
         partition.leading(wanted.current_leader_epoch)
         read = partition.read_stable if self.read_committed else partition.read
         return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
@@ -132,6 +145,26 @@ class ConsumerReader:
             partition.consumers.pop(self._wake, None)
         self._seen = {}
         self._try_complete = self._complete = _nothing
+
+    def sent(self, one: Found) -> None:
+        """A consumer's bytes are counted for the whole response."""
+
+
+class RackAwareReader(ConsumerReader):
+    """Reads for a consumer that followers serve too. A leader redirects it to one of the brokers `in_rack`, if it can."""
+
+    def __init__(self, asked: FetchContext, replicas: ReplicaManager, in_rack: Container[int], *, read_committed: bool) -> None:
+        super().__init__(asked, replicas, read_committed=read_committed)
+        self._in_rack = in_rack
+
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
+        partition.check_readable(wanted.current_leader_epoch)
+        if partition.leader is not None and wanted.fetch_offset >= partition.log.log_start_offset:
+            replica_id = preferred_read_replica(partition.leader, wanted.fetch_offset, self._in_rack)
+            if replica_id != NO_REPLICA:
+                return Redirect(replica_id)
+        read = partition.read_stable if self.read_committed else partition.read
+        return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
 
 
 def _known_size(partition: Partition) -> int:
@@ -205,3 +238,70 @@ class FollowerReader:
 
     def leave(self) -> None:
         self._replicas.follower_left(self._session)
+
+    def sent(self, one: Found) -> None:
+        image = one.partition.image if one.partition is not None else None
+        if image is not None and self._session.replica_id in image.adding:
+            self._replicas.metrics.reassignment_bytes_out += one.size
+
+
+class ThrottledReader(FollowerReader):
+    """Reads for a follower while leader.replication.throttled.rate is set.
+
+    The listed partitions in which it is catching up share one transfer, or get no records until the throttle allows the next.
+    """
+
+    def __init__(
+        self, asked: FetchContext, replicas: ReplicaManager, replica_id: int, request: FetchRequest, *, by_id: bool
+    ) -> None:
+        super().__init__(asked, replicas, replica_id, request, by_id=by_id)
+        self._throttle = replicas.leader_throttle
+        # What is left of this transfer, and how much of it each throttled partition has taken.
+        self._left = 0
+        self._taken: dict[Partition, int] = {}
+        self._timer: Timer | None = None
+
+    def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
+        self._left, self._taken = self._throttle.allowance(self._session.replica_id), {}
+        return super().due()
+
+    def read(
+        self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
+    ) -> Batches | DivergingEpoch | None:
+        # A read is repeated if it had to wait for the disk.
+        self._left += self._taken.pop(partition, 0)
+        if not self._is_throttled(partition):
+            return super().read(partition, wanted, max_bytes, at_least_one=at_least_one)
+        batches = super().read(partition, wanted, min(max_bytes, self._left), at_least_one=at_least_one and self._left > 0)
+        self._taken[partition] = 0 if batches is None or isinstance(batches, DivergingEpoch) else len(batches)
+        self._left -= self._taken[partition]
+        return batches
+
+    def _is_throttled(self, partition: Partition) -> bool:
+        if not (partition.is_leader_throttled and self._throttle.is_on) or partition.leader is None:
+            return False
+        now_ms = self._throttle.clock.monotonic_ms()
+        return partition.leader.is_catching_up(self._session.replica_id, partition.log.log_end_offset, now_ms)
+
+    def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
+        """No partition changes when a ticket is paid, so a timer ends the wait: for more records, or to join the ISR."""
+        super().wait(found, lacking, look, answer)
+        clock = self._throttle.clock
+        if self._left <= 0 and self._throttle.is_on:
+            self._timer = clock.call_at(clock.monotonic_ms() + self._throttle.wait_ms(self._session.replica_id), answer)
+
+    def leave(self) -> None:
+        super().leave()
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def sent(self, one: Found) -> None:
+        super().sent(one)
+        partition, replica_id = one.partition, self._session.replica_id
+        if partition is None or partition.leader is None or not (partition.is_leader_throttled and self._throttle.is_on):
+            return
+        if partition in self._taken:
+            partition.leader.followers[replica_id].ticket = self._throttle.record(replica_id, one.size)
+        else:
+            self._throttle.record_in_sync(one.size)

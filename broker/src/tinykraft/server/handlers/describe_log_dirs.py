@@ -21,7 +21,12 @@ def handle(request: DescribeLogDirsRequest, context: RequestContext, broker: Bro
                 DescribeLogDirsPartition(partition_index=index, partition_size=partition.log.size_bytes, offset_lag=0)
             )
     total, usable = broker.logs.space()
+    registration = broker.metadata.image.brokers.get(broker.config.node_id)
     result = DescribeLogDirsResult(
-        log_dir=broker.logs.directory, topics=list(topics.values()), total_bytes=total, usable_bytes=usable
+        log_dir=broker.logs.directory,
+        topics=list(topics.values()),
+        total_bytes=total,
+        usable_bytes=usable,
+        is_cordoned=registration is not None and registration.is_cordoned,
     )
     return DescribeLogDirsResponse(results=[result])

@@ -7,7 +7,7 @@ The differences between consumers and followers are in `server.fetch_readers`.
 With read_committed the batches come with the aborted transactions among them, and the client drops their records.
 Permissions are checked at every read, so one that is taken away ends a session's and a wait's records too. A consumer over its
 quota gets an empty response, and waits (`client_quotas`).
-Not done: preferred replicas.
+A consumer that should read from a follower in its rack is told so at once, without records (KIP-392).
 """
 
 import uuid
@@ -32,7 +32,15 @@ from tinykraft.clock.port import Timer
 from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE
 from tinykraft.replication.follower_session import PartitionKey
 from tinykraft.replication.partition import DivergingEpoch
-from tinykraft.server.fetch_readers import ConsumerReader, FollowerReader, Found, Reader
+from tinykraft.server.fetch_readers import (
+    ConsumerReader,
+    FollowerReader,
+    Found,
+    RackAwareReader,
+    Reader,
+    Redirect,
+    ThrottledReader,
+)
 from tinykraft.server.fetch_sessions import NO_SESSION, UNTOLD, FetchContext, Wanted
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
@@ -43,7 +51,7 @@ MAX_WAIT_MS = 5 * 60_000
 # The length of a response has 31 bits, and the last batch may exceed the requested size.
 RESPONSE_BYTES_MAX = 1 << 30
 READ_COMMITTED = 1
-DIVERGING_SINCE, TOPIC_IDS_SINCE, LEADERS_SINCE = 12, 13, 16
+RACKS_SINCE, DIVERGING_SINCE, TOPIC_IDS_SINCE, LEADERS_SINCE = 11, 12, 13, 16
 MISSING = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 WRONG_LEADER = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 # Partitions with records that one turn of the loop reads. A consumer's fetch goes on in the next turn. A follower gets no more
@@ -70,13 +78,25 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
         return FetchResponse(error_code=error.code)
     if replica_id >= 0 and broker.authorizer.is_enabled and not broker.authorizer.allows(context, CLUSTER_ACTION):
         return _no_follower(asked)
-    reader: Reader = (
-        FollowerReader(asked, broker.replicas, replica_id, request, by_id=by_id)
-        if replica_id >= 0
-        else ConsumerReader(asked, broker.replicas, read_committed=request.isolation_level == READ_COMMITTED)
-    )
+    if replica_id >= 0:
+        kind = ThrottledReader if broker.replicas.leader_throttle.is_on else FollowerReader
+        reader: Reader = kind(asked, broker.replicas, replica_id, request, by_id=by_id)
+    else:
+        reader = _consumer_reader(request, context, broker, asked)
     PendingFetch(request, context, broker, asked, reader).try_complete()
     return DEFERRED
+
+
+def _consumer_reader(request: FetchRequest, context: RequestContext, broker: BrokerServices, asked: FetchContext) -> Reader:
+    """A follower without a replica selector still serves a consumer that names a rack: its leader may have one."""
+    replicas, read_committed = broker.replicas, request.isolation_level == READ_COMMITTED
+    if context.api_version < RACKS_SINCE or not (replicas.is_rack_aware or request.rack_id):
+        return ConsumerReader(asked, replicas, read_committed=read_committed)
+    brokers = broker.metadata.image.brokers if replicas.is_rack_aware and request.rack_id else {}
+    in_rack = {
+        one for one, known in brokers.items() if known.rack == request.rack_id and broker.reachable(one, context.listener_name)
+    }
+    return RackAwareReader(asked, replicas, in_rack, read_committed=read_committed)
 
 
 def _refusal(request: FetchRequest, context: RequestContext, code: ErrorCode) -> FetchResponse:
@@ -188,10 +208,12 @@ class PendingFetch:
     def _is_urgent(self, found: Sequence[Found]) -> bool:
         """Whether something must be reported at once, or nothing can arrive."""
         missing = 0
+        # A follower's consumers see a record only when it knows the new high watermark.
+        has_consumers = self._reader.is_follower and self._broker.replicas.is_rack_aware
         for one in found:
             if one.error in MISSING:
                 missing += 1
-            elif one.error or one.diverging:
+            elif one.error or one.diverging or one.redirect or (has_consumers and one.wanted.told[0] < one.high_watermark):
                 return True
         return missing == len(self._asked.partitions)
 
@@ -247,6 +269,8 @@ class PendingFetch:
             batches = self._reader.read(partition, wanted, max_bytes, at_least_one=at_least_one)
             if self._context.api_version < DIVERGING_SINCE and isinstance(batches, DivergingEpoch):
                 raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, f"the log of {partition} ends at {batches.end_offset}")
+            if isinstance(batches, Redirect):
+                found.redirect, batches = batches, None
             if batches is not None and self._reader.read_committed:
                 found.aborted = partition.log.aborted_in_slice()
         except KafkaError as error:
@@ -297,8 +321,10 @@ class PendingFetch:
                 leader_id, leader_epoch = self._broker.leader_of(self._topic_of(one.key) or "", index)
                 data.current_leader = LeaderIdAndEpoch(leader_id=leader_id, leader_epoch=leader_epoch)
                 leaders.add(leader_id)
-            if is_incremental and session is not None and one.size:
-                session.serve_last(one.key)
+            if one.size:
+                self._reader.sent(one)
+                if is_incremental and session is not None:
+                    session.serve_last(one.key)
         session_id = session.session_id if session is not None else NO_SESSION
         endpoints = self._endpoints(leaders) if leaders else []
         self._context.respond(
@@ -340,6 +366,8 @@ class PendingFetch:
         )
         if one.diverging:
             data.diverging_epoch = EpochEndOffset(epoch=one.diverging.epoch, end_offset=one.diverging.end_offset)
+        if one.redirect:
+            data.preferred_read_replica = one.redirect.replica_id
         return data
 
     def _endpoints(self, nodes: set[int]) -> list[NodeEndpoint]:
@@ -367,7 +395,7 @@ def _must_report(one: Found, *, is_incremental: bool) -> bool:
     The last stable offset moves only together with the high watermark or the log start offset.
     """
     now = (one.high_watermark, one.log_start_offset)
-    if is_incremental and one.wanted.told == now and not (one.error or one.size or one.diverging):
+    if is_incremental and one.wanted.told == now and not (one.error or one.size or one.diverging or one.redirect):
         return False
     # A follower that truncates its log ignores the rest of this response (`ReplicaFetcher._take`).
     one.wanted.told = UNTOLD if one.diverging else now

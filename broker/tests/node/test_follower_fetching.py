@@ -1,0 +1,85 @@
+"""Consumers that fetch from the replica in their rack (KIP-392), in a cluster on the virtual clock."""
+
+import pytest
+from tinykraft.config.definitions import RACK_AWARE_SELECTOR
+from tinykraft.log.transactions import TxnMarker
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+
+from .moving import Moving
+
+pytestmark = pytest.mark.full
+
+
+def with_a_record(**settings: str) -> Moving:
+    made = Moving(**settings)
+    made.create("t", (1, 2))
+    assert made.produce() is ErrorCode.NONE
+    made.run(600)
+    return made
+
+
+@pytest.fixture
+def cluster() -> Moving:
+    return with_a_record(replica_selector_class=RACK_AWARE_SELECTOR)
+
+
+def fetch(cluster: Moving, node_id: int, rack: str, offset: int = 0, *, epoch: int = -1, **fields: int) -> PartitionData:
+    partition = FetchPartition(partition=0, fetch_offset=offset, current_leader_epoch=epoch, partition_max_bytes=10_000)
+    topic = FetchTopic(topic_id=cluster.replica(1).topic_id, partitions=[partition])
+    return cluster.ask(node_id, FetchRequest(rack_id=rack, min_bytes=1, topics=[topic], **fields)).responses[0].partitions[0]
+
+
+def test_only_the_leader_redirects_and_does_so_at_once(cluster: Moving) -> None:
+    began_ms = cluster.time.now_ms
+    data = fetch(cluster, 1, "r2", max_wait_ms=5000)
+    assert (data.preferred_read_replica, len(data.records), data.high_watermark) == (2, 0, 1)
+    assert cluster.time.now_ms - began_ms < 100
+    for node_id, rack in [(1, "r1"), (1, "r3"), (1, ""), (2, "r2"), (2, "r1")]:
+        data = fetch(cluster, node_id, rack)
+        assert (data.preferred_read_replica, bool(data.records)) == (-1, True)
+    assert fetch(cluster, 1, "r2", 2).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+    assert fetch(cluster, 2, "r2", epoch=1).error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
+
+
+def test_nobody_is_redirected_without_a_selector() -> None:
+    cluster = with_a_record()
+    assert fetch(cluster, 1, "r2").records
+    assert fetch(cluster, 2, "r2").records
+    assert fetch(cluster, 2, "").error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+def test_a_replica_outside_the_isr_is_not_named_and_does_not_serve(cluster: Moving) -> None:
+    cluster.throttle("leader", 1, "t")
+    cluster.reassign(t=[1, 2, 3])
+    cluster.run(1000)
+    assert cluster.replica(3).log.log_end_offset == 1
+    assert fetch(cluster, 1, "r3").preferred_read_replica == -1
+    assert fetch(cluster, 3, "r3").error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+def test_a_consumer_that_waits_at_a_follower_gets_a_record_as_soon_as_it_is_committed(cluster: Moving) -> None:
+    written_ms = cluster.time.now_ms + 100
+    cluster.time.call_at(written_ms, lambda: cluster.write(b"v"))
+    assert fetch(cluster, 2, "r2", 1, max_wait_ms=5000).records
+    assert cluster.time.now_ms - written_ms < 50
+
+
+def test_a_follower_serves_nothing_above_its_high_watermark(cluster: Moving) -> None:
+    cluster.move(t=[1, 2, 3])
+    cluster[3].network.pause()
+    cluster.write(b"v", count=2)
+    cluster.until(lambda: cluster.replica(2).log.log_end_offset == 3)
+    for offset in (1, 2, 3):
+        data = fetch(cluster, 2, "r2", offset)
+        assert (data.error_code, len(data.records), data.high_watermark) == (0, 0, 1)
+    assert fetch(cluster, 2, "r2", 4).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
+
+
+def test_a_follower_hides_open_transactions_and_names_aborted_ones(cluster: Moving) -> None:
+    cluster.write(b"v", producer_id=7, producer_epoch=0, base_sequence=0, transactional=True)
+    data = fetch(cluster, 2, "r2", 1, isolation_level=1, max_wait_ms=100)
+    assert (len(data.records), data.last_stable_offset, data.high_watermark) == (0, 1, 2)
+    cluster.replicas(1).append_marker(cluster.replica(1), TxnMarker(7, 0, 0, committed=False))
+    data = fetch(cluster, 2, "r2", 1, isolation_level=1, max_wait_ms=100)
+    assert [(one.producer_id, one.first_offset) for one in data.aborted_transactions] == [(7, 1)]
