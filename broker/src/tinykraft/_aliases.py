@@ -27,6 +27,7 @@ ALIASES = {
     "tinykraft.network.names:REMEMBERED_MAX": "tinykraft.network.names:CACHED_MAX",
     "tinykraft.network.simulated:Wires.answers": "responds",
     "tinykraft.node.broker:Broker.doors": "failure_detector",
+    "tinykraft.node.broker:UNHEARD_MS": "tinykraft.node.failover:UNHEARD_MS",
     "tinykraft.node.controller_channel:Line.LIFE": "LIVENESS",
     "tinykraft.node.controller_channel:SIGNS_OF_LIFE": "tinykraft.node.controller_channel:LIVENESS_REQUESTS",
     "tinykraft.node.doors": "tinykraft.node.failure_detector",

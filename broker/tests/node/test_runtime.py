@@ -147,7 +147,7 @@ def while_it_stops(broker: Broker, stop: asyncio.Event) -> None:
     [
         (in_a_periodic_task, r"OSError in node/upkeep\.py:\d+ \(<lambda>\)"),
         (in_the_answer_of_another_broker, r"RuntimeError in client\.py:\d+ \(buffer_updated\)"),
-        (while_it_stops, r"OSError in node/broker\.py:\d+ \(_finish_when_quiet\)"),
+        (while_it_stops, r"OSError in node/broker_role\.py:\d+ \(close_logs\)"),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )

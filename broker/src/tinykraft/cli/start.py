@@ -11,13 +11,15 @@ import errno
 import logging
 import os
 import re
+import socket
 import sys
 
 from tinykraft.cli.bootstrap_server import check_bootstrap_server
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
-from tinykraft.config.sources import PROVIDERS, cluster_id, combine, foreign, is_for_bitnami, with_secrets
+from tinykraft.config.listeners import is_loopback
+from tinykraft.config.sources import ANY_HOST, PROVIDERS, cluster_id, combine, foreign, is_for_bitnami, with_secrets
 from tinykraft.log.properties import MetaProperties
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
@@ -92,6 +94,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
         check_bootstrap_server(config)
+        _find_host_name(config)
         _read_jaas_file(config)
         for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
             log.warning(line)
@@ -105,6 +108,15 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         print(f"tinykraft start: {_explain(error)}", file=sys.stderr)
         return 1
     return 0
+
+
+def _find_host_name(config: BrokerConfig) -> None:
+    """As in Kafka, a listener on every address is advertised under the machine's name, unless the whole quorum is local."""
+    if config.is_alone or any(voter.node_id == config.node_id for voter in config.voters):
+        return
+    quorum = [voter.host for voter in config.voters] or [host for host, _ in config.quorum_bootstrap_servers]
+    if not all(map(is_loopback, quorum)) and any(endpoint.host in ANY_HOST for endpoint in config.advertised.values()):
+        config.host_name = socket.getfqdn()
 
 
 def _read_jaas_file(config: BrokerConfig) -> None:

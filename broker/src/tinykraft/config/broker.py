@@ -15,7 +15,7 @@ from tinykraft.config.later import DYNAMIC_TUNING, can_do_without, is_ignored_by
 from tinykraft.config.listeners import PROTOCOL_MAP, find_override, is_override_of, override_name, security_protocols
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
 from tinykraft.config.setting import ConfigError, Setting, shown
-from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED
+from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED, VOTERS
 
 if TYPE_CHECKING:
     from tinykraft_wire.client.jaas import LoginModule
@@ -113,6 +113,8 @@ class BrokerConfig:
         self.jaas_sections: Mapping[str, list[LoginModule]] = {}
         # SCRAM users that variables name: a new cluster begins with them, and with those of `format`.
         self.first_users: Sequence[Record] = ()
+        # What a node that is not among the static voters advertises for a listener on every address. The command line sets it.
+        self.host_name = "localhost"
         for name, text in settings.items():
             if name not in self._done_without and name not in self._ignored:
                 setting = _find(name, text)
@@ -130,6 +132,8 @@ class BrokerConfig:
         values |= {name: known_assignors(name, values[name]) for name in ASSIGNORS}
         self._take(values)
         self._check()
+        # Whether this node finds its quorum at the bootstrap servers. The command line clears it if their name resolves to here.
+        self.joins_quorum = not self.voters and self._names_another_controller()
 
     def _take(self, values: dict[str, Any]) -> None:
         self._values = values
@@ -207,8 +211,8 @@ class BrokerConfig:
     def _check(self) -> None:
         if self.node_id < 0:
             raise ConfigError("node.id is not set: give this node a number of 0 or more")
-        if set(self.process_roles) != {"broker", "controller"}:
-            raise ConfigError(f"process.roles={','.join(self.process_roles)} is not supported yet: it takes broker,controller")
+        if not self.process_roles:
+            raise ConfigError("process.roles is empty: it takes broker, controller, or broker,controller")
         if len(self.value("log.dirs")) > 1:
             raise ConfigError(f"log.dirs={','.join(self.value('log.dirs'))} is not supported yet: it takes one directory")
         if not self.log_directory:
@@ -220,23 +224,40 @@ class BrokerConfig:
         self._check_authorizer()
         check_sessions(self._values, "group.")
         names = [endpoint.name for endpoint in self.listeners]
+        self._check_listeners_of_roles(names)
+        if len(set(names)) < len(names):
+            raise ConfigError(
+                f"listeners={_listed(self.value('listeners'))} is not allowed: each listener needs a name of its own"
+            )
+        self._check_advertised(names)
+        used = names if self.is_controller else [*names, self.quorum_listener_name]
+        self._protocols = security_protocols(self.value(PROTOCOL_MAP), used)
+        if self.is_broker:
+            self._check_protocols()
+
+    def _check_listeners_of_roles(self, names: list[str]) -> None:
+        if not self.is_controller and not self.controller_listener_names:
+            raise ConfigError("controller.listener.names is empty: name the listener of the controllers, such as CONTROLLER")
         for name in self.controller_listener_names:
-            if name not in names:
+            if name in names and not self.is_controller:
+                raise ConfigError(
+                    f"listeners has the controller listener {name}, but process.roles=broker: remove it from listeners, "
+                    "and keep it in controller.listener.names"
+                )
+            if name not in names and self.is_controller:
                 last = self.listeners[-1]
                 added = f"{name}://{last.host}:{last.port + 1 if last.port else 0}"
                 raise ConfigError(
                     f"controller.listener.names={name} is not among the listeners {', '.join(names)}: "
                     f"add it, as in listeners={_listed(self.value('listeners'))},{added}"
                 )
-        if not self.broker_listeners:
+        if self.is_broker and not self.broker_listeners:
             raise ConfigError("listeners has only controller listeners; add one for clients")
-        if len(set(names)) < len(names):
+        if not self.is_broker and self.broker_listeners:
             raise ConfigError(
-                f"listeners={_listed(self.value('listeners'))} is not allowed: each listener needs a name of its own"
+                f"listeners has {self.broker_listeners[0].name}, but process.roles=controller allows only those of "
+                "controller.listener.names: remove it, or set process.roles=broker,controller"
             )
-        self._check_advertised(names)
-        self._protocols = security_protocols(self.value(PROTOCOL_MAP), names)
-        self._check_protocols()
 
     def _check_metadata_directory(self) -> None:
         directory = self.value("metadata.log.dir")
@@ -285,25 +306,60 @@ class BrokerConfig:
         twice = sorted({node_id for node_id in ids if ids.count(node_id) > 1})
         if twice:
             raise ConfigError(f"controller.quorum.voters names node {twice[0]} twice; every node has an id of its own")
-        if ids and self.node_id not in ids:
+        if not self.is_controller and self.node_id in ids:
+            raise ConfigError(
+                f"node.id={self.node_id} is among the nodes of {VOTERS}, but process.roles=broker: give this node an id of its own"
+            )
+        if not (self.is_controller or ids or self.quorum_bootstrap_servers):
+            raise ConfigError(f"process.roles=broker needs controllers: name them in {BOOTSTRAP_SERVERS} or {VOTERS}")
+        if self.is_controller and ids and self.node_id not in ids:
             raise ConfigError(
                 f"node.id={self.node_id} is not among the nodes {', '.join(map(str, ids))} of controller.quorum.voters: "
-                "give this node one of these ids, or add it to the voters of every node"
+                "give this node one of these ids, or add it to the voters of every node; "
+                "a further broker takes process.roles=broker"
             )
-        if not ids:
-            self._check_alone()
 
-    def _check_alone(self) -> None:
-        """Without voters this node is the whole quorum, so it must not name other nodes, whose cluster it would not join."""
-        servers = self.value(BOOTSTRAP_SERVERS)
-        own = {str(endpoint.port) for endpoint in self.listeners if endpoint.name in self.controller_listener_names}
-        if len(servers) > 1 or any(server.rpartition(":")[2] not in own for server in servers):
-            raise ConfigError(
-                f"{BOOTSTRAP_SERVERS}={_listed(servers)} is not supported yet: name the nodes in controller.quorum.voters"
-            )
+    def _names_another_controller(self) -> bool:
+        """Kafka's shipped files name the node itself as the only bootstrap server."""
+        endpoints = [*self.listeners, *self.advertised.values()]
+        hosts = {"localhost", *(one.host.lower() for one in endpoints)}
+        ports = {one.port for one in endpoints if one.name in self.controller_listener_names}
+        servers = self.quorum_bootstrap_servers
+        return len(servers) > 1 or any(host.lower() not in hosts or port not in ports for host, port in servers)
+
+    @property
+    def is_broker(self) -> bool:
+        return "broker" in self.process_roles
+
+    @property
+    def is_controller(self) -> bool:
+        return "controller" in self.process_roles
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether the settings name no other node. Such a node may found a cluster, which others can join later."""
+        return self.is_controller and len(self.voters) <= 1 and not self.joins_quorum
+
+    def listens_on(self, listener: str) -> bool:
+        """A broker-only node has settings for the controller listener, but only connects to it."""
+        return any(endpoint.name == listener for endpoint in self.listeners)
+
+    @property
+    def quorum_bootstrap_servers(self) -> list[tuple[str, int]]:
+        """The hosts and ports of `controller.quorum.bootstrap.servers`."""
+        found = []
+        for text in self.value(BOOTSTRAP_SERVERS):
+            # Like a client's bootstrap server, it may begin with the name of a listener.
+            host, _, port = text.rpartition("://")[2].rpartition(":")
+            if not host or "@" in host or not port.isdecimal() or int(port) > 65535:
+                raise ConfigError(f"{BOOTSTRAP_SERVERS}={text} is not of the form host:port")
+            found.append((host.strip("[]"), int(port)))
+        return found
 
     @property
     def log_directory(self) -> str:
+        if not self.is_broker and self.value("metadata.log.dir"):
+            return str(self.value("metadata.log.dir"))
         directories = self.value("log.dirs")
         return str(directories[0] if directories else self.value("log.dir"))
 
@@ -330,10 +386,15 @@ class BrokerConfig:
 
     @property
     def inter_broker_listener_name(self) -> str:
-        """The listener for other brokers: the one named, or one with the protocol between brokers, or the first for clients."""
+        """The listener for other brokers: the one named, or one with the protocol between brokers, or the first for clients.
+
+        It is empty on a controller-only node that names none.
+        """
         if name := self.value("inter.broker.listener.name"):
             return str(name).upper()
         names = [endpoint.name for endpoint in self.broker_listeners]
+        if not names:
+            return ""
         protocol = self.value(INTER_BROKER_PROTOCOL)
         fitting = [name for name in names if self._protocols[name] == protocol]
         if INTER_BROKER_PROTOCOL not in self.given and PLAINTEXT not in fitting:

@@ -15,6 +15,11 @@ PROTOCOL_MAP = "listener.security.protocol.map"
 PER_LISTENER = {setting.name: setting for setting in BROKER_SETTINGS if setting.per_listener or setting.per_mechanism}
 
 
+def is_loopback(host: str) -> bool:
+    """Whether every machine takes this host for itself."""
+    return host.lower().strip("[]") in ("localhost", "::1") or host.startswith("127.")
+
+
 def override_name(listener: str, name: str, mechanism: str = "") -> str:
     """The name under which a setting applies to one listener, or to one SASL mechanism of it."""
     return f"{LISTENER_PREFIX}{listener}.{f'{mechanism}.' if mechanism else ''}{name}".lower()

@@ -165,7 +165,7 @@ def combine(
     given |= dict(parse_override(text) for text in overrides)
     # The refusal of an unknown name shows its value, which must not be a provider's secret.
     given = resolve(given) | {name: text for name, text in given.items() if _is_mistyped(name)}
-    defaults = {} if file_text is not None else SHIPPED | {VOTERS: _own_voter(given)}
+    defaults = {} if file_text is not None else _shipped(given)
     # -1 is Kafka's default: no id.
     if (old_id := given.pop(OLD_NODE_ID, "-1")) != "-1":
         given["node.id"] = _same_id(old_id, given.get("node.id"))
@@ -185,6 +185,15 @@ def _counts_when_empty(name: str) -> bool:
 def _may_be_empty(name: str) -> bool:
     setting = BY_NAME.get(name) or find_override(name)
     return setting is not None and setting.type in ("string", "list") and not setting.any_case
+
+
+def _shipped(given: Mapping[str, str]) -> dict[str, str]:
+    """The values of Kafka's shipped file for the node's roles: broker.properties, controller.properties or server.properties."""
+    roles = given.get("process.roles", "").strip()
+    for_clients, for_controllers = SHIPPED["listeners"].split(",")
+    if roles == "broker":
+        return SHIPPED | {"node.id": "2", "listeners": for_clients, VOTERS: ""}
+    return SHIPPED | {VOTERS: _own_voter(given)} | ({"listeners": for_controllers} if roles == "controller" else {})
 
 
 def _own_voter(given: Mapping[str, str]) -> str:

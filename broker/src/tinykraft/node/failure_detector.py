@@ -15,7 +15,7 @@ Not in Kafka, which waits for broker.session.timeout.ms; safe, because fencing a
 import asyncio
 import errno
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
 
 from tinykraft.clock.port import Clock, Timer
@@ -37,6 +37,8 @@ CONSIDERED_DEAD_MS = 2_000
 # Errors that come from the other side, or from the way to it. All others but a reset are this node's own.
 REFUSALS = frozenset({errno.ECONNREFUSED, errno.EHOSTUNREACH})
 OnClosed = Callable[[int], None]
+# Host and port.
+Address = tuple[str, int]
 
 
 class ProbeResult(Enum):
@@ -145,11 +147,37 @@ class FailureDetector:
         self._alive: dict[int, None] = {}
         # Nodes whose last probe got no response: unlike a refusal, that may be because this node is cut off.
         self.silent: set[int] = set()
+        # Where `reach` has found each node, and its probes that are under way. These cast no doubt on a node.
+        self._reached: dict[int, Address] = {}
+        self._reaching: dict[int, _Probe] = {}
         self._stopped = False
 
     def add(self, node_id: int, host: str, port: int) -> None:
-        """A broker that is no voter has registered, perhaps at another address than before."""
+        """Note the address of a voter or a registered broker, which may be another than before."""
         self._addresses[node_id] = host, port
+
+    def reach(self, node_id: int, addresses: Sequence[Address]) -> None:
+        """Try the addresses in order, and keep the first that accepts a connection. Does nothing if one of them has before."""
+        if probe := self._reaching.pop(node_id, None):
+            probe.cancel()
+        if self._stopped or (self.has_reached(node_id) and self._reached[node_id] in addresses):
+            return
+        self._reached.pop(node_id, None)
+
+        def probed(result: ProbeResult) -> None:
+            del self._reaching[node_id]
+            if result is ProbeResult.OPEN:
+                self._addresses[node_id] = self._reached[node_id] = addresses[0]
+            else:
+                self.reach(node_id, addresses[1:])
+
+        if addresses:
+            made = self._reaching[node_id] = _Probe(self._clock, UNREACHABLE_AFTER_MS, probed)
+            self._network.connect(*addresses[0], lambda: made, made.failed, on_resolved=made.resolved)
+
+    def has_reached(self, node_id: int) -> bool:
+        """Whether `reach` has connected to the node's present address. If not, there may be no route to it."""
+        return node_id in self._reached and self._reached[node_id] == self._addresses[node_id]
 
     def suspect(self, node_id: int) -> None:
         """A connection with the node has ended: probe it, unless that is being done."""
@@ -188,7 +216,7 @@ class FailureDetector:
 
     def stop(self) -> None:
         self._stopped = True
-        for probe in self._probing.values():
+        for probe in (*self._probing.values(), *self._reaching.values()):
             probe.cancel()
         self._probing.clear()
 

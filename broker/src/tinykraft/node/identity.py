@@ -71,7 +71,7 @@ def identify(
     """
     if logs.meta is None and not cluster_id and not alone:
         raise DirectoryError(
-            f"{logs.directory} is empty, and controller.quorum.voters names several nodes: set CLUSTER_ID to the same id for all "
+            f"{logs.directory} is empty, and the cluster has several nodes: set CLUSTER_ID to the same id for all "
             "of them (`tinykraft random-uuid` makes one), or format each directory with `tinykraft format -t CLUSTER_ID`"
         )
     meta = logs.meta

@@ -12,7 +12,7 @@ import posixpath
 from dataclasses import asdict, dataclass
 
 from tinykraft.config import BrokerConfig
-from tinykraft.config.sources import ANY_HOST
+from tinykraft.config.sources import ANY_HOST, BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.storage.port import Storage
 
@@ -26,7 +26,8 @@ ALIASES = {"localhost": "127.0.0.1"}
 class Location:
     """A copy has another `directory`, or another `formatted_ms`: the time at which its meta.properties was written.
 
-    `own`: the addresses of this node's controller. `others`: the other voters, as id@host:port.
+    `own`: the addresses of this node's controller, or without one of its broker. `others`: the other voters, as
+    id@host:port, or the bootstrap servers of the quorum that it joins.
     """
 
     directory: str
@@ -48,10 +49,11 @@ def check_location(config: BrokerConfig, storage: Storage) -> None:
         is_copy = (before.directory, before.formatted_ms) != (now.directory, now.formatted_ms)
         shared = [voter for voter in now.others if voter in before.others]
         if is_copy and shared and before.own != now.own:
+            setting = BOOTSTRAP_SERVERS if config.joins_quorum else VOTERS
             raise DirectoryError(
                 f"{config.log_directory} is a copy of the directory of node {config.node_id} at {', '.join(before.own)}, and "
-                f"controller.quorum.voters still names {', '.join(shared)} of that cluster, which would have this node twice. "
-                f"To run a copy, name only copies in controller.quorum.voters. If the node has moved here for good, remove {path}"
+                f"{setting} still names {', '.join(shared)} of that cluster, which would have this node twice. "
+                f"To run a copy, name only copies in {setting}. If the node has moved here for good, remove {path}"
             )
     try:
         storage.write_atomically(path, json.dumps(asdict(now)).encode())
@@ -64,10 +66,12 @@ def _present(config: BrokerConfig, storage: Storage) -> Location:
     voters = [one for one in config.voters if one.node_id == config.node_id]
     own = {_address(one.host, one.port) for one in voters}
     for one in config.listeners:
-        if one.name in config.controller_listener_names:
+        if one.name in config.controller_listener_names or not config.is_controller:
             # Who listens on every interface is where the voters say.
             own.add(_address(voters[0].host if voters and one.host in ANY_HOST else one.host, one.port))
     others = [f"{one.node_id}@{_address(one.host, one.port)}" for one in config.voters if one.node_id != config.node_id]
+    if config.joins_quorum:
+        others = [address for one in config.quorum_bootstrap_servers if (address := _address(*one)) not in own]
     formatted_ms = storage.modified_ms(posixpath.join(config.log_directory, MetaProperties.FILE))
     return Location(posixpath.normpath(config.log_directory), formatted_ms, sorted(own), sorted(others))
 

@@ -34,19 +34,15 @@ LOGIN_EVENTS = {
 
 
 def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
-    """All metrics. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
+    """The metrics of the node's roles. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
     page = Page()
     _requests(page, broker.acceptor)
     _logins(page, broker.acceptor)
-    _traffic(page, broker.services.replicas)
-    others = broker.metadata.image.brokers.keys() - {broker.config.node_id}
-    _partitions(page, broker.services.replicas, sorted(others), broker.world.clock.monotonic_ms())
-    _stable_offsets(page, broker)
-    _transactions(page, broker.services.transactions)
-    _share_partitions(page, broker)
-    _share_states(page, broker)
-    _groups(page, broker.services.groups)
-    _cluster(page, broker)
+    if broker.config.is_broker:
+        _broker_role(page, broker)
+    if broker.config.is_controller:
+        _cluster(page, broker)
+    _quorum(page, broker)
     _access(page, broker)
     _disk(page, broker.world.storage)
     page.summary("tinykraft_loop_delay_ms", "How late the event loop runs what is due.", loop_delay)
@@ -56,6 +52,19 @@ def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
     page.counter("process_cpu_seconds_total", "Processor time of the process.", process.cpu_seconds())
     page.gauge("process_start_time_seconds", "When the process started, since the Unix epoch.", started_ms / 1000)
     return page
+
+
+def _broker_role(page: Page, broker: Broker) -> None:
+    _traffic(page, broker.services.replicas)
+    others = broker.metadata.image.brokers.keys() - {broker.config.node_id}
+    _partitions(page, broker.services.replicas, sorted(others), broker.world.clock.monotonic_ms())
+    _stable_offsets(page, broker)
+    _transactions(page, broker.services.transactions)
+    _share_partitions(page, broker)
+    _share_states(page, broker)
+    _groups(page, broker.services.groups)
+    throttled_ms = broker.services.throttled_ms
+    page.counter("tinykraft_throttle_time_ms_total", "Time that clients had to wait for their quotas.", throttled_ms, "quota")
 
 
 def _requests(page: Page, acceptor: Acceptor) -> None:
@@ -203,7 +212,7 @@ def _groups(page: Page, manager: GroupManager) -> None:
 
 
 def _cluster(page: Page, broker: Broker) -> None:
-    """What every controller knows, and what the quorum agrees on."""
+    """What every controller knows."""
     image = broker.metadata.image
     partitions = [topic.partitions for topic in image.topics.values()]
     fenced = sum(known.fenced for known in image.brokers.values())
@@ -217,6 +226,9 @@ def _cluster(page: Page, broker: Broker) -> None:
     page.gauge(f"{name}_offlinepartitionscount", "Partitions of the cluster without a leader.", offline)
     name = "kafka_controller_controllerstats_uncleanleaderelections_total"
     page.counter(name, "Leaders that this controller has elected from outside ISR and ELR.", broker.controller.unclean_elections)
+
+
+def _quorum(page: Page, broker: Broker) -> None:
     name, quorum = "kafka_server_raft_metrics", broker.driver
     page.gauge(f"{name}_current_state_info", "The role of this node in the quorum.", {quorum.core.role.value: 1}, "state")
     page.gauge(f"{name}_current_leader", "The node that leads the quorum; -1 when it is not known.", quorum.leader_id)
@@ -228,8 +240,6 @@ def _access(page: Page, broker: Broker) -> None:
     denials = {kind.name.lower(): count for kind, count in broker.authorizer.denials.items()}
     page.counter("tinykraft_authorization_denials_total", "What the authorizer has refused.", denials, "resource")
     page.gauge("tinykraft_acls", "ACLs of the cluster.", len(broker.metadata.image.acls))
-    throttled_ms = broker.services.throttled_ms
-    page.counter("tinykraft_throttle_time_ms_total", "Time that clients had to wait for their quotas.", throttled_ms, "quota")
 
 
 def _disk(page: Page, storage: Storage) -> None:

@@ -47,7 +47,8 @@ class Monitor:
         return page_of(self._broker, self._loop_delay, self._started_ms).text()
 
     def _schedule(self) -> None:
-        due_ms = self._clock.monotonic_ms() + (QUIET_SAMPLE_MS if self._broker.services.replicas.lull.is_quiet else SAMPLE_MS)
+        is_quiet = self._broker.config.is_broker and self._broker.services.replicas.lull.is_quiet
+        due_ms = self._clock.monotonic_ms() + (QUIET_SAMPLE_MS if is_quiet else SAMPLE_MS)
         self._timer = self._clock.call_at(due_ms, lambda: self._sample(due_ms))
 
     def _sample(self, due_ms: int) -> None:

@@ -38,7 +38,7 @@ def registration_request(
 ) -> BrokerRegistrationRequest:
     """`ports`: what each listener is bound to, for those that asked for any free port."""
     # Other nodes would look for their leader on their own machine.
-    known_as = _voter_host(config) if len(config.voters) > 1 else LOCAL_HOST
+    known_as = LOCAL_HOST if config.is_alone else _own_host(config)
     listeners = [
         Listener(name=name, host=host, port=port, security_protocol=config.security_protocol(name).id)
         for name, host, port in _advertised(config, [one.name for one in config.broker_listeners], ports, known_as)
@@ -68,7 +68,7 @@ def controller_registration_request(
         zk_migration_ready=False,
         listeners=[
             controllers.Listener(name=name, host=host, port=port, security_protocol=config.security_protocol(name).id)
-            for name, host, port in _advertised(config, config.controller_listener_names, ports, _voter_host(config))
+            for name, host, port in _advertised(config, config.controller_listener_names, ports, _own_host(config))
         ],
         features=[
             controllers.Feature(name=name, min_supported_version=lowest, max_supported_version=highest)
@@ -77,8 +77,8 @@ def controller_registration_request(
     )
 
 
-def _voter_host(config: BrokerConfig) -> str:
-    return next((voter.host for voter in config.voters if voter.node_id == config.node_id), LOCAL_HOST)
+def _own_host(config: BrokerConfig) -> str:
+    return next((voter.host for voter in config.voters if voter.node_id == config.node_id), config.host_name)
 
 
 def _advertised(

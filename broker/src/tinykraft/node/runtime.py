@@ -85,7 +85,8 @@ async def serve(
         except START_ERRORS as error:
             broker.abandon(str(error))
             raise StartError(str(error)) from error
-        broker.services.replicas.lull.is_on = short_waits
+        if config.is_broker:
+            broker.services.replicas.lull.is_on = short_waits
         start_monitor()
         await stop.wait()
         if not fatal:
@@ -159,7 +160,8 @@ def run(
 
     def ready(broker: Broker) -> None:
         gc.set_threshold(*thresholds[:2], OLDEST_THRESHOLD)
-        freezer.stored_blocks = lambda: stored_blocks(broker.services)
+        if config.is_broker:
+            freezer.stored_blocks = lambda: stored_blocks(broker.services)
         on_ready(broker)
 
     async def main() -> None:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from tinykraft.authorizer.port import Authorizer
-from tinykraft.client import LinkSecurity
+from tinykraft.client import UNSECURED, LinkSecurity
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import Slices
@@ -33,7 +33,7 @@ class NodeSecurity:
         self.authorizer = _authorizer(config, slices.clock, metadata)
         self.tls = _tls_listeners(config, slices, storage)
         self.sasl = _sasl_listeners(config, slices.clock, randomness, lambda: metadata.image)
-        self.to_brokers = self._link(config.inter_broker_listener_name, config, randomness)
+        self.to_brokers = self._link(config.inter_broker_listener_name, config, randomness) if config.is_broker else UNSECURED
         self.to_controllers = self._link(config.quorum_listener_name, config, randomness)
 
     def check_stores(self, listener: str, changed: BrokerConfig) -> None:
@@ -43,7 +43,7 @@ class NodeSecurity:
     def _link(self, listener: str, config: BrokerConfig, randomness: Randomness) -> LinkSecurity:
         """For connections to this listener of other nodes: as in Kafka, with the settings that it has on this node."""
         login = None
-        if listener in self.sasl:
+        if listener in config.sasl_listener_names:
             from tinykraft.sasl.listeners import login_of  # noqa: PLC0415 - loaded only when needed
 
             login = login_of(config, listener, randomness)
@@ -76,4 +76,5 @@ def _sasl_listeners(
     from tinykraft.sasl.listeners import offers_of  # noqa: PLC0415 - loaded only when needed
     from tinykraft.server.authentication import SaslListener  # noqa: PLC0415
 
-    return {name: SaslListener(name, offers_of(config, name, clock, randomness, image)) for name in config.sasl_listener_names}
+    names = filter(config.listens_on, config.sasl_listener_names)
+    return {name: SaslListener(name, offers_of(config, name, clock, randomness, image)) for name in names}

@@ -64,18 +64,21 @@ def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> Sas
     """For the same listener of other nodes. A node that is alone needs none."""
     in_quorum = listener in config.controller_listener_names
     setting = CONTROLLER_MECHANISM if in_quorum else INTER_BROKER_MECHANISM
-    mechanism, enabled = config.value(setting).upper(), enabled_mechanisms(config, listener)
+    mechanism = config.value(setting).upper()
+    # A broker-only node need not know which mechanisms the controllers offer.
+    enabled = enabled_mechanisms(config, listener) if config.listens_on(listener) else MECHANISMS
     try:
         if mechanism not in enabled:
-            raise ConfigError(f"{setting}={mechanism} is not allowed: it takes {' or '.join(enabled)}, as {listener} has these")
-        if in_quorum and mechanism in SCRAMS:
+            why = f", as {listener} has these" if config.listens_on(listener) else ""
+            raise ConfigError(f"{setting}={mechanism} is not allowed: it takes {' or '.join(enabled)}{why}")
+        if in_quorum and config.is_controller and mechanism in SCRAMS:
             raise ConfigError(
                 f"{setting}={mechanism} is not allowed: SCRAM users are in the metadata log, which needs the quorum first; "
                 "use PLAIN over SASL_SSL, or SSL with client certificates"
             )
         return _login(config, listener, mechanism, randomness)
     except ConfigError:
-        if len(config.voters) > 1:
+        if not config.is_alone:
             raise
         return None
 

@@ -18,7 +18,7 @@ from tinykraft.server.api_table import BROKER, CONTROLLER
 from tinykraft.server.connection import FRAME_MS, WRITE_STALL_MS, Connection
 from tinykraft.server.connection_quotas import ConnectionQuotas
 from tinykraft.server.request_budget import Budget
-from tinykraft.server.services import BrokerServices
+from tinykraft.server.services import NodeServices
 
 if TYPE_CHECKING:
     from tinykraft.server.authentication import SaslListener
@@ -43,7 +43,7 @@ class Acceptor:
         config: BrokerConfig,
         clock: Clock,
         network: Network,
-        services: BrokerServices,
+        services: NodeServices,
         *,
         tls: "Mapping[str, TlsListener] | None" = None,
         sasl: "Mapping[str, SaslListener] | None" = None,

@@ -32,7 +32,7 @@ from tinykraft.server.frames import LENGTH
 from tinykraft.server.request_budget import Budget
 from tinykraft.server.requests import Received, read_request
 from tinykraft.server.responses import framed
-from tinykraft.server.services import BrokerServices, CloseConnection, RequestContext
+from tinykraft.server.services import CloseConnection, NodeServices, RequestContext
 
 log = logging.getLogger("tinykraft.connection")
 # Kafka's clients give up a connection that is not set up after this long, too.
@@ -74,7 +74,7 @@ class SaslListener:
     budget: Budget = field(default_factory=lambda: Budget(STRANGERS_BYTES))
     counts: Counter[str] = field(default_factory=Counter)
 
-    def session(self, client: Client, broker: BrokerServices) -> "Session":
+    def session(self, client: Client, broker: NodeServices) -> "Session":
         return Session(self, client, broker)
 
 
@@ -89,7 +89,7 @@ class _Failure(Exception):
 class Session:
     """The state of the SASL login of one connection."""
 
-    def __init__(self, listener: SaslListener, client: Client, broker: BrokerServices) -> None:
+    def __init__(self, listener: SaslListener, client: Client, broker: NodeServices) -> None:
         self._listener = listener
         self._broker = broker
         self._client: Client | None = client

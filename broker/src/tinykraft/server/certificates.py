@@ -50,7 +50,10 @@ class _Loaded:
 
     settings: Mapping[str, str]
     stores: Stores
-    server: ssl.SSLContext
+
+    @cached_property
+    def server(self) -> ssl.SSLContext:
+        return contexts.server_context(self.settings, self.stores)
 
     @cached_property
     def client(self) -> ssl.SSLContext:
@@ -89,6 +92,8 @@ class ListenerCertificates:
 
     def __init__(self, listener: str, config: BrokerConfig, clock: Clock, storage: Storage) -> None:
         self._listener = listener
+        # A broker-only node is only a client of the controller listener, and may do without a key store.
+        self._listens = config.listens_on(listener)
         self._config = config
         self._clock = clock
         self._storage = storage
@@ -99,8 +104,9 @@ class ListenerCertificates:
         self._refusal: str | None = None
         try:
             self._loaded = self._load(config)
-            self._warn()
-            self._trusts_itself = self._check_between_nodes()
+            if self._listens:
+                self._warn()
+            self._trusts_itself = self._listens and self._check_between_nodes()
         except TlsConfigError as error:
             raise ConfigError(f"the listener {listener} cannot use TLS: {error}") from None
 
@@ -165,8 +171,10 @@ class ListenerCertificates:
 
     def _load(self, config: BrokerConfig) -> _Loaded:
         settings = tls_settings(config, self._listener)
-        stores = pem_of(settings, self._read)
-        return _Loaded(settings, stores, contexts.server_context(settings, stores))
+        loaded = _Loaded(settings, pem_of(settings, self._read))
+        # A mistake in the stores shows now, not at the first connection.
+        _ = loaded.server if self._listens else loaded.client
+        return loaded
 
     def _renewed(self, config: BrokerConfig) -> _Loaded:
         """Raises TlsConfigError if it would lock out clients or nodes that get in now, or trust every public
@@ -175,9 +183,11 @@ class ListenerCertificates:
         old, new = self._loaded, self._load(config)
         if old.stores.trusted and not new.stores.trusted:
             raise TlsConfigError("the trust store cannot be removed at run time")
-        if new.certificate != old.certificate:
+        if old.stores.chain and not new.stores.chain:
+            raise TlsConfigError("the key store cannot be removed at run time")
+        if old.stores.chain and new.certificate != old.certificate:
             _check_names(old.certificate, new.certificate, config)
-            if problem := new.problem_for_clients():
+            if self._listens and (problem := new.problem_for_clients()):
                 raise TlsConfigError(f"clients would refuse the certificate: {problem}")
         if self._trusts_itself and (problem := new.problem_for_nodes()):
             raise TlsConfigError(f"nodes with this trust store would refuse the certificate: {problem}")
@@ -187,7 +197,7 @@ class ListenerCertificates:
         """Whether other nodes use this listener, and would accept this node if they had its stores."""
         config = self._config
         is_between_brokers = self._listener == config.inter_broker_listener_name
-        if len(config.voters) <= 1 or not (is_between_brokers or self._listener == config.quorum_listener_name):
+        if config.is_alone or not (is_between_brokers or self._listener == config.quorum_listener_name):
             return False
         self._loaded.client  # noqa: B018 - a mistake in its settings shows now, not at the first connection
         problem = self._loaded.problem_for_nodes()

@@ -36,7 +36,7 @@ from tinykraft.server.missing import NotServed
 from tinykraft.server.request_budget import Budget, Share
 from tinykraft.server.requests import FETCH_FOLLOWER, read_request
 from tinykraft.server.responses import LONG_ARRAY_MIN, ResponseQueue, Slot, framed, framed_in_steps
-from tinykraft.server.services import NO_RESPONSE, BrokerServices, CloseConnection, Reply, RequestContext, Waiting, closing_reason
+from tinykraft.server.services import NO_RESPONSE, CloseConnection, NodeServices, Reply, RequestContext, Waiting, closing_reason
 from tinykraft.server.transfer import Transfer
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class Server(Protocol):
     config: BrokerConfig
     clock: Clock
     network: Network
-    services: BrokerServices
+    services: NodeServices
     budget: Budget
     scratch: memoryview
     requests: RequestMetrics

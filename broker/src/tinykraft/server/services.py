@@ -63,23 +63,19 @@ class LocalController(Controller, Protocol):
         """Whether the controller handles requests of this kind."""
 
 
-@dataclass
-class BrokerServices:
-    """One broker as its handlers see it."""
+@dataclass(kw_only=True)
+class NodeServices:
+    """What a node of any role has. The handlers of a controller listener use nothing else."""
 
     config: BrokerConfig
     cluster_id: str
     clock: Clock
     randomness: Randomness
     metadata: MetadataPublisher
-    replicas: ReplicaManager
-    groups: GroupManager
     logs: LogManager
     controller: Controller
     local_controller: LocalController
     quorum: RaftDriver
-    producer_ids: ProducerIds
-    fetch_sessions: FetchSessions
     # Runs the steps of handlers, which may decode records.
     decoders: WorkPool
     # Called when a connection from another node has ended.
@@ -88,16 +84,39 @@ class BrokerServices:
     in_doubt: Callable[[int], bool]
     # ConfigError when the listener of this name could not use the key store or trust store of these settings.
     check_stores: Callable[[str, BrokerConfig], None] = lambda listener, config: None
+    authorizer: Authorizer = field(default_factory=Authorizer)
+    # Only `tinykraft.testing` has one.
+    intercept: Intercept | None = None
+
+    @cached_property
+    def missing(self) -> MissingFeatures:
+        return MissingFeatures(self.clock)
+
+    @property
+    def node_id(self) -> int:
+        return self.config.node_id
+
+    @property
+    def slices(self) -> Slices:
+        """For steps that hold little memory, and must not wait for the decoders."""
+        return self.decoders.slices
+
+
+@dataclass(kw_only=True)
+class BrokerServices(NodeServices):
+    """A node with the broker role as its handlers see it."""
+
+    replicas: ReplicaManager
+    groups: GroupManager
+    producer_ids: ProducerIds
+    fetch_sessions: FetchSessions
     # Topics that are being created automatically.
     creating: dict[str, None] = field(default_factory=dict)
     # Topics whose automatic creation failed, and for which that is already logged.
     refused: dict[str, None] = field(default_factory=dict)
     refused_batches: Refusals = field(default_factory=Refusals)
-    authorizer: Authorizer = field(default_factory=Authorizer)
     # Since the start, by the name of the quota.
     throttled_ms: dict[str, int] = field(default_factory=lambda: {PRODUCER_BYTE_RATE: 0, CONSUMER_BYTE_RATE: 0})
-    # Only `tinykraft.testing` has one.
-    intercept: Intercept | None = None
     verifier: Verifier = field(init=False)
     transactions: TransactionCoordinator = field(init=False)
     peers: Peers = field(init=False)
@@ -111,10 +130,6 @@ class BrokerServices:
     @property
     def persister_in_use(self) -> "StatePersister | None":
         return vars(self).get("persister")
-
-    @cached_property
-    def missing(self) -> MissingFeatures:
-        return MissingFeatures(self.clock)
 
     @cached_property
     def quotas(self) -> "ClientQuotas":
@@ -145,15 +160,6 @@ class BrokerServices:
     @cached_property
     def lately_fenced(self) -> LatelyFenced:
         return LatelyFenced(self.clock, self.config.broker_session_timeout_ms)
-
-    @property
-    def node_id(self) -> int:
-        return self.config.node_id
-
-    @property
-    def slices(self) -> Slices:
-        """For steps that hold little memory, and must not wait for the decoders."""
-        return self.decoders.slices
 
     def leader_of(self, topic: str, index: int) -> tuple[int, int]:
         """The id and epoch of a partition's leader; -1 and -1 when unknown (KIP-951)."""

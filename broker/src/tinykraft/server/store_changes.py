@@ -19,13 +19,13 @@ from tinykraft.config.listeners import find_override, is_override_of
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.controller.configs import Operation
 from tinykraft.metadata.image import BROKER_RESOURCE
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import NodeServices, RequestContext
 
 _STORES = tuple(setting.name for setting in STORE_SETTINGS)
 
 
 def refuse_bad_stores(
-    request: AlterConfigsRequest | IncrementalAlterConfigsRequest, context: RequestContext, broker: BrokerServices
+    request: AlterConfigsRequest | IncrementalAlterConfigsRequest, context: RequestContext, broker: NodeServices
 ) -> None:
     """Take this broker out of the request if its stores could not be used afterwards, and add the refusal to the response."""
     own = [one for one in request.resources if (one.resource_type, one.resource_name) == (BROKER_RESOURCE, str(broker.node_id))]

@@ -2,10 +2,10 @@
 
 from tinykraft_wire.protocol.messages.allocate_producer_ids import AllocateProducerIdsRequest
 
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: AllocateProducerIdsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: AllocateProducerIdsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     context.is_peer(request.broker_id)
     broker.local_controller.submit(request, context.api_version, context.respond)
     return DEFERRED

@@ -9,12 +9,12 @@ from tinykraft.controller.quotas import WITHOUT_EFFECT, refuse_alter
 from tinykraft.metadata.quotas import entity_of
 from tinykraft.server.in_parts import Lists, submit_in_parts
 from tinykraft.server.missing import QUOTAS
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 log = logging.getLogger("tinykraft.server")
 
 
-def handle(request: AlterClientQuotasRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: AlterClientQuotasRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     has_no_effect = any(op.key in WITHOUT_EFFECT and not op.remove for entry in request.entries for op in entry.ops)
     if has_no_effect and broker.missing.is_first_report(context.client_host, QUOTAS):
         log.warning("%s", QUOTAS)

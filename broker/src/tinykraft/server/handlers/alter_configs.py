@@ -3,11 +3,11 @@
 from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest
 
 from tinykraft.server.in_parts import Lists, submit_in_parts
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 from tinykraft.server.store_changes import refuse_bad_stores
 
 
-def handle(request: AlterConfigsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: AlterConfigsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     refuse_bad_stores(request, context, broker)
     lists = Lists("resources", "responses")
     submit_in_parts(request, context, broker, lists, key=lambda resource: (resource.resource_type, resource.resource_name))

@@ -8,10 +8,10 @@ from tinykraft_wire.protocol.messages.alter_user_scram_credentials import (
 
 from tinykraft.controller.scram import refuse_alter
 from tinykraft.server.in_parts import forward
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: AlterUserScramCredentialsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: AlterUserScramCredentialsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     forward(request, context, broker)
     return DEFERRED
 

@@ -2,9 +2,9 @@
 
 from tinykraft_wire.protocol.messages.controller_registration import ControllerRegistrationRequest
 
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: ControllerRegistrationRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: ControllerRegistrationRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.local_controller.submit(request, context.api_version, context.respond)
     return DEFERRED

@@ -10,10 +10,10 @@ from tinykraft_wire.protocol.messages.create_acls import CreateAclsRequest, Crea
 from tinykraft.controller.acls import refuse_create
 from tinykraft.server.in_parts import Lists, submit_in_order
 from tinykraft.server.missing import ACLS
-from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
+from tinykraft.server.services import DEFERRED, NodeServices, Reply, RequestContext
 
 
-def handle(request: CreateAclsRequest, context: RequestContext, broker: BrokerServices) -> Reply:
+def handle(request: CreateAclsRequest, context: RequestContext, broker: NodeServices) -> Reply:
     if not broker.authorizer.is_enabled:
         broker.missing.note(context, ACLS)
         return refuse_create(request, KafkaError(ErrorCode.SECURITY_DISABLED, ACLS))

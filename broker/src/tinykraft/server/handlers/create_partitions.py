@@ -4,10 +4,10 @@ from tinykraft_wire.protocol.messages.create_partitions import CreatePartitionsR
 
 from tinykraft.controller.topics import PARTITIONS_PER_REQUEST_MAX
 from tinykraft.server.in_parts import Lists, forward, submit_in_parts
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: CreatePartitionsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: CreatePartitionsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     def added(topic: CreatePartitionsTopic) -> int:
         known = broker.metadata.image.topics.get(topic.name)
         return max(topic.count - len(known.partitions), 0) if known is not None else 0

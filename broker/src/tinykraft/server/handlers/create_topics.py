@@ -4,10 +4,10 @@ from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, Creat
 
 from tinykraft.controller.topics import PARTITIONS_PER_REQUEST_MAX
 from tinykraft.server.in_parts import Lists, forward, submit_in_parts
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: CreateTopicsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: CreateTopicsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     def partitions(topic: CreatableTopic) -> int:
         count = broker.config.num_partitions if topic.num_partitions == -1 else topic.num_partitions
         return len(topic.assignments) or max(int(count), 0)

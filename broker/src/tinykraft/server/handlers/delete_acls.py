@@ -10,13 +10,13 @@ from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, Delet
 from tinykraft.controller.acls import exact_name, filter_of, refuse_delete
 from tinykraft.server.in_parts import Lists, submit_in_order
 from tinykraft.server.missing import ACLS
-from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
+from tinykraft.server.services import DEFERRED, NodeServices, Reply, RequestContext
 
 # To hold a filter against so many ACLs is as much work as a partition is in `in_parts`.
 ACLS_PER_PARTITION = 40
 
 
-def handle(request: DeleteAclsRequest, context: RequestContext, broker: BrokerServices) -> Reply:
+def handle(request: DeleteAclsRequest, context: RequestContext, broker: NodeServices) -> Reply:
     if not broker.authorizer.is_enabled:
         broker.missing.note(context, ACLS)
         return refuse_delete(request, KafkaError(ErrorCode.SECURITY_DISABLED, ACLS))

@@ -6,10 +6,10 @@ from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, 
 
 from tinykraft.metadata.image import TopicImage
 from tinykraft.server.in_parts import Lists, submit_in_parts
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: DeleteTopicsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: DeleteTopicsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     image = broker.metadata.image
 
     # Versions before 6 have a list of names.

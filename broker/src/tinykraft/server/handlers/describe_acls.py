@@ -12,19 +12,19 @@ from tinykraft_wire.protocol.messages.describe_acls import (
 from tinykraft.clock.slices import Steps
 from tinykraft.controller.acls import filter_of
 from tinykraft.server.missing import ACLS
-from tinykraft.server.services import BrokerServices, Reply, RequestContext
+from tinykraft.server.services import NodeServices, Reply, RequestContext
 
 ACLS_PER_STEP = 500
 
 
-def handle(request: DescribeAclsRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+def handle(request: DescribeAclsRequest, context: RequestContext, broker: NodeServices) -> Reply | Steps[Reply]:
     if not broker.authorizer.is_enabled:
         broker.missing.note(context, ACLS)
         return DescribeAclsResponse(error_code=ErrorCode.SECURITY_DISABLED, error_message=ACLS)
     return _describe(request, broker)
 
 
-def _describe(request: DescribeAclsRequest, broker: BrokerServices) -> Steps[Reply]:
+def _describe(request: DescribeAclsRequest, broker: NodeServices) -> Steps[Reply]:
     wanted = filter_of(request)
     if wrong := problem(wanted):
         return DescribeAclsResponse(error_code=ErrorCode.INVALID_REQUEST, error_message=wrong)

@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.messages.describe_cluster import (
 
 from tinykraft.authorizer.port import ALTER_CLUSTER
 from tinykraft.server.authorized_operations import cluster_operations
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import NodeServices, RequestContext
 
 BROKERS, CONTROLLERS = 1, 2
 NAMES = {BROKERS: "BROKER", CONTROLLERS: "CONTROLLER"}
@@ -21,7 +21,7 @@ NAMES = {BROKERS: "BROKER", CONTROLLERS: "CONTROLLER"}
 ENDPOINT_TYPES_SINCE = 1
 
 
-def handle(request: DescribeClusterRequest, context: RequestContext, broker: BrokerServices) -> DescribeClusterResponse:
+def handle(request: DescribeClusterRequest, context: RequestContext, broker: NodeServices) -> DescribeClusterResponse:
     kind = CONTROLLERS if context.listener_name in broker.config.controller_listener_names else BROKERS
     if kind == CONTROLLERS and not broker.authorizer.allows(context, ALTER_CLUSTER):
         error = ALTER_CLUSTER.denial()
@@ -53,7 +53,7 @@ def _mismatch(wanted: int, kind: int, context: RequestContext) -> DescribeCluste
     return DescribeClusterResponse(error_code=code, error_message=text)
 
 
-def _brokers(request: DescribeClusterRequest, context: RequestContext, broker: BrokerServices) -> list[DescribeClusterBroker]:
+def _brokers(request: DescribeClusterRequest, context: RequestContext, broker: NodeServices) -> list[DescribeClusterBroker]:
     found = []
     for _, registered in sorted(broker.metadata.image.brokers.items()):
         endpoint = registered.endpoint(context.listener_name)
@@ -70,7 +70,7 @@ def _brokers(request: DescribeClusterRequest, context: RequestContext, broker: B
     return found
 
 
-def _controllers(context: RequestContext, broker: BrokerServices) -> list[DescribeClusterBroker]:
+def _controllers(context: RequestContext, broker: NodeServices) -> list[DescribeClusterBroker]:
     found = []
     for _, registered in sorted(broker.metadata.image.controllers.items()):
         endpoint = registered.endpoint(context.listener_name)

@@ -18,18 +18,18 @@ from tinykraft.clock.slices import Steps, finish
 from tinykraft.config.entries import ConfigEntry, DynamicSettings, broker_entries, cluster_entries, group_entries, topic_entries
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
-from tinykraft.server.services import BrokerServices, Reply, RequestContext
+from tinykraft.server.services import NodeServices, Reply, RequestContext
 
 # A request for more resources is handled in steps of so many.
 RESOURCES_AT_ONCE, RESOURCES_PER_STEP = 50, 5
 
 
-def handle(request: DescribeConfigsRequest, context: RequestContext, broker: BrokerServices) -> Reply | Steps[Reply]:
+def handle(request: DescribeConfigsRequest, context: RequestContext, broker: NodeServices) -> Reply | Steps[Reply]:
     steps = _describe_all(request, context, broker)
     return finish(steps) if len(request.resources) <= RESOURCES_AT_ONCE else steps
 
 
-def _describe_all(request: DescribeConfigsRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:
+def _describe_all(request: DescribeConfigsRequest, context: RequestContext, broker: NodeServices) -> Steps[Reply]:
     response = DescribeConfigsResponse()
     for number, resource in enumerate(request.resources, 1):
         response.results.append(_describe(resource, request, context, broker))
@@ -39,7 +39,7 @@ def _describe_all(request: DescribeConfigsRequest, context: RequestContext, brok
 
 
 def _describe(
-    resource: DescribeConfigsResource, request: DescribeConfigsRequest, context: RequestContext, broker: BrokerServices
+    resource: DescribeConfigsResource, request: DescribeConfigsRequest, context: RequestContext, broker: NodeServices
 ) -> DescribeConfigsResult:
     result = DescribeConfigsResult(resource_type=resource.resource_type, resource_name=resource.resource_name, error_message=None)
     try:
@@ -53,7 +53,7 @@ def _describe(
     return result
 
 
-def _entries(kind: int, name: str, broker: BrokerServices) -> list[ConfigEntry]:
+def _entries(kind: int, name: str, broker: NodeServices) -> list[ConfigEntry]:
     image = broker.metadata.image
     dynamic = DynamicSettings(image.config(BROKER_RESOURCE, str(broker.node_id)), image.config(BROKER_RESOURCE, ""))
     if kind == TOPIC_RESOURCE:

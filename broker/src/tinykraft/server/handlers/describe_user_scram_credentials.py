@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.messages.describe_user_scram_credentials import (
 
 from tinykraft.clock.slices import Steps
 from tinykraft.metadata.image import MetadataImage
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import NodeServices, RequestContext
 
 USERS_PER_STEP = 200
 # A message cannot be longer than a name may be.
@@ -21,7 +21,7 @@ NAME_SHOWN = 1000
 
 
 def handle(
-    request: DescribeUserScramCredentialsRequest, context: RequestContext, broker: BrokerServices
+    request: DescribeUserScramCredentialsRequest, context: RequestContext, broker: NodeServices
 ) -> Steps[DescribeUserScramCredentialsResponse]:
     image = broker.metadata.image
     asked = Counter(user.name for user in request.users or ()) or dict.fromkeys((name for name, _ in image.scram), 1)

@@ -5,10 +5,10 @@ from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest, 
 
 from tinykraft.controller.leaders import refuse_elections
 from tinykraft.server.in_parts import forward
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: ElectLeadersRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: ElectLeadersRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     forward(request, context, broker)
     return DEFERRED
 

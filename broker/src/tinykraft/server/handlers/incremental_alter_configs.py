@@ -3,11 +3,11 @@
 from tinykraft_wire.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 
 from tinykraft.server.in_parts import Lists, submit_in_parts
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 from tinykraft.server.store_changes import refuse_bad_stores
 
 
-def handle(request: IncrementalAlterConfigsRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: IncrementalAlterConfigsRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     refuse_bad_stores(request, context, broker)
     lists = Lists("resources", "responses")
     submit_in_parts(request, context, broker, lists, key=lambda resource: (resource.resource_type, resource.resource_name))

@@ -3,9 +3,9 @@
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
 
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import NodeServices, RequestContext
 
 
-def handle(request: SaslAuthenticateRequest, context: RequestContext, broker: BrokerServices) -> SaslAuthenticateResponse:
+def handle(request: SaslAuthenticateRequest, context: RequestContext, broker: NodeServices) -> SaslAuthenticateResponse:
     message = "SaslAuthenticate request received after successful authentication"
     return SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message=message)

@@ -4,10 +4,10 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
 from tinykraft.server.missing import SASL
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import NodeServices, RequestContext
 
 
-def handle(request: SaslHandshakeRequest, context: RequestContext, broker: BrokerServices) -> SaslHandshakeResponse:
+def handle(request: SaslHandshakeRequest, context: RequestContext, broker: NodeServices) -> SaslHandshakeResponse:
     if not broker.config.security_protocol(context.listener_name).uses_sasl:
         broker.missing.note(context, SASL)
     return SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)

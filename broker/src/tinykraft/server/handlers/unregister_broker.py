@@ -3,9 +3,9 @@
 from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest
 
 from tinykraft.server.in_parts import forward
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: UnregisterBrokerRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: UnregisterBrokerRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     forward(request, context, broker)
     return DEFERRED

@@ -1,0 +1,138 @@
+"""Decides what follows when a node seems dead: the quorum stops waiting for it, and the active controller fences it.
+
+`failure_detector` makes the probes. This file chooses whom to probe and where, and when a result may replace the session timeout
+(docs/adr/0010, docs/adr/0086).
+"""
+
+from collections.abc import Callable
+
+from tinykraft.clock.port import Clock, Timer
+from tinykraft.config import BrokerConfig
+from tinykraft.controller.manager import ControllerManager
+from tinykraft.metadata.image import BrokerImage, MetadataImage
+from tinykraft.metadata.publisher import MetadataPublisher
+from tinykraft.node.failure_detector import Address, FailureDetector
+from tinykraft.raft.driver import RaftDriver
+
+# How long a new controller waits for the brokers' heartbeats before it probes them.
+UNHEARD_MS = 250
+# How often a controller tries again to reach the brokers that it has never reached.
+REACH_AGAIN_MS = 5_000
+
+
+class Failover:
+    """`is_registering()`: whether this node has a broker that has not registered yet."""
+
+    def __init__(
+        self,
+        config: BrokerConfig,
+        clock: Clock,
+        detector: FailureDetector,
+        *,
+        driver: RaftDriver,
+        controller: ControllerManager,
+        metadata: MetadataPublisher,
+        is_registering: Callable[[], bool],
+    ) -> None:
+        self._config = config
+        self._clock = clock
+        self._detector = detector
+        self._driver = driver
+        self._controller = controller
+        self._metadata = metadata
+        self._is_registering = is_registering
+        self._timer: Timer | None = None
+
+    def stop(self) -> None:
+        self._detector.stop()
+        if self._timer is not None:
+            self._timer.cancel()
+
+    # Where the brokers are.
+
+    def follow(self, before: MetadataImage, after: MetadataImage) -> None:
+        """Note where the brokers listen, and that an unfenced one is alive."""
+        if after.brokers is before.brokers:
+            return
+        for node_id, known in after.brokers.items():
+            if node_id == self._config.node_id or known is before.brokers.get(node_id):
+                continue
+            self._reach(known)
+            if not known.fenced:
+                if self._config.is_broker and (addresses := self._addresses_of(known)):
+                    self._detector.add(node_id, *addresses[0])
+                self._detector.heard(node_id)
+        if self._timer is None and self._config.is_controller:
+            self._reach_all()
+
+    def _addresses_of(self, known: BrokerImage) -> list[Address]:
+        """Return where a broker can be probed. A controller-only node need not know which listener is that between brokers."""
+        if known.broker_id in self._driver.voters and known.broker_id in self._driver.addresses:
+            return [self._driver.addresses[known.broker_id]]
+        if endpoint := known.endpoint(self._config.inter_broker_listener_name):
+            return [(endpoint.host, endpoint.port)]
+        return [] if self._config.is_broker else [(one.host, one.port) for one in known.endpoints]
+
+    def _reach_all(self) -> None:
+        for known in self._metadata.image.brokers.values():
+            if not known.fenced and known.broker_id != self._config.node_id:
+                self._reach(known)
+        self._timer = self._clock.call_at(self._clock.monotonic_ms() + REACH_AGAIN_MS, self._reach_all)
+
+    def _reach(self, known: BrokerImage) -> None:
+        """Standby controllers do this too, since a broker may die together with the active one."""
+        if self._config.is_controller and self._must_be_reached(known.broker_id):
+            self._detector.reach(known.broker_id, self._addresses_of(known))
+
+    def _must_be_reached(self, node_id: int) -> bool:
+        return not self._config.is_broker or node_id not in self._driver.voters
+
+    # Nodes that are gone.
+
+    def peer_lost(self, node_id: int) -> None:
+        """A connection with a node has ended."""
+        self._controller.doubt(node_id)
+        self._detector.suspect(node_id)
+
+    def controller_active(self) -> None:
+        """Probe brokers that this node has just found dead, and those that send no heartbeat.
+
+        The first are not fenced unseen: it may have been this node that was cut off.
+        """
+        since_ms = self._clock.monotonic_ms()
+        for node_id in filter(self._may_fence_early, self._detector.recently_closed()):
+            self._detector.confirm(node_id)
+
+        def probe() -> None:
+            if self._controller.active:
+                for node_id in self._controller.unheard_brokers(since_ms):
+                    self._detector.suspect(node_id)
+
+        self._clock.call_at(since_ms + UNHEARD_MS, probe)
+
+    def node_down(self, node_id: int) -> None:
+        """The failure detector considers a node dead."""
+        self._driver.node_down(node_id)
+        if not self._may_fence_early(node_id) or not self._controller.active:
+            return
+        if node_id not in self._detector.silent or self._reaches_a_majority():
+            self._controller.node_down(node_id)
+        else:
+            # The fence would take effect only after the network has healed.
+            self._clock.call_at(self._clock.monotonic_ms() + UNHEARD_MS, lambda: self._detector.confirm(node_id))
+
+    def _reaches_a_majority(self) -> bool:
+        """If not, it may be this node that is cut off. A sole voter is always a majority, so it counts the brokers too."""
+        nodes = set(self._driver.voters)
+        if len(nodes) == 1:
+            nodes.update(one.broker_id for one in self._metadata.image.brokers.values() if not one.fenced)
+        return 2 * sum(not self._detector.in_doubt(one) or self._controller.is_heard(one) for one in nodes) > len(nodes)
+
+    def _may_fence_early(self, node_id: int) -> bool:
+        """Until a restarted broker has registered, ISRs count it as a complete replica, which it may not be.
+
+        A broker that left them before would not become an eligible leader replica, though it may be the only one that has all
+        records. So a combined node waits for its own registration, and a controller-only node fences early only the brokers that
+        it has reached since it started. Either may also lack a route to a broker that does not vote.
+        """
+        return not self._is_registering() and (not self._must_be_reached(node_id) or self._detector.has_reached(node_id))
