@@ -3,7 +3,7 @@
 import pytest
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BY_NAME
-from tinykraft.config.later import LATER
+from tinykraft.config.later import LATER, THROTTLES
 from tinykraft.config.setting import ConfigError
 from tinykraft.config.sources import (
     NOT_SETTINGS,
@@ -238,7 +238,7 @@ def test_no_setting_is_both_there_and_to_come() -> None:
     assert not LATER & BY_NAME.keys()
     # One is ours, and two are read by Kafka's authorizer, not by its broker.
     others = {"unclean.recovery.timeout.ms", "super.users", "allow.everyone.if.no.acl.found"}
-    assert len((LATER | BY_NAME.keys()) - others) == 359, "Apache Kafka 4.3 has so many, and broker.id"
+    assert len((LATER | BY_NAME.keys()) - others - set(THROTTLES)) == 359, "Apache Kafka 4.3 has so many, and broker.id"
 
 
 def test_a_line_of_jaas_that_has_lost_its_backslash_is_not_shown() -> None:

@@ -42,6 +42,8 @@ class Machine:
         self.clock = NodeClock(machines.time)
         self.storage = SimulatedStorage(self.clock)
         self.network = SimulatedNetwork(machines.wires, self.host)
+        # Of this node alone.
+        self.settings: dict[str, str] = {}
         self.fatal: list[str] = []
         self.ready = False
         self.up = False
@@ -53,7 +55,7 @@ class Machine:
         self._incarnations += 1
         listeners = f"PLAINTEXT://{self.host}:9092,CONTROLLER://{self.host}:9093"
         own = {"node.id": str(self.node_id), "listeners": listeners, "advertised.listeners": f"PLAINTEXT://{self.host}:9092"}
-        config = BrokerConfig(SHIPPED | SETTINGS | own | self._machines.settings)
+        config = BrokerConfig(SHIPPED | SETTINGS | own | self._machines.settings | self.settings)
         world = World(self.clock, Randomness(10 * self.node_id + self._incarnations), self.storage, self.network)
         self.broker = Broker(config, world, self.fatal.append, CLUSTER_ID)
         self.up = True

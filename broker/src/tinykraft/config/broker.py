@@ -308,7 +308,7 @@ class BrokerConfig:
             raise ConfigError(f"controller.quorum.voters names node {twice[0]} twice; every node has an id of its own")
         if not self.is_controller and self.node_id in ids:
             raise ConfigError(
-                f"node.id={self.node_id} is among the nodes of {VOTERS}, but process.roles=broker: give this node an id of its own"
+                f"node.id={self.node_id} is among the nodes of {VOTERS}, but process.roles=broker: give it an id of its own"
             )
         if not (self.is_controller or ids or self.quorum_bootstrap_servers):
             raise ConfigError(f"process.roles=broker needs controllers: name them in {BOOTSTRAP_SERVERS} or {VOTERS}")
@@ -450,6 +450,8 @@ class TopicConfig:
     flush_ms: int
     min_insync_replicas: int
     unclean_leader_election_enable: bool
+    leader_replication_throttled_replicas: tuple[str, ...]
+    follower_replication_throttled_replicas: tuple[str, ...]
 
     def __init__(self, broker: BrokerConfig, overrides: Mapping[str, str], dynamic: Mapping[str, str] | None = None) -> None:
         """`overrides` are the topic's own settings, `dynamic` broker settings changed at run time, by broker-level name."""

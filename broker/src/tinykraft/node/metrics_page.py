@@ -34,7 +34,7 @@ LOGIN_EVENTS = {
 
 
 def page_of(broker: Broker, loop_delay: Summary, started_ms: int) -> Page:
-    """The metrics of the node's roles. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
+    """All metrics. `loop_delay`: see `node.monitor`; `started_ms`: when the process began, by its wall clock."""
     page = Page()
     _requests(page, broker.acceptor)
     _logins(page, broker.acceptor)

@@ -14,7 +14,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Request
 
 from tinykraft.controller.manager import refuse
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import NodeServices, RequestContext
 
 # The work of one part, in partitions: a topic with its settings costs as much as `TOPIC_COST` of them.
 PART_COST_MAX, TOPIC_COST = 1000, 10
@@ -29,7 +29,7 @@ class Lists(NamedTuple):
     answered: str
 
 
-def forward(request: Request, context: RequestContext, broker: BrokerServices) -> None:
+def forward(request: Request, context: RequestContext, broker: NodeServices) -> None:
     """Hand a client's request to the controller whole."""
     broker.controller.submit(request, context.api_version, context.respond, context)
 
@@ -37,7 +37,7 @@ def forward(request: Request, context: RequestContext, broker: BrokerServices) -
 def submit_in_order(
     request: Request,
     context: RequestContext,
-    broker: BrokerServices,
+    broker: NodeServices,
     lists: Lists,
     *,
     is_late: Callable[[Any], bool],
@@ -59,7 +59,7 @@ def submit_in_order(
 def submit_in_parts(
     request: Request,
     context: RequestContext,
-    broker: BrokerServices,
+    broker: NodeServices,
     lists: Lists,
     *,
     key: Callable[[Any], Hashable],

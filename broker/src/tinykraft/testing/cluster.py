@@ -8,7 +8,7 @@ import os
 import signal
 import tempfile
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import TracebackType
@@ -20,11 +20,12 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
     PartitionData,
     TopicData,
 )
-from tinykraft_wire.protocol.messages.metadata import MetadataResponse
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft.cli.failures import Failure
 from tinykraft.clock.randomness import Randomness
+from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
 from tinykraft.testing.access import Access
 from tinykraft.testing.faults.control import Faults
@@ -36,6 +37,7 @@ from tinykraft.testing.settings import HOST
 
 WAIT_TIMEOUT_S = 60.0
 POLL_S = 0.05
+BROKER, CONTROLLER, COMBINED = "broker", "controller", "broker,controller"
 
 
 class _Brokers(dict[int, BrokerProcess]):
@@ -57,6 +59,10 @@ class Cluster(Access):
     `overrides` are settings for every broker. By default, topics get up to three replicas and min.insync.replicas is 2 (1 for a
     single broker). `directory` is kept afterwards; without it, a temporary one is used and removed. `partitionable` enables
     `partition`, `cut` and `heal`, and `security` secures all listeners.
+
+    Every broker is also a controller, unless `controllers` asks for so many controller-only nodes, whose ids follow those of the
+    brokers. `racks` has the rack of each broker. With `dynamic_quorum` (KIP-853), controllers can be added and removed too.
+    `ids` and `brokers` hold the nodes of all roles, and the methods that inject failures take any of them.
     """
 
     def __init__(
@@ -67,62 +73,99 @@ class Cluster(Access):
         *,
         partitionable: bool = False,
         security: Security | None = None,
+        controllers: int = 0,
+        dynamic_quorum: bool = False,
+        racks: Sequence[str] | None = None,
     ) -> None:
+        if brokers < 1 or controllers < 0:
+            raise ValueError(f"a cluster takes 1 or more brokers and 0 or more controllers; not {brokers} and {controllers}")
+        if racks is not None and (isinstance(racks, str | Mapping) or len(racks) != brokers):
+            raise ValueError(f"racks takes a list with one name for each of the {brokers} brokers; not {racks!r}")
+        if partitionable and dynamic_quorum:
+            raise ValueError("a dynamic quorum is not partitionable: each voter has one address for all other nodes")
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-cluster-")
             directory = self._temporary.name
         self.directory = Path(directory)
         super().__init__(security, self.directory)
-        self.ids = list(range(1, brokers + 1))
         self._cluster_id = uuid_to_base64(Randomness().uuid4())
-        ports = free_ports(2 * brokers)
-        self._client_ports = dict(zip(self.ids, ports[:brokers], strict=True))
-        self._controller_ports = dict(zip(self.ids, ports[brokers:], strict=True))
+        self._is_dynamic = dynamic_quorum
+        self._overrides = dict(overrides or {})
+        self._replicas = min(3, brokers)
         self._proxies = Proxies() if partitionable else None
-        self._settings = {one: self._settings_of(one, dict(overrides or {})) for one in self.ids}
+        self._last_id = 0
+        self._client_ports: dict[int, int] = {}
+        self._controller_ports: dict[int, int] = {}
+        self._settings: dict[int, dict[str, str]] = {}
+        self.ids: list[int] = []
         self.brokers = _Brokers()
+        for roles in [BROKER if controllers else COMBINED] * brokers + [CONTROLLER] * controllers:
+            self._reserve(roles)
         for one in self.ids:
-            self.brokers[one] = BrokerProcess(
-                self._settings[one],
-                self.directory / str(one),
-                port=self._client_ports[one],
-                cluster_id=self._cluster_id,
-                faults_directory=self.directory / "faults",
-                security=self.credentials,
-            )
+            self._make_process(one, {"broker.rack": racks[one - 1]} if racks and one <= brokers else {})
+
+    @property
+    def broker_ids(self) -> list[int]:
+        """The ids of the nodes with the broker role."""
+        return list(self._client_ports)
+
+    @property
+    def controller_ids(self) -> list[int]:
+        """The ids of the nodes with the controller role."""
+        return list(self._controller_ports)
 
     # Starting and stopping.
 
-    def _settings_of(self, node_id: int, overrides: dict[str, str]) -> dict[str, str]:
-        replicas = min(3, len(self.ids))
-        defaults = {
-            "default.replication.factor": str(replicas),
-            "offsets.topic.replication.factor": str(replicas),
-            "min.insync.replicas": str(min(2, replicas)),
+    def _reserve(self, roles: str) -> int:
+        """Give a new node a port for each of its roles, and return its id."""
+        node_id = self._last_id = self._last_id + 1
+        self.ids = [*self.ids, node_id]
+        for role, ports in ((BROKER, self._client_ports), (CONTROLLER, self._controller_ports)):
+            if role in roles:
+                (ports[node_id],) = free_ports(1)
+        return node_id
+
+    def _make_process(self, node_id: int, own: Mapping[str, str]) -> None:
+        self._settings[node_id] = {
+            "node.id": str(node_id),
+            "controller.listener.names": "CONTROLLER",
+            "default.replication.factor": str(self._replicas),
+            "offsets.topic.replication.factor": str(self._replicas),
+            "min.insync.replicas": str(min(2, self._replicas)),
+            **self._role_settings(node_id),
+            **self._quorum_settings(node_id),
+            **self._overrides,
+            **own,
         }
-        client, controller = self._client_ports[node_id], self._controller_ports[node_id]
-        listeners = [f"PLAINTEXT://{HOST}:{client}", f"CONTROLLER://{HOST}:{controller}"]
-        advertised = [f"PLAINTEXT://{HOST}:{client}"]
-        inter_broker = "PLAINTEXT"
-        if self._proxies is not None:
-            inter_broker = f"PEER{node_id}"
-            own = dict(zip(self.ids, free_ports(len(self.ids)), strict=True))
-            for peer in self.ids:
-                listeners.append(f"PEER{peer}://{HOST}:{own[peer]}")
-                advertised.append(f"PEER{peer}://{HOST}:{self._proxies.add(peer, node_id, own[peer])}")
-        voters = ",".join(f"{one}@{HOST}:{self._controller_port_for(node_id, one)}" for one in self.ids)
-        return (
-            defaults
-            | {
-                "node.id": str(node_id),
-                "listeners": ",".join(listeners),
-                "advertised.listeners": ",".join(advertised),
-                "inter.broker.listener.name": inter_broker,
-                "controller.quorum.voters": voters,
-            }
-            | overrides
+        self.brokers[node_id] = BrokerProcess(
+            self._settings[node_id],
+            self.directory / str(node_id),
+            port=self._client_ports.get(node_id) or self._controller_ports[node_id],
+            cluster_id=self._cluster_id,
+            faults_directory=self.directory / "faults",
+            security=self.credentials,
         )
+
+    def _role_settings(self, node_id: int) -> dict[str, str]:
+        client, controller = self._client_ports.get(node_id), self._controller_ports.get(node_id)
+        listeners = [f"{name}://{HOST}:{port}" for name, port in (("PLAINTEXT", client), ("CONTROLLER", controller)) if port]
+        advertised = listeners[:1]
+        if self._proxies is not None and client:
+            for peer, port in zip(self.ids, free_ports(len(self.ids)), strict=True):
+                listeners.append(f"PEER{peer}://{HOST}:{port}")
+                advertised.append(f"PEER{peer}://{HOST}:{self._proxies.add(peer, node_id, port)}")
+        return {
+            "process.roles": ",".join(role for role, port in ((BROKER, client), (CONTROLLER, controller)) if port),
+            "listeners": ",".join(listeners),
+            "advertised.listeners": ",".join(advertised),
+            "inter.broker.listener.name": "PLAINTEXT" if self._proxies is None else f"PEER{node_id}",
+        }
+
+    def _quorum_settings(self, node_id: int) -> dict[str, str]:
+        if self._is_dynamic:
+            return {VOTERS: "", BOOTSTRAP_SERVERS: self.bootstrap_controllers}
+        return {VOTERS: ",".join(f"{one}@{HOST}:{self._controller_port_for(node_id, one)}" for one in self.controller_ids)}
 
     def _controller_port_for(self, node_id: int, target: int) -> int:
         """Return the port at which `node_id` reaches the controller listener of `target`, through a proxy if there is one."""
@@ -163,12 +206,50 @@ class Cluster(Access):
     @property
     def bootstrap_servers(self) -> str:
         """The client listeners of all brokers, as a value for `bootstrap.servers`."""
-        return ",".join(f"{HOST}:{self._client_ports[one]}" for one in self.ids)
+        return ",".join(f"{HOST}:{self._client_ports[one]}" for one in self.broker_ids)
 
     @property
     def bootstrap_controllers(self) -> str:
-        """The controller listeners of all brokers, for tools that connect to the controllers."""
-        return ",".join(f"{HOST}:{self._controller_ports[one]}" for one in self.ids)
+        """The listeners of all controllers, for tools that connect to the controllers."""
+        return ",".join(f"{HOST}:{self._controller_ports[one]}" for one in self.controller_ids)
+
+    # Growing and shrinking.
+
+    def add_node(self, roles: str = BROKER, *, rack: str | None = None, settings: Mapping[str, str] | None = None) -> int:
+        """Start a new node, wait until it serves, and return its id. As in Kafka, no replica moves to it by itself.
+
+        `roles` is its `process.roles`. A controller is made a voter, which needs `dynamic_quorum`. `settings` are its own, on top
+        of the cluster's. Raises ValueError if this cluster cannot take such a node, and RuntimeError if it does not start.
+        """
+        if not set(roles.replace(" ", "").split(",")) <= {BROKER, CONTROLLER}:
+            raise ValueError(f"roles is {BROKER!r}, {CONTROLLER!r} or {COMBINED!r}; not {roles!r}")
+        if self._proxies is not None:
+            raise ValueError("a partitionable cluster cannot grow: each broker has a listener for every other node")
+        if CONTROLLER in roles and not self._is_dynamic:
+            raise ValueError("the voters of this cluster are static; use Cluster(dynamic_quorum=True) to add a controller")
+        node_id = self._reserve(roles)
+        self._make_process(node_id, ({"broker.rack": rack} if rack else {}) | dict(settings or {}))
+        try:
+            self.brokers[node_id].start()
+        except BaseException:
+            self._forget(node_id)
+            raise
+        if BROKER in roles:
+            self._wait(lambda: all(node_id in listed for listed in self._listed_brokers()), f"broker {node_id} is not listed")
+        return node_id
+
+    def _forget(self, node_id: int) -> None:
+        self.brokers.pop(node_id).kill()
+        self.ids = [one for one in self.ids if one != node_id]
+        self._client_ports.pop(node_id, None)
+        self._controller_ports.pop(node_id, None)
+        del self._settings[node_id]
+
+    def _listed_brokers(self) -> list[set[int]]:
+        """Return the ids in the Metadata response of each live broker."""
+        with self._connect() as connections:
+            told = [connections.node(one).ask(MetadataRequest(topics=[]), MetadataResponse) for one in connections.node_ids()]
+        return [{broker.node_id for broker in one.brokers} for one in told]
 
     # Injecting failures.
 

@@ -126,8 +126,12 @@ class Credentials:
         for name in {"listeners", "advertised.listeners", "inter.broker.listener.name"} & given.keys():
             given[name] = re.sub(r"(?<![^,\s])PLAINTEXT(?=://|$)", protocol, given[name])
         listeners = [listener.partition("://")[0].strip() for listener in given["listeners"].split(",")]
+        controllers = (SHIPPED | given)["controller.listener.names"].replace(" ", "").split(",")
+        # A node of one role also names a listener of the other role, on which it does not listen.
+        listeners += [name for name in controllers if name not in listeners]
+        mapped = dict.fromkeys([*listeners, given.get("inter.broker.listener.name") or listeners[0]])
         found = {
-            "listener.security.protocol.map": ",".join(f"{listener}:{protocol}" for listener in listeners),
+            "listener.security.protocol.map": ",".join(f"{listener}:{protocol}" for listener in mapped),
             "authorizer.class.name": STANDARD_AUTHORIZER,
         }
         if self._certificates:
@@ -135,7 +139,6 @@ class Credentials:
         if self.security.mechanism is None:
             found |= {"ssl.client.auth": "required", "ssl.principal.mapping.rules": "RULE:^CN=([^,]*)$/$1/,DEFAULT"}
         else:
-            controllers = (SHIPPED | given)["controller.listener.names"].replace(" ", "").split(",")
             found |= self._sasl(self.security.mechanism, listeners, controllers)
         super_users = [f"User:{NODE}", f"User:{ADMIN}", *filter(None, given.get("super.users", "").split(";"))]
         return found | given | {"super.users": ";".join(dict.fromkeys(super_users))}

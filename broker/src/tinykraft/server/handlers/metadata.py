@@ -162,7 +162,9 @@ def _create(name: str, context: RequestContext, broker: BrokerServices) -> None:
     if name in broker.creating or len(broker.creating) >= CREATING_MAX:
         return
     broker.creating[name] = None
-    topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1)
+    # As in Kafka, the controller's defaults apply unless this broker was given its own.
+    partitions, replicas = (broker.config.given.get(one, -1) for one in ("num.partitions", "default.replication.factor"))
+    topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas)
     request = CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
 
     def done(response: CreateTopicsResponse) -> None:

@@ -1,0 +1,120 @@
+"""Broker-only and controller-only nodes in one simulated world."""
+
+import pytest
+from tinykraft.metrics import Summary
+from tinykraft.node.failover import REACH_AGAIN_MS
+from tinykraft.node.metrics_page import page_of
+from tinykraft_wire.protocol.errors import ErrorCode
+
+from .machines import Machine, Machines
+
+pytestmark = pytest.mark.full
+ROLES = {"b": "broker", "c": "controller", "x": "broker,controller"}
+SESSION_MS = 9000
+
+
+def shaped(shape: str, seed: int = 1, **settings: str) -> Machines:
+    """One letter of `ROLES` for each node, from node 1 on. None is started."""
+    voters = ",".join(f"{one}@b{one}:9093" for one, letter in enumerate(shape, 1) if letter != "b")
+    machines = Machines(seed, controller_quorum_voters=voters, **settings)
+    machines.machines = {one: Machine(machines, one) for one in range(1, len(shape) + 1)}
+    for one, letter in enumerate(shape, 1):
+        listeners = [f"PLAINTEXT://b{one}:9092"] * (letter != "c") + [f"CONTROLLER://b{one}:9093"] * (letter != "b")
+        machines[one].settings = {"process.roles": ROLES[letter], "listeners": ",".join(listeners), "advertised.listeners": ""}
+    return machines
+
+
+def running(machines: Machines) -> Machines:
+    """With a topic on the nodes 1 to 3, which node 1 leads."""
+    machines.start(*machines.machines)
+    machines.create()
+    assert machines.produce() is ErrorCode.NONE
+    machines.run(1000)
+    return machines
+
+
+def failover_ms(machines: Machines, *victims: int) -> int:
+    began = machines.time.now_ms
+    for one in victims:
+        machines[one].kill()
+    machines.until(lambda: not set(victims) & set(machines.partition().isr))
+    assert machines.produce() is ErrorCode.NONE
+    return machines.time.now_ms - began
+
+
+@pytest.mark.parametrize("shape", ["bbbc", "bbbbccc", "bbx", "bxxx", "xbbcc", "xxxxx"])
+def test_writes_resume_at_once_after_the_leader_is_killed(shape: str) -> None:
+    machines = running(shaped(shape))
+    assert failover_ms(machines, 1) < 800
+    machines.start(1)
+    machines.wait_until_in_sync()
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_the_leader_and_the_active_controller_die_together(seed: int) -> None:
+    machines = running(shaped("bbbccc", seed))
+    assert failover_ms(machines, 1, machines.controller) < 1000
+
+
+def test_each_node_registers_and_reports_only_its_role() -> None:
+    machines = running(shaped("bbbc"))
+    image = machines[4].broker.metadata.image
+    assert (sorted(image.brokers), sorted(image.controllers)) == ([1, 2, 3], [4])
+    assert machines[4].broker.bootstrap_servers == "b4:9093"
+    broker, controller = (page_of(machines[one].broker, Summary(), 0).text() for one in (1, 4))
+    assert ("replicamanager_leadercount" in broker, "activecontrollercount" in broker) == (True, False)
+    assert ("replicamanager_leadercount" in controller, "activecontrollercount" in controller) == (False, True)
+    assert 'state="observer"' in broker
+
+
+def test_brokers_serve_while_the_only_controller_is_away() -> None:
+    machines = running(shaped("bbbc"))
+    before = machines.partition()
+    machines[4].stop()
+    machines.run(2 * SESSION_MS)
+    assert machines.produce() is ErrorCode.NONE
+    machines.start(4)
+    assert machines[4].broker.logs.clean
+    machines.run(2 * SESSION_MS)
+    assert machines.partition() == before
+    assert failover_ms(machines, 1) < 800
+
+
+def test_an_address_that_was_never_reached_proves_nothing() -> None:
+    machines = shaped("bbbc")
+    machines[3].settings["advertised.listeners"] = "PLAINTEXT://b3:1"
+    assert failover_ms(running(machines), 3) > SESSION_MS / 2
+
+
+def test_a_controller_finds_the_listener_that_it_can_reach() -> None:
+    machines = shaped("bbbc")
+    machines[1].settings |= {
+        "listeners": "OUTSIDE://b1:9094,PLAINTEXT://b1:9092",
+        "advertised.listeners": "OUTSIDE://b1:1",
+        "inter.broker.listener.name": "PLAINTEXT",
+    }
+    assert failover_ms(running(machines), 1) < 800
+
+
+def test_a_broker_that_was_cut_off_at_the_start_of_the_controller_is_reached_later() -> None:
+    machines = running(shaped("bbbc"))
+    machines[4].kill()
+    machines.wires.cut("b4", "b1")
+    machines.start(4)
+    machines.run(3000)
+    machines.wires.heal()
+    machines.run(REACH_AGAIN_MS)
+    assert machines.partition().leader == 1
+    assert failover_ms(machines, 1) < 800
+
+
+def test_a_restarted_controller_lets_crashed_brokers_leave_the_isr_before_the_intact_one() -> None:
+    machines = running(shaped("bbbc"))
+    for one in (4, 2, 3):
+        machines[one].kill("torn")
+    machines[1].stop()
+    machines.start(4)
+    machines.run(3000)
+    machines.start(2, 3)
+    machines.until(lambda: 1 not in machines.partition().isr)
+    assert (machines.partition().leader, machines.partition().elr) == (-1, (1,))
