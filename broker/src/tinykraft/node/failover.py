@@ -55,13 +55,12 @@ class Failover:
         if after.brokers is before.brokers:
             return
         for node_id, known in after.brokers.items():
-            if node_id == self._config.node_id or known is before.brokers.get(node_id):
+            if node_id == self._config.node_id or known.fenced or known is before.brokers.get(node_id):
                 continue
+            if self._config.is_broker and (addresses := self._addresses_of(known)):
+                self._detector.add(node_id, *addresses[0])
+            self._detector.heard(node_id)
             self._reach(known)
-            if not known.fenced:
-                if self._config.is_broker and (addresses := self._addresses_of(known)):
-                    self._detector.add(node_id, *addresses[0])
-                self._detector.heard(node_id)
         if self._timer is None and self._config.is_controller:
             self._reach_all()
 

@@ -15,6 +15,7 @@ from tinykraft.group.manager import GroupManager
 from tinykraft.metrics import Page, Summary
 from tinykraft.node import process
 from tinykraft.node.broker import Broker
+from tinykraft.raft.roles import Role
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.server.acceptor import Acceptor
 from tinykraft.storage.port import Lane, Storage
@@ -230,7 +231,8 @@ def _cluster(page: Page, broker: Broker) -> None:
 
 def _quorum(page: Page, broker: Broker) -> None:
     name, quorum = "kafka_server_raft_metrics", broker.driver
-    page.gauge(f"{name}_current_state_info", "The role of this node in the quorum.", {quorum.core.role.value: 1}, "state")
+    state = "observer" if quorum.core.role is Role.FOLLOWER and not quorum.core.is_voter else quorum.core.role.value
+    page.gauge(f"{name}_current_state_info", "The role of this node in the quorum.", {state: 1}, "state")
     page.gauge(f"{name}_current_leader", "The node that leads the quorum; -1 when it is not known.", quorum.leader_id)
     page.gauge(f"{name}_current_epoch", "Its epoch; each election begins another.", quorum.epoch)
     page.gauge(f"{name}_high_watermark", "The end of what the quorum agrees on.", quorum.high_watermark)
