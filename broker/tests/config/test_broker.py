@@ -87,7 +87,13 @@ def test_a_segment_rolls_after_hours(given: dict[str, str], expected: int) -> No
     [
         ({"node_id": "x"}, r"^node\.id=x is not allowed: it takes a whole number from 0"),
         ({"node_id": "-1"}, r"^node\.id=-1 is not allowed"),
-        ({"process_roles": "broker"}, r"^process\.roles=broker is not supported yet: it takes broker,controller"),
+        ({"process_roles": "broker"}, r"^node\.id=1 is among the nodes of .*voters, but process\.roles=broker"),
+        ({"process_roles": "broker", "node_id": "2"}, "^listeners has the controller listener CONTROLLER"),
+        ({"process_roles": "broker", "controller_quorum_voters": ""}, "needs controllers"),
+        ({"process_roles": "controller"}, r"^listeners has PLAINTEXT, but process\.roles=controller"),
+        ({"process_roles": ""}, r"^process\.roles"),
+        ({"controller_quorum_voters": "", "controller_quorum_bootstrap_servers": "1@a:1"}, "not of the form host:port"),
+        ({"cordoned_log_dirs": "/other"}, r"^cordoned\.log\.dirs=/other is not allowed: it takes \* or /"),
         ({"log_dirs": "/a,/b"}, r"^log\.dirs=/a,/b is not supported yet: it takes one directory"),
         ({"controller_quorum_voters": "1@a:1,1@b:2"}, r"^controller\.quorum\.voters names node 1 twice"),
         ({"controller_quorum_voters": "2@a:1"}, r"^node\.id=1 is not among the nodes 2 of controller\.quorum\.voters: give this"),
@@ -193,13 +199,12 @@ def test_the_metadata_log_is_where_all_data_is() -> None:
 def test_a_node_without_voters_is_the_quorum(servers: str) -> None:
     """Kafka's shipped file names this node alone as where the quorum is found."""
     made = config(controller_quorum_voters="", controller_quorum_bootstrap_servers=servers)
-    assert made.voters == []
+    assert (made.voters, made.is_alone) == ([], True)
 
 
 @pytest.mark.parametrize("servers", ["c1:9093,c2:9093", "c1:9999"])
 def test_a_node_that_names_others_is_no_quorum_of_its_own(servers: str) -> None:
-    with pytest.raises(ConfigError, match=r"^controller\.quorum\.bootstrap\.servers=c1:.* name the nodes in .*voters$"):
-        config(controller_quorum_voters="", controller_quorum_bootstrap_servers=servers)
+    assert not config(controller_quorum_voters="", controller_quorum_bootstrap_servers=servers).is_alone
     assert len(config(controller_quorum_bootstrap_servers=servers).voters) == 1
 
 

@@ -57,8 +57,20 @@ def test_environments(text: str, node_id: int, voters: list[int], listeners: int
 
 
 def test_a_node_of_a_dynamic_quorum_does_not_become_a_cluster_of_its_own() -> None:
-    with pytest.raises(ConfigError, match=r"name the nodes in controller\.quorum\.voters"):
-        BrokerConfig(combine(None, {"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "k1:9093,k2:9093"}, []))
+    config = BrokerConfig(combine(None, {"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS": "k1:9093,k2:9093"}, []))
+    assert (config.joins_quorum, config.is_alone) == (True, False)
+
+
+@pytest.mark.parametrize(("role", "node_id", "listener"), [("broker", 4, "PLAINTEXT"), ("controller", 1, "CONTROLLER")])
+def test_a_node_of_one_role_has_only_its_listener(role: str, node_id: int, listener: str) -> None:
+    shared = "KAFKA_CONTROLLER_QUORUM_VOTERS=1@c1:9093 KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT"
+    config = BrokerConfig(combine(None, variables(f"{shared} KAFKA_PROCESS_ROLES={role} KAFKA_NODE_ID={node_id}"), []))
+    assert ([one.name for one in config.listeners], config.is_alone) == ([listener], role == "controller")
+
+
+def test_a_controller_keeps_its_data_in_the_metadata_directory() -> None:
+    environment = variables("KAFKA_PROCESS_ROLES=controller KAFKA_METADATA_LOG_DIR=/metadata")
+    assert BrokerConfig(combine(None, environment, [])).log_directory == "/metadata"
 
 
 def test_bitnamis_variables_stand_between_the_others_and_overrides() -> None:

@@ -4,7 +4,14 @@ import pytest
 from tinykraft.metrics import Summary
 from tinykraft.node.failover import REACH_AGAIN_MS
 from tinykraft.node.metrics_page import page_of
+from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 
 from .machines import Machine, Machines
 
@@ -99,7 +106,7 @@ def test_a_controller_finds_the_listener_that_it_can_reach() -> None:
 def test_a_broker_that_was_cut_off_at_the_start_of_the_controller_is_reached_later() -> None:
     machines = running(shaped("bbbc"))
     machines[4].kill()
-    machines.wires.cut("b4", "b1")
+    machines.wires.part("b4", "b1")
     machines.start(4)
     machines.run(3000)
     machines.wires.heal()
@@ -118,3 +125,69 @@ def test_a_restarted_controller_lets_crashed_brokers_leave_the_isr_before_the_in
     machines.start(2, 3)
     machines.until(lambda: 1 not in machines.partition().isr)
     assert (machines.partition().leader, machines.partition().elr) == (-1, (1,))
+
+
+def test_a_sole_controller_that_is_cut_off_for_a_moment_fences_nobody() -> None:
+    machines = running(shaped("bbbc"))
+    before = machines.partition()
+    for host in ("b1", "b2", "b3"):
+        machines.wires.cut_connections("b4", host)
+        machines.wires.part("b4", host)
+        machines.wires.part(host, "b4")
+    machines.run(3000)
+    machines.wires.heal()
+    machines.run(SESSION_MS)
+    assert machines.partition() == before
+
+
+def test_a_broker_says_which_controllers_it_waits_for(caplog: pytest.LogCaptureFixture) -> None:
+    machines = shaped("bc")
+    machines[1].start()
+    machines.run(6000)
+    assert "waiting for an active controller at controller.quorum.voters=2@b2:9093" in caplog.text
+
+
+def test_a_topic_that_is_created_automatically_has_the_defaults_of_the_broker() -> None:
+    machines = shaped("bc")
+    machines[1].settings |= {"num.partitions": "4", "default.replication.factor": "1"}
+    machines.start(1, 2)
+    machines.ask(1, MetadataRequest(topics=[MetadataRequestTopic(name="new")], allow_auto_topic_creation=True))
+    machines.run(500)
+    assert len(machines[2].broker.metadata.image.topics["new"].partitions) == 4
+
+
+def test_a_cordon_reaches_the_controller_and_outlasts_a_restart() -> None:
+    machines = running(shaped("bbbc"))
+
+    def cordon(value: str) -> tuple[int, bool]:
+        configs = [AlterableConfig(name="cordoned.log.dirs", config_operation=0, value=value)]
+        request = IncrementalAlterConfigsRequest(
+            resources=[AlterConfigsResource(resource_type=4, resource_name="1", configs=configs)]
+        )
+        code = machines.ask(1, request).responses[0].error_code
+        machines.run(200)
+        return code, machines[1].registration.is_cordoned
+
+    assert [cordon(one) for one in ("/other", "/data", "", "*")] == [
+        (ErrorCode.INVALID_REQUEST, False),
+        (0, True),
+        (0, False),
+        (0, True),
+    ]
+    seen = set()
+    machines[4].broker.metadata.subscribe(lambda before, after: seen.add(after.brokers[1].is_cordoned))
+    machines[1].kill()
+    machines.start(1)
+    machines.run(3000)
+    assert seen == {True}
+
+
+def test_replicas_are_assigned_to_a_new_disk() -> None:
+    machines = running(shaped("bbbc"))
+    before = machines.partition().directories
+    machines[2].kill()
+    machines[2].storage = SimulatedStorage(machines[2].clock)
+    machines.start(2)
+    machines.wait_until_in_sync()
+    machines.run(1000)
+    assert machines.partition().directories == (before[0], machines[2].broker.logs.meta.directory_id, before[2]) != before

@@ -9,7 +9,16 @@ from dataclasses import dataclass
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
-from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_ONLY, TOPIC_SETTINGS, find, parse_topic
+from tinykraft.config.definitions import (
+    BROKER_SETTINGS,
+    BY_NAME,
+    CORDONED_LOG_DIRS,
+    RACK_AWARE_SELECTOR,
+    TOPIC_ONLY,
+    TOPIC_SETTINGS,
+    find,
+    parse_topic,
+)
 from tinykraft.config.group_definitions import ASSIGNORS, check_sessions, known_assignors
 from tinykraft.config.later import DYNAMIC_TUNING, can_do_without, is_ignored_by_kafka, is_tuning
 from tinykraft.config.listeners import PROTOCOL_MAP, find_override, is_override_of, override_name, security_protocols
@@ -177,6 +186,8 @@ class BrokerConfig:
                 found.append(f"{name} has no effect: the listeners are {', '.join(self._protocols).lower()}")
             elif name in ASSIGNORS and len(value) != len(self.value(name)):
                 found.append(f"{name}={_listed(value)} is taken as {_listed(self.value(name))}: Java classes cannot be loaded")
+            elif name == "replica.selector.class" and value not in ("", RACK_AWARE_SELECTOR):
+                found.append(f"{name}={value} has no effect: the only selector is {RACK_AWARE_SELECTOR}")
             elif setting.without_effect and setting.render(value) not in (setting.render(setting.default), SHIPPED.get(name)):
                 found.append(f"{name}={setting.render(value)} has no effect: {setting.without_effect}")
         if tuning := sorted(filter(is_tuning, self._done_without)):
@@ -234,6 +245,19 @@ class BrokerConfig:
         self._protocols = security_protocols(self.value(PROTOCOL_MAP), used)
         if self.is_broker:
             self._check_protocols()
+            self.check_cordon(self.value(CORDONED_LOG_DIRS))
+
+    def check_cordon(self, paths: Sequence[str]) -> None:
+        """Raises ConfigError if this value of `cordoned.log.dirs` names a directory that the node does not have."""
+        if not all(map(self._means_log_directory, paths)):
+            raise ConfigError(f"{CORDONED_LOG_DIRS}={_listed(paths)} is not allowed: it takes * or {self.log_directory}")
+
+    @property
+    def is_cordoned(self) -> bool:
+        return any(map(self._means_log_directory, self.value(CORDONED_LOG_DIRS)))
+
+    def _means_log_directory(self, path: str) -> bool:
+        return path == "*" or posixpath.normpath(path) == posixpath.normpath(self.log_directory)
 
     def _check_listeners_of_roles(self, names: list[str]) -> None:
         if not self.is_controller and not self.controller_listener_names:

@@ -15,6 +15,7 @@ from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import Slices, WorkPool
 from tinykraft.config import BrokerConfig
+from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.controller.manager import ControllerManager
 from tinykraft.log.decoding import DECODING_REQUESTS_MAX
 from tinykraft.log.failure import LogDirFailure
@@ -57,6 +58,7 @@ LEAVE_TIMEOUT_MS = 3_000
 STOP_POLL_MS = 10
 # How often a controller-only node that starts checks whether it has caught up with the quorum.
 CATCH_UP_POLL_MS = 25
+NO_QUORUM_WARNING_MS = 5_000
 
 
 @dataclass(frozen=True)
@@ -127,6 +129,8 @@ class Broker:
             self.lifecycle.start()
         else:
             self.world.clock.call_soon(self._begin_without_broker)
+        if config.joins_quorum or not config.is_controller:
+            self.world.clock.call_at(self.world.clock.monotonic_ms() + NO_QUORUM_WARNING_MS, self._warn_without_quorum)
 
     def _make_quorum(self, cluster_id: str) -> None:
         """The metadata log and its quorum."""
@@ -220,6 +224,7 @@ class Broker:
                 services,
                 world.network,
                 self.security,
+                directory_id=meta.directory_id,
                 registration=lambda: self._registration(meta),
                 on_serving=self._serve,
                 on_fatal=self.on_fatal,
@@ -250,6 +255,15 @@ class Broker:
             self._on_ready()
         else:
             self.world.clock.call_at(self.world.clock.monotonic_ms() + CATCH_UP_POLL_MS, self._begin_without_broker)
+
+    def _warn_without_quorum(self) -> None:
+        if not self._stopping and self.driver.leader_id < 0:
+            setting = VOTERS if self.config.voters else BOOTSTRAP_SERVERS
+            log.warning(
+                "waiting for an active controller at %s=%s; check that they run with the same cluster id and security settings",
+                setting,
+                self.config.given_text(setting),
+            )
 
     def _serve(self) -> None:
         self.acceptor.accept(BROKER)

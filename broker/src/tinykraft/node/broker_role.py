@@ -8,17 +8,22 @@ import logging
 from collections.abc import Callable, Iterator
 from dataclasses import fields
 from typing import TYPE_CHECKING
+from uuid import UUID
 
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest
 
 from tinykraft.client import PEER_CONNECT_MS, ClientConnection
 from tinykraft.config import BrokerConfig
+from tinykraft.config.listeners import is_loopback
 from tinykraft.group.manager import GroupManager
 from tinykraft.log.cleaner import LogCleaner
-from tinykraft.metadata.image import MetadataImage
+from tinykraft.metadata.features import metadata_version
+from tinykraft.metadata.image import BrokerImage, MetadataImage
+from tinykraft.metadata.records import CORDON_RECORDS_SINCE
 from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS, INTERNAL, SHARE_GROUP_STATE
 from tinykraft.network.port import Network
 from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic, transaction_topic
+from tinykraft.node.directory_assignment import DirectoryAssignment
 from tinykraft.node.internal_logs import InternalLogs
 from tinykraft.node.lifecycle import Lifecycle
 from tinykraft.node.security import NodeSecurity
@@ -50,6 +55,7 @@ class BrokerRole:
         network: Network,
         security: NodeSecurity,
         *,
+        directory_id: UUID,
         registration: Callable[[], BrokerRegistrationRequest],
         on_serving: Callable[[], None],
         on_fatal: Callable[[str], None],
@@ -64,6 +70,9 @@ class BrokerRole:
         self._security = security
         self._on_serving = on_serving
         self._is_preloading = self._served = self._stopping = False
+        self._directory_id = directory_id
+        self._is_cordoned = config.is_cordoned
+        self._assignment = DirectoryAssignment(node, directory_id, self._own_epoch)
         self.has_opened_logs = False
         self.lifecycle = Lifecycle(
             config.node_id,
@@ -76,6 +85,7 @@ class BrokerRole:
             on_registered=self.begin_if_caught_up,
             on_unfenced=self._serve,
             log_ends=lambda: log_ends(self.services.replicas.partitions.values()),
+            cordoned=self._cordoned,
             on_fatal=on_fatal,
         )
         self.peers = Peers(
@@ -209,6 +219,7 @@ class BrokerRole:
         self.services.groups.start()
         self.services.replicas.start()
         self.upkeep.start()
+        self._assignment.start()
         self._on_serving()
 
     # Following the metadata.
@@ -237,17 +248,40 @@ class BrokerRole:
                 continue
             if known.in_controlled_shutdown:
                 self.lifecycle.hurry()
+            elif self._config.is_alone:
+                self._warn_if_set_up_alone(known, after)
+
+    def _warn_if_set_up_alone(self, other: BrokerImage, image: MetadataImage) -> None:
+        """A node that founded its cluster alone may have settings with which it cannot replicate."""
+        name, own = self._config.inter_broker_listener_name, image.brokers.get(self._config.node_id)
+        here, there = own.endpoint(name) if own else None, other.endpoint(name)
+        if here and there and is_loopback(here.host) and not is_loopback(there.host):
+            text = "broker %d at %s may not reach this broker at %s: name this machine in advertised.listeners"
+            log.warning(text, other.broker_id, there.host, here.host)
+        if name in self._config.sasl_listener_names and self._security.to_brokers.login is None:
+            text = "this node cannot log in to broker %d: set sasl.mechanism.inter.broker.protocol and its sasl.jaas.config"
+            log.error(text, other.broker_id)
 
     def reconfigure(self, changed: BrokerConfig) -> None:
         """Settings have changed at run time. The partitions follow the defaults of topics by themselves."""
         self.upkeep.reconfigure(changed)
         self.services.verifier.reconfigure(changed)
+        if changed.is_cordoned != self._is_cordoned:
+            self._is_cordoned = changed.is_cordoned
+            self.lifecycle.report()
+
+    def _cordoned(self) -> list[UUID] | None:
+        """None until the dynamic settings are known, so that a restart does not lift a cordon for a moment (KIP-1066)."""
+        if not self.has_opened_logs or metadata_version(self._metadata.image) < CORDON_RECORDS_SINCE:
+            return None
+        return [self._directory_id] if self._is_cordoned else []
 
     # Stopping.
 
     def leave(self, timeout_ms: int, on_left: Callable[[], None]) -> None:
         """Wait up to `timeout_ms` for the controller to move the leaders away."""
         self._stopping = True
+        self._assignment.stop()
         self.lifecycle.leave(timeout_ms, on_left)
 
     def close(self) -> None:
@@ -271,6 +305,7 @@ class BrokerRole:
     def abandon(self) -> None:
         """End all work that would write or send something."""
         self._stopping = True
+        self._assignment.stop()
         self.peers.stop()
         self.upkeep.stop()
         if persister := self.services.persister_in_use:

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Callable
 from enum import Enum
 from typing import Any, Protocol
+from uuid import UUID
 
 from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -55,7 +56,8 @@ class Controller(Protocol):
 class Lifecycle:
     """Registers this broker with the controller, sends its heartbeats, and requests its controlled shutdown.
 
-    `metadata_offset()`: up to where this broker has replayed the metadata.
+    `metadata_offset()`: up to where this broker has replayed the metadata. `cordoned()`: the ids of its cordoned log
+    directories, or None while it does not know them.
     """
 
     def __init__(
@@ -72,6 +74,7 @@ class Lifecycle:
         on_unfenced: Callable[[], None],
         on_fatal: Callable[[str], None],
         log_ends: Callable[[], list[ReplicaLogEnd]] = list,
+        cordoned: Callable[[], list[UUID] | None] = lambda: None,
     ) -> None:
         self._node_id = node_id
         self._clock = clock
@@ -84,7 +87,8 @@ class Lifecycle:
         self._on_unfenced = on_unfenced
         self._on_fatal = on_fatal
         self._log_ends = log_ends
-        # Whether there are log ends that no heartbeat has taken along.
+        self._cordoned = cordoned
+        # Whether there are log ends or cordons that no heartbeat has taken along.
         self._has_update = False
         self._timer: Timer | None = None
         self._under_way = False
@@ -105,7 +109,7 @@ class Lifecycle:
             self._next(0)
 
     def report(self) -> None:
-        """An election may wait for `log_ends()`: send them now, or right after the heartbeat in flight."""
+        """`log_ends()` or `cordoned()` have changed: send them now, or right after the heartbeat in flight."""
         self._has_update = True
         self.hurry()
 
@@ -151,6 +155,7 @@ class Lifecycle:
             current_metadata_offset=self._metadata_offset(),
             want_shut_down=self.phase is Phase.STOPPING,
             log_ends=self._log_ends(),
+            cordoned_log_dirs=self._cordoned(),
         )
         self._has_update = False
         self._controller.submit(request, HEARTBEAT_VERSION, self._heard)

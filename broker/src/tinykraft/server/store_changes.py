@@ -1,4 +1,4 @@
-"""Tries a change of this broker's key stores and trust stores before the controller hears of it: only this node has the files.
+"""Tries a change of this broker's key stores, trust stores or cordons before the controller hears of it: the files are here.
 
 Source: ``ConfigAdminManager.preprocess``.
 """
@@ -15,6 +15,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 
 from tinykraft.authorizer.port import ALTER_CLUSTER_CONFIGS
 from tinykraft.config import ConfigError
+from tinykraft.config.definitions import BY_NAME, CORDONED_LOG_DIRS
 from tinykraft.config.listeners import find_override, is_override_of
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.controller.configs import Operation
@@ -27,7 +28,7 @@ _STORES = tuple(setting.name for setting in STORE_SETTINGS)
 def refuse_bad_stores(
     request: AlterConfigsRequest | IncrementalAlterConfigsRequest, context: RequestContext, broker: NodeServices
 ) -> None:
-    """Take this broker out of the request if its stores could not be used afterwards, and add the refusal to the response."""
+    """Take this broker out of the request if it names unusable stores or directories, and add the refusal to the response."""
     own = [one for one in request.resources if (one.resource_type, one.resource_name) == (BROKER_RESOURCE, str(broker.node_id))]
     # The controller refuses a resource that is named twice.
     if len(own) != 1:
@@ -36,10 +37,13 @@ def refuse_bad_stores(
     named = _of_stores({item.name: None if _deletes(item) else item.value for item in own[0].configs})
     after = before | named if isinstance(request, IncrementalAlterConfigsRequest) else named
     touched = [*named, *(before.keys() - after.keys())]
+    cordons = [item for item in own[0].configs if item.name == CORDONED_LOG_DIRS and _adds(item)]
     try:
-        if touched:
+        if touched or cordons:
             # Before any file is read that the client has named.
             broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
+        for item in cordons:
+            broker.config.check_cordon(BY_NAME[CORDONED_LOG_DIRS].parse(item.value or ""))
         given = {name: text for name, text in after.items() if text is not None}
         for name, text in given.items():
             if setting := find_override(name):
@@ -55,6 +59,10 @@ def refuse_bad_stores(
 
 def _of_stores(settings: dict[str, str | None]) -> dict[str, str | None]:
     return {name: text for name, text in settings.items() if name.endswith(_STORES) and find_override(name)}
+
+
+def _adds(item: object) -> bool:
+    return getattr(item, "config_operation", Operation.SET) in (Operation.SET, Operation.APPEND)
 
 
 def _deletes(item: object) -> bool:

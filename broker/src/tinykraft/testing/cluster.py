@@ -6,6 +6,8 @@ process (`testing.proxies`), so that their network can be cut in one direction o
 
 import os
 import signal
+import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -237,6 +239,35 @@ class Cluster(Access):
         if BROKER in roles:
             self._wait(lambda: all(node_id in listed for listed in self._listed_brokers()), f"broker {node_id} is not listed")
         return node_id
+
+    def remove_node(self, node_id: int) -> None:
+        """Move a node's replicas away, take it out of the voters, stop it and unregister it. It may be down already.
+
+        Raises ValueError for the last node of a role or a static voter. Raises RuntimeError, and keeps the node, if its replicas
+        cannot move, as when too few brokers would be left for a topic.
+        """
+        process = self.brokers[node_id]
+        if [node_id] in (self.broker_ids, self.controller_ids):
+            raise ValueError(f"node {node_id} is the last broker or the last controller; add another one first")
+        if node_id in self.controller_ids and not self._is_dynamic:
+            raise ValueError(f"node {node_id} is a static voter; use Cluster(dynamic_quorum=True) to remove a controller")
+        self.resume(node_id)
+        is_broker = node_id in self.broker_ids
+        if is_broker:
+            self._decommission(node_id)
+        process.stop()
+        self._forget(node_id)
+        if is_broker:
+            self._wait(lambda: all(node_id not in listed for listed in self._listed_brokers()), f"broker {node_id} is listed")
+            self._decommission(node_id)
+
+    def _decommission(self, node_id: int) -> None:
+        """The command empties a broker, and unregisters it if it is down."""
+        command = [sys.executable, "-m", "tinykraft", "decommission", str(node_id), f"--stall-timeout={WAIT_TIMEOUT_S:.0f}"]
+        command += [f"--bootstrap-server={self.bootstrap_servers}", f"--command-config={self.client().properties_file}"]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise RuntimeError(done.stderr.strip())
 
     def _forget(self, node_id: int) -> None:
         self.brokers.pop(node_id).kill()
