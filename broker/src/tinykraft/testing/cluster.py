@@ -263,7 +263,7 @@ class Cluster(Access):
 
     def _decommission(self, node_id: int) -> None:
         """The command empties a broker, and unregisters it if it is down."""
-        command = [sys.executable, "-m", "tinykraft", "decommission", str(node_id), f"--stall-timeout={WAIT_TIMEOUT_S:.0f}"]
+        command = [sys.executable, "-m", "tinykraft.cli.main", "decommission", str(node_id), "--stall-timeout=60"]
         command += [f"--bootstrap-server={self.bootstrap_servers}", f"--command-config={self.client().properties_file}"]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
