@@ -1,33 +1,22 @@
-"""Checks that `controller.quorum.bootstrap.servers` names this node when there are no voters.
+"""Finds out whether `controller.quorum.bootstrap.servers` names only this node, by a name that its listeners do not have.
 
-Apache Kafka's shipped file names the node itself there, and that works: the node is a quorum of one. The address of another node
-asks to join a dynamic quorum (KIP-853), which is not supported. The node would found a second cluster with the same id.
-`BrokerConfig` has compared the port; comparing the host needs the resolver and the interfaces of this machine.
+Apache Kafka's shipped file names the node itself there. Unless its directory records voters, such a node is a quorum of one,
+whereas the address of another node asks to join that node's quorum. `BrokerConfig` compares the names; comparing the addresses
+needs the resolver and the interfaces of this machine.
 """
 
-import logging
-import os
 import socket
 
-from tinykraft.config import BrokerConfig, ConfigError
-from tinykraft.config.sources import ANY_HOST, BOOTSTRAP_SERVERS
-from tinykraft.node import last_location
-
-log = logging.getLogger("tinykraft.config")
+from tinykraft.config import BrokerConfig
+from tinykraft.config.sources import ANY_HOST
 
 
 def check_bootstrap_server(config: BrokerConfig) -> None:
-    """Raises ConfigError for another host. A directory that has already run as a quorum of one goes on, with a warning."""
-    for server in () if config.voters else config.value(BOOTSTRAP_SERVERS):
-        if _is_this_node(config, server.rpartition(":")[0].strip("[]").lower()):
-            continue
-        problem = (
-            f"{BOOTSTRAP_SERVERS}={server} is not an address of this node, and joining a dynamic quorum is not supported yet: "
-            "name all nodes in controller.quorum.voters, or remove the setting to run this node as a cluster of its own"
-        )
-        if not os.path.exists(os.path.join(config.log_directory, last_location.FILE)):
-            raise ConfigError(problem)
-        log.warning("%s. It goes on as a cluster of its own, as which it has run before", problem)
+    """Clear `config.joins_quorum` if the only bootstrap server is this node's own controller listener."""
+    if config.joins_quorum and len(config.quorum_bootstrap_servers) == 1:
+        ((host, port),) = config.quorum_bootstrap_servers
+        own_ports = [one.port for one in config.listeners if one.name in config.controller_listener_names]
+        config.joins_quorum = not (port in own_ports and _is_this_node(config, host.lower()))
 
 
 def _is_this_node(config: BrokerConfig, host: str) -> bool:

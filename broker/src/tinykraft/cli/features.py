@@ -2,6 +2,7 @@
 
 After all nodes of an older release have been restarted on this one:  tinykraft features upgrade --feature transaction.version=2
 --release-version stands for the levels that Apache Kafka gives that release, as far as the brokers have them.
+It never raises kraft.version, which cannot be lowered again: that takes --feature kraft.version=1.
 """
 
 import argparse
@@ -26,7 +27,7 @@ from tinykraft.cli.options import Parser, client_settings, connect, make_parser,
 from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.wire import Connection
 from tinykraft.metadata.records import METADATA_VERSION, METADATA_VERSION_FEATURE
-from tinykraft.metadata.releases import DEPENDENCIES, FEATURES, RELEASES, levels_of_release
+from tinykraft.metadata.releases import DEPENDENCIES, FEATURES, KRAFT_FEATURE, RELEASES, levels_of_release
 
 DESCRIBE, UPGRADE, DOWNGRADE, DISABLE = "describe", "upgrade", "downgrade", "disable"
 MAPPING, DEPENDS = "version-mapping", "feature-dependencies"
@@ -189,6 +190,10 @@ def _built(levels: Mapping[str, int], told: ApiVersionsResponse) -> dict[str, in
     built = {one.name for one in told.supported_features if one.max_version}
     if lacking := sorted(name for name, level in levels.items() if level and name not in built):
         print(f"tinykraft features: left at 0, since the brokers lack them: {', '.join(lacking)}", file=sys.stderr)
+    is_dynamic = any(one.name == KRAFT_FEATURE and one.max_version_level for one in told.finalized_features)
+    if KRAFT_FEATURE in built and levels.get(KRAFT_FEATURE) and not is_dynamic:
+        print(f"tinykraft features: left at 0, since there is no way back: {KRAFT_FEATURE}; --feature raises it", file=sys.stderr)
+        built.remove(KRAFT_FEATURE)
     return {name: level for name, level in levels.items() if name in built}
 
 

@@ -9,6 +9,7 @@ from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft.cli.bootstrap_server import check_bootstrap_server
 from tinykraft.cli.failures import UsageError
 from tinykraft.cli.feature_options import first_levels
+from tinykraft.cli.initial_voters import add_options, initial_voters
 from tinykraft.cli.scram_options import EXAMPLE, parse_add_scram
 from tinykraft.cli.start import load_config
 from tinykraft.clock.randomness import Randomness
@@ -16,7 +17,7 @@ from tinykraft.clock.real import RealClock
 from tinykraft.config import ConfigError
 from tinykraft.controller.scram import SCRAM_SINCE, record_of
 from tinykraft.log.log_manager import LogManager
-from tinykraft.log.properties import DirectoryError
+from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.metadata.records import METADATA_VERSION_FEATURE
 from tinykraft.metadata.releases import RELEASES
 from tinykraft.node.identity import format_directory
@@ -33,9 +34,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "-g", "--ignore-formatted", action="store_true", help="exit successfully if the directory is already formatted"
     )
-    parser.add_argument(
-        "--standalone", action="store_true", help="accepted, and without effect: controller.quorum.voters names the voters"
-    )
+    add_options(parser)
     parser.add_argument(
         "-r", "--release-version", help="a new cluster begins with the feature levels of this release, such as 4.1"
     )
@@ -63,6 +62,10 @@ def main(argv: list[str]) -> int:
             raise UsageError(f"--add-scram needs {METADATA_VERSION_FEATURE} {RELEASES[SCRAM_SINCE]} or later")
         config = load_config(options.config, options.override)
         check_bootstrap_server(config)
+        randomness = Randomness()
+        # A script that formats before every start keeps working when the settings of its quorum change.
+        is_skipped = options.ignore_formatted and storage.exists(f"{config.log_directory}/{MetaProperties.FILE}")
+        voters = None if is_skipped else initial_voters(options, config, randomness.uuid4())
         for line in config.doubtful_paths():
             print(f"tinykraft format: warning: {line}", file=sys.stderr)
         logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
@@ -71,7 +74,9 @@ def main(argv: list[str]) -> int:
             if logs.meta is not None and options.ignore_formatted:
                 print(f"{config.log_directory} is already formatted for cluster {logs.meta.cluster_id}")
                 return 0
-            format_directory(logs, storage, options.cluster_id, config.node_id, Randomness(), levels=levels, users=users)
+            format_directory(
+                logs, storage, options.cluster_id, config.node_id, randomness, levels=levels, users=users, voters=voters
+            )
         finally:
             logs.release()
     except (ConfigError, DirectoryError, KafkaError, OSError, UsageError) as error:

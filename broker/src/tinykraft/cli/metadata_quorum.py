@@ -1,6 +1,6 @@
-"""`tinykraft metadata-quorum describe`: leader and replicas of the metadata quorum, with the output of kafka-metadata-quorum.sh.
+"""`tinykraft metadata-quorum`: describe the metadata quorum, and add or remove voters, as kafka-metadata-quorum.sh does.
 
-Not done: adding and removing controllers, since the voters are those of `controller.quorum.voters`.
+add-controller runs where the new controller runs, with that node's properties file as --command-config.
 """
 
 import argparse
@@ -17,21 +17,29 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
     ResponsePartitionData,
     TopicData,
 )
-from tinykraft_wire.protocol.types import UUID, uuid_to_base64
+from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Unavailable, UsageError, check
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, run
+from tinykraft.cli.quorum_voters import add_controller, endpoint_text, remove_controller
 from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.tables import print_tabbed_table
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
+from tinykraft.raft.voter_set import NO_DIRECTORY
 
-DESCRIBE, FIXED = "describe", ("add-controller", "remove-controller")
+DESCRIBE = "describe"
+ADD, REMOVE = CHANGES = ("add-controller", "remove-controller")
+# Each command, and the options that go with it.
+COMMANDS = {
+    DESCRIBE: ("status", "replication", "human_readable"),
+    ADD: ("dry_run",),
+    REMOVE: ("controller_id", "controller_directory_id", "dry_run"),
+}
 HEADER = ("NodeId", "DirectoryId", "LogEndOffset", "Lag", "LastFetchTimestamp", "LastCaughtUpTimestamp", "Status")
 # The leader may have moved between two requests.
 MOVED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.REQUEST_TIMED_OUT)
 NEVER = -1
-NO_DIRECTORY = UUID(int=0)
 Endpoints = Mapping[int, list[Listener]]
 
 
@@ -41,16 +49,23 @@ def main(argv: list[str]) -> int:
 
 def _parser() -> Parser:
     made = make_parser("metadata-quorum", __doc__, controllers=True)
-    made.add_argument("command", choices=(DESCRIBE, *FIXED), metavar=DESCRIBE)
+    made.add_argument("command", choices=COMMANDS)
     made.add_argument("--status", action="store_true", help="leader, epoch, high watermark, voters and observers")
     made.add_argument("--replication", action="store_true", help="log end offset and lag of each replica")
     made.add_argument("--human-readable", action="store_true", help="with --replication: show times as N ms ago")
+    made.add_argument("-i", "--controller-id", type=int, help=f"with {REMOVE}: the voter's node id")
+    made.add_argument("-d", "--controller-directory-id", help=f"with {REMOVE}: the voter's directory id")
+    made.add_argument("--dry-run", action="store_true", help="only print what would be added or removed")
     return made
 
 
 def _run(options: argparse.Namespace) -> int:
-    if options.command in FIXED:
-        raise UsageError(f"{options.command} is not supported: the voters are static, in controller.quorum.voters")
+    for name in sorted({name for names in COMMANDS.values() for name in names} - set(COMMANDS[options.command])):
+        if (value := getattr(options, name)) is not None and value is not False:
+            raise UsageError(f"--{name.replace('_', '-')} does not go with {options.command}")
+    if options.command in CHANGES:
+        (add_controller if options.command == ADD else remove_controller)(options)
+        return 0
     if options.status and options.replication:
         raise UsageError("Only one of --status or --replication should be specified with describe sub-command")
     if not options.status and not options.replication:
@@ -60,7 +75,8 @@ def _run(options: argparse.Namespace) -> int:
     with connect(options, "metadata-quorum", client_settings(options.command_config, [])) as cluster:
         cluster_id = cluster.describe().cluster_id
         quorum, endpoints = with_retries(lambda: quorum_of(cluster, controllers=options.bootstrap_controller is not None), MOVED)
-    leader = next((one for one in quorum.current_voters if one.replica_id == quorum.leader_id), None)
+    # A leader that has just removed itself is an observer.
+    leader = next((one for one in (*quorum.current_voters, *quorum.observers) if one.replica_id == quorum.leader_id), None)
     if leader is None:
         raise Unavailable("the quorum has no leader: are most of the controllers running?")
     if options.status:
@@ -116,14 +132,13 @@ def _replica(replica: ReplicaState, listeners: list[Listener]) -> str:
 
 
 def _endpoint(listener: Listener) -> str:
-    host = f"[{listener.host}]" if ":" in listener.host else listener.host
-    return f'"{listener.name}://{host}:{listener.port}"'
+    return f'"{endpoint_text(listener.name, listener.host, listener.port)}"'
 
 
 def _rows(quorum: ResponsePartitionData, leader: ReplicaState, *, ago: bool) -> Iterator[tuple[object, ...]]:
     now_ms = time.time_ns() // 1_000_000
     followers = [(one, "Follower") for one in quorum.current_voters if one is not leader]
-    for one, status in [(leader, "Leader"), *followers, *((one, "Observer") for one in quorum.observers)]:
+    for one, status in [(leader, "Leader"), *followers, *((one, "Observer") for one in quorum.observers if one is not leader)]:
         times = [one.last_fetch_timestamp, one.last_caught_up_timestamp]
         yield (
             one.replica_id,

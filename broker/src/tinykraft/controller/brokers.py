@@ -37,7 +37,7 @@ from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerR
 from tinykraft.config import BrokerConfig
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import changes_with, changes_without, leads_any
-from tinykraft.controller.features import level_records, one_minimum, room_for_older_voter
+from tinykraft.controller.features import finalized_levels, level_records, one_minimum, room_for_older_voter
 from tinykraft.core import Result
 from tinykraft.metadata.features import NEWEST_LEVELS, metadata_version
 from tinykraft.metadata.image import BrokerImage, MetadataImage
@@ -88,7 +88,7 @@ def register(request: BrokerRegistrationRequest, context: DecisionContext) -> Re
     if request.cluster_id != context.cluster_id:
         return Result(BrokerRegistrationResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))
     lowered = room_for_older_voter(request, context)
-    refusal = _refusal_to_register(request, {**context.image.features, **lowered}, context)
+    refusal = _refusal_to_register(request, {**finalized_levels(context), **lowered}, context)
     if refusal is not ErrorCode.NONE:
         return Result(BrokerRegistrationResponse(error_code=refusal))
     known = context.image.brokers.get(request.broker_id)
@@ -302,12 +302,12 @@ def unregister(request: UnregisterBrokerRequest, context: DecisionContext) -> Re
 def register_controller(
     request: ControllerRegistrationRequest, context: DecisionContext
 ) -> Result[Record, ControllerRegistrationResponse]:
-    """Record a controller's endpoints and features. A node that is not a voter here is misconfigured, and is refused."""
+    """Record a controller's endpoints and features. A static quorum refuses a node that is not among its voters."""
     if metadata_version(context.image) < CONTROLLER_RECORDS_SINCE:
         message = f"controllers register from {METADATA_VERSION_FEATURE} {CONTROLLER_RECORDS_SINCE} on"
         return Result(ControllerRegistrationResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, error_message=message))
     voters = context.voter_ids
-    if request.controller_id not in voters:
+    if request.controller_id not in voters and not context.has_dynamic_quorum:
         listed = ", ".join(map(str, voters))
         message = (
             f"node {request.controller_id} is not among the voters {listed} of node {context.config.node_id}; "

@@ -14,6 +14,7 @@ from tinykraft.config import BrokerConfig
 from tinykraft.controller.sessions import BrokerSessions
 from tinykraft.metadata.image import BROKER_RESOURCE, MetadataImage
 from tinykraft.principal import Caller
+from tinykraft.raft.voter_set import VoterSet
 
 # The most new partitions, or changed ACLs or quotas, in one request. It bounds the batch (Kafka's MAX_RECORDS_PER_USER_OP).
 RECORDS_PER_REQUEST_MAX = 10_000
@@ -51,6 +52,8 @@ class DecisionContext:
     authorizer: Authorizer = field(default_factory=Authorizer)
     # The sender of the request; None for this node's own requests, which are always allowed.
     caller: Caller | None = None
+    # The quorum's latest voters; None stands for those of the settings.
+    voters: VoterSet | None = None
 
     def allows(self, permission: Permission, name: str = CLUSTER_NAME, *, quiet: bool = False) -> bool:
         """Return whether the sender has the permission on the named resource. With `quiet`, a denial is not logged or counted."""
@@ -64,7 +67,13 @@ class DecisionContext:
     @property
     def voter_ids(self) -> list[int]:
         """The nodes of the metadata quorum."""
+        if self.voters is not None:
+            return list(self.voters.ids)
         return [voter.node_id for voter in self.config.voters] or [self.config.node_id]
+
+    @property
+    def has_dynamic_quorum(self) -> bool:
+        return self.voters is not None and self.voters.is_dynamic
 
     @property
     def usable_brokers(self) -> list[int]:

@@ -53,6 +53,11 @@ def level_records(levels: Mapping[str, int]) -> list[Record]:
     return [FeatureLevelRecord(name=name, feature_level=levels[name]) for name in names]
 
 
+def finalized_levels(context: DecisionContext) -> dict[str, int]:
+    """Return the cluster's levels: those in the metadata, and the quorum's kraft.version."""
+    return {**context.image.features, KRAFT_FEATURE: int(context.has_dynamic_quorum)}
+
+
 def one_minimum(image: MetadataImage, config: BrokerConfig) -> list[Record]:
     """Return records that set a cluster-wide min.insync.replicas if there is none, and remove per-broker values.
 
@@ -97,10 +102,16 @@ def update_features(request: UpdateFeaturesRequest, context: DecisionContext) ->
     if request.validate_only:
         return Result(response)
     for name, level in levels.items():
-        if level != (before := context.image.features.get(name, 0)):
+        if level != (before := finalized_levels(context).get(name, 0)):
             log.info("changing %s from %d to %d", name, before, level)
     minimum = one_minimum(context.image, context.config) if levels.get(ELR_FEATURE) else []
     return Result(response, [*minimum, *level_records(levels)])
+
+
+def raises_kraft_version(request: UpdateFeaturesRequest, response: UpdateFeaturesResponse) -> bool:
+    """Return whether an accepted request asks for a dynamic quorum. The quorum writes that level, and may still refuse it."""
+    levels = {one.feature: one.max_version_level for one in request.feature_updates}
+    return response.error_code == ErrorCode.NONE and bool(levels.get(KRAFT_FEATURE))
 
 
 def refuse_update(request: UpdateFeaturesRequest, error: KafkaError) -> UpdateFeaturesResponse:
@@ -111,7 +122,7 @@ def refuse_update(request: UpdateFeaturesRequest, error: KafkaError) -> UpdateFe
 def _refusal(update: FeatureUpdateKey, after: Mapping[str, int], context: DecisionContext) -> str | None:
     """Return why an update is refused, or None. The wording is Kafka's, since its tools print it."""
     name, level = update.feature, update.max_version_level
-    before = context.image.features.get(name, 0)
+    before = finalized_levels(context).get(name, 0)
     if (reason := next(_objections(update, before, after, context), None)) is not None:
         return f"Invalid update version {level} for feature {name}. {reason}"
     if name == METADATA_VERSION_FEATURE and any(level < one <= before for one in CHANGED_RECORDS):
@@ -139,6 +150,8 @@ def _objections(update: FeatureUpdateKey, before: int, after: Mapping[str, int],
         yield "Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade."
     if level > before and update.upgrade_type != UpgradeType.UPGRADE:
         yield "Can't downgrade to a newer version."
+    if name == KRAFT_FEATURE and level < before:
+        yield "Can't downgrade the version of this feature."
     if name != METADATA_VERSION_FEATURE and name not in FEATURES:
         yield f"Feature {name} not found."
     if (reason := unmet_dependency(name, after)) is not None:
@@ -153,7 +166,9 @@ def _supported(name: str, context: DecisionContext) -> Iterator[tuple[str, tuple
         yield f"Broker {node_id}", supported_levels(broker.features, name)
     if metadata_version(image) < CONTROLLER_RECORDS_SINCE:
         return
-    for node_id in sorted({*image.controllers, *context.voter_ids} - {own_id}):
+    # A controller that was removed from a dynamic quorum stays registered, and must not hold back the levels for good.
+    registered = () if context.has_dynamic_quorum else image.controllers
+    for node_id in sorted({*registered, *context.voter_ids} - {own_id}):
         if node_id in image.controllers:
             yield f"Controller {node_id}", supported_levels(image.controllers[node_id].features, name)
         else:

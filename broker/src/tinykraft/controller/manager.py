@@ -49,6 +49,7 @@ from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.records import NO_OP, decode_record, encode_record, is_no_op
 from tinykraft.principal import Caller
 from tinykraft.raft.driver import RaftDriver
+from tinykraft.raft.voter_changes import VoterRequest, voter_response
 
 log = logging.getLogger("tinykraft.controller")
 Decide = Callable[[Any, DecisionContext], Result[Record, Any]]
@@ -103,6 +104,8 @@ def _decision(request: Request) -> tuple[Decide, Refuse]:
 
 def refuse(request: Request, code: ErrorCode, message: str | None = None) -> Response:
     """Build the error response to a request that no controller has decided."""
+    if isinstance(request, VoterRequest):
+        return voter_response(request, KafkaError(code, message))
     return _decision(request)[1](request, KafkaError(code, message))
 
 
@@ -212,6 +215,9 @@ class ControllerManager:
         if not self.active:
             on_done(refuse(request, ErrorCode.NOT_CONTROLLER))
             return
+        if isinstance(request, VoterRequest):
+            self._driver.voter_changes.submit(request, on_done)
+            return
         result = _decision(request)[0](request, self._context(caller))
         held: BrokerSession | None = None
 
@@ -221,6 +227,8 @@ class ControllerManager:
             on_done(result.response if code is ErrorCode.NONE else refuse(request, code))
 
         try:
+            if isinstance(request, UpdateFeaturesRequest) and features.raises_kraft_version(request, result.response):
+                self._driver.upgrade_kraft_version(validate_only=request.validate_only)
             if result.records:
                 self._append(result.records, committed)
                 if isinstance(request, LIVENESS_REQUESTS):
@@ -246,7 +254,7 @@ class ControllerManager:
             self._append_own(leaders.elect_awaited(self._context()))
 
     def decides(self, request: type[Request]) -> bool:
-        return request in DECISIONS or request.API_KEY in LOADED_LATER
+        return request in DECISIONS or request.API_KEY in LOADED_LATER or issubclass(request, VoterRequest)
 
     def _context(self, caller: Caller | None = None) -> DecisionContext:
         return DecisionContext(
@@ -260,6 +268,7 @@ class ControllerManager:
             self._waits,
             self._authorizer,
             caller,
+            self._driver.voter_set,
         )
 
     def _append(self, records: Sequence[Record], done: Callable[[ErrorCode], None]) -> None:

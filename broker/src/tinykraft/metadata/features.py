@@ -17,9 +17,10 @@ from tinykraft.metadata.records import (
     SUPPORTED_FEATURES,
     TRANSACTION_FEATURE,
 )
+from tinykraft.metadata.releases import KRAFT_FEATURE
 
-# What a new cluster begins with.
-NEWEST_LEVELS = {name: highest for name, (_, highest) in SUPPORTED_FEATURES.items() if highest}
+# What a new cluster begins with. `kraft.version` is not metadata: it belongs to the quorum (`raft.kraft_version`).
+NEWEST_LEVELS = {name: highest for name, (_, highest) in SUPPORTED_FEATURES.items() if highest and name != KRAFT_FEATURE}
 
 
 def within_support(levels: Mapping[str, int]) -> dict[str, int]:

@@ -24,7 +24,7 @@ GROUP_FEATURE, SHARE_FEATURE = "group.version", "share.version"
 # The levels that this release could finalise: no more than what is built. Apache Kafka 4.3 begins with 3.3-IV3 as well.
 SUPPORTED_FEATURES = {
     METADATA_VERSION_FEATURE: (7, METADATA_VERSION),
-    "kraft.version": (0, 0),
+    "kraft.version": (0, 1),
     TRANSACTION_FEATURE: (0, TRANSACTION_VERSION),
     ELR_FEATURE: (0, ELR_VERSION),
     GROUP_FEATURE: (0, 1),

@@ -39,7 +39,7 @@ from tinykraft.node.lifecycle import Lifecycle, Phase
 from tinykraft.node.metadata_log import METADATA_TOPIC_ID, MetadataLogConfig
 from tinykraft.node.registration import ControllerRegistration, controller_registration_request, registration_request
 from tinykraft.node.security import NodeSecurity
-from tinykraft.node.static_quorum import check_static_quorum
+from tinykraft.node.voters import check_kraft_version, static_voters
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.raft.election_store import ElectionStateError, ElectionStore
 from tinykraft.replication.local_partitions import dynamic_broker_settings
@@ -115,16 +115,16 @@ class Broker:
             self.logs, self.world.storage, self.cluster_id, config.node_id, self.world.randomness, alone=config.is_alone
         )
         self.cluster_id = meta.cluster_id
-        check_static_quorum(config, self.world.storage)
+        check_kraft_version(config, self.world.storage)
         check_location(config, self.world.storage)
         self.logs.open()
         self.disk_watch.start()
-        self._make_quorum(meta.cluster_id)
+        self._make_quorum(meta)
         self._make_controller(meta.cluster_id)
         self._make_server(meta)
         self.acceptor.listen()
         self.acceptor.accept(CONTROLLER)
-        self.driver.start()
+        self.driver.start(self._ports)
         if self.broker_role is not None:
             self.lifecycle.start()
         else:
@@ -132,19 +132,18 @@ class Broker:
         if config.joins_quorum or not config.is_controller:
             self.world.clock.call_at(self.world.clock.monotonic_ms() + NO_QUORUM_WARNING_MS, self._warn_without_quorum)
 
-    def _make_quorum(self, cluster_id: str) -> None:
+    def _make_quorum(self, meta: MetaProperties) -> None:
         """The metadata log and its quorum."""
         world, config = self.world, self.config
         partition = self.logs.get_or_create(CLUSTER_METADATA, 0, METADATA_TOPIC_ID, MetadataLogConfig.of(config))
-        voters = {voter.node_id: (voter.host, voter.port) for voter in config.voters} or {config.node_id: ("", 0)}
-        peers = {node_id: address for node_id, address in voters.items() if node_id != config.node_id}
-        if peers and not partition.log_end_offset:
+        voters = static_voters(config, world.storage)
+        if list(voters) != [config.node_id] and not partition.log_end_offset:
             # The first vote is written into this new directory before any fsync of the log has made the directory's name durable.
             world.storage.fsync_directory(config.log_directory)
-        self.failure_detector = FailureDetector(world.network, world.clock, peers, self._node_down)
+        self.failure_detector = FailureDetector(world.network, world.clock, {}, self._node_down)
         self.driver = RaftDriver(
             config,
-            cluster_id,
+            meta.cluster_id,
             voters,
             partition,
             ElectionStore(world.storage, partition.directory, tuple(voters)),
@@ -154,6 +153,8 @@ class Broker:
             snapshot=lambda: image_batches(self.metadata.image),
             security=self.security.to_controllers,
             on_fatal=self.on_fatal,
+            directory_id=meta.directory_id,
+            on_address=self.failure_detector.add,
         )
         self.driver.register(self.metadata)
 
@@ -174,7 +175,7 @@ class Broker:
         self.channel = ControllerChannel(
             world.network,
             world.clock,
-            {one: address for one, address in self.driver.addresses.items() if one != config.node_id},
+            self.driver.addresses,
             driver=self.driver,
             local=self.controller,
             client_id=f"broker-{config.node_id}",

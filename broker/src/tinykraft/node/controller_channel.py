@@ -59,7 +59,7 @@ class Line(Enum):
 class ControllerChannel:
     """Sends requests to the active controller, be it on this node or on another.
 
-    `addresses`: the controller listeners of the voters. `on_lost(node id)`: a connection has ended.
+    `addresses`: the controller listeners by node id, which may change. `on_lost(node id)`: a connection has ended.
     """
 
     def __init__(
@@ -82,7 +82,7 @@ class ControllerChannel:
         self._local = local
         self._client_id = client_id
         self._on_lost = on_lost
-        self._connections: dict[tuple[int, Line], ClientConnection] = {}
+        self._connections: dict[tuple[int, tuple[str, int], Line], ClientConnection] = {}
         self._stopped = False
 
     def submit(self, request: Request, version: int, on_done: OnDone, caller: Caller | None = None) -> None:
@@ -95,7 +95,7 @@ class ControllerChannel:
 
     def follow(self, leader_id: int) -> None:
         """The leader has changed: stop waiting for responses of the former one."""
-        for key in [key for key in self._connections if key[0] != leader_id]:
+        for key in [key for key in self._connections if key[:2] != (leader_id, self._addresses.get(leader_id))]:
             self._connections.pop(key).close()
 
     def stop(self) -> None:
@@ -139,9 +139,9 @@ class ControllerChannel:
     def _connection(self, line: Line) -> ClientConnection | None:
         leader_id = self._driver.leader_id
         address = self._addresses.get(leader_id)
-        if self._stopped or address is None:
+        if self._stopped or address is None or self._driver.is_leader:
             return None
-        key = leader_id, line
+        key = leader_id, address, line
         if key not in self._connections:
             self._connections[key] = ClientConnection(
                 self._network,

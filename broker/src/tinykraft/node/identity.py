@@ -15,6 +15,8 @@ from tinykraft.log.log_manager import LogManager
 from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.metadata.features import NEWEST_LEVELS
 from tinykraft.node.bootstrap import write_bootstrap
+from tinykraft.node.voters import write_initial_voters
+from tinykraft.raft.voter_set import VoterSet
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
@@ -42,8 +44,9 @@ def format_directory(
     *,
     levels: Mapping[str, int] | None = None,
     users: Sequence[Record] = (),
+    voters: VoterSet | None = None,
 ) -> MetaProperties:
-    """Write the identity of a directory, and the feature `levels` and `users` if chosen.
+    """Write the identity of a directory, and the feature `levels`, the `users` and a dynamic quorum's `voters` if chosen.
 
     Raises DirectoryError if it is not empty.
     """
@@ -54,7 +57,10 @@ def format_directory(
         raise DirectoryError(
             f"{logs.directory} has no {MetaProperties.FILE} and is not empty (it holds {found[0]}); choose an empty directory"
         )
-    meta = MetaProperties(check_cluster_id(cluster_id), node_id, randomness.uuid4())
+    directory_id = randomness.uuid4() if voters is None else voters.voters[node_id].directory_id
+    meta = MetaProperties(check_cluster_id(cluster_id), node_id, directory_id)
+    if voters is not None:
+        write_initial_voters(storage, logs.directory, voters)
     if levels is not None or users:
         write_bootstrap(storage, logs.directory, levels or NEWEST_LEVELS, users)
     logs.format(meta)

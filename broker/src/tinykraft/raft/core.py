@@ -8,15 +8,17 @@ class; `roles` lists the allowed transitions.
 Invariants: the epoch and the high watermark never decrease. A replica votes at most once per epoch, and the vote is durable
 before it is sent. A Fetch, or a candidate's Vote request, is sent only once the sender's log is durable.
 
-It corresponds to Kafka's ``KafkaRaftClient`` (KIP-595, with the pre-vote of KIP-996), and differs in these ways:
+It corresponds to Kafka's ``KafkaRaftClient`` (KIP-595, with the pre-vote of KIP-996 and the dynamic voters of KIP-853), and
+differs in these ways:
 - A leader that refuses connections, or denies leading its own epoch, counts as gone at once, not after the fetch timeout.
 - Rejected pre-votes are retried.
 - Of two replicas that ask for pre-votes at the same time, the one with the better log, then with the lower id, has priority.
 - A voter that started on an empty directory votes by a stricter rule (`empty_voter`).
-- The set of voters is static.
+- A removed voter may run for election until it knows that its removal is committed (`may_lead`).
 """
 
 from dataclasses import replace
+from uuid import UUID
 
 from tinykraft_wire.protocol.errors import ErrorCode
 
@@ -51,6 +53,7 @@ from tinykraft.raft.messages import (
 from tinykraft.raft.ports import LogView, Timing
 from tinykraft.raft.request_manager import Kind, RequestManager
 from tinykraft.raft.roles import Role, check
+from tinykraft.raft.voter_set import NO_DIRECTORY, Voter, VoterSet
 
 # The longest random delay before a pre-vote when the leader is known to be gone, or this replica has just started.
 JITTER_MS = 100
@@ -60,6 +63,11 @@ DOUBLINGS_MAX = 10
 ASK_AGAIN_MS = 50
 # How long a prospective replica rejects the pre-votes of rivals that rank behind it, and how long granting one delays its own.
 RANK_MS = 150
+# The longest pause of an observer between two rounds of asking who leads.
+SEARCH_PAUSE_MS_MAX = 500
+# How long a leader that has removed itself waits before it resigns, and again before it looks for its successor. That is time for
+# its response to the removal, and then for its EndEpoch requests, to arrive.
+HANDOVER_MS = 100
 
 
 class RaftError(Exception):
@@ -67,7 +75,7 @@ class RaftError(Exception):
 
 
 class RaftCore:
-    """The Raft state machine of one replica. A node that is not among `voters` is an observer: it fetches, but never votes."""
+    """The Raft state machine of one replica. A node that is not among `voters` is an observer: it only fetches."""
 
     leader_state = QuorumLeader
 
@@ -81,9 +89,22 @@ class RaftCore:
         randomness: Randomness,
         timing: Timing | None = None,
         committed: int = 0,
+        directory_id: UUID = NO_DIRECTORY,
+        bootstrap_ids: tuple[int, ...] = (),
+        is_controller: bool = True,
     ) -> None:
-        """`stored` is the election state from disk. `committed` is the end offset of the newest snapshot, if there is one."""
+        """`stored` is the election state from disk. `committed` is the end offset of the newest snapshot, if there is one.
+
+        `voters` are static until `set_voters` is called. `bootstrap_ids` are further peers, which are only asked who leads.
+        """
         self.node_id = node_id
+        self.directory_id = directory_id
+        self._bootstrap_ids = bootstrap_ids
+        self._is_controller = is_controller
+        self.voter_set = VoterSet.of(map(Voter, voters), is_dynamic=False)
+        # The offset of the record that holds the voters, and whether that record removed this replica.
+        self._voters_offset = -1
+        self._was_removed = False
         self.voters = voters
         self.peers = tuple(voter for voter in voters if voter != node_id)
         self.log = log
@@ -92,14 +113,19 @@ class RaftCore:
         self.role = Role.UNATTACHED
         # The stored leader is not restored: the replica discovers it again, so it never leads the same epoch twice.
         epoch = max(stored.epoch, log.last_epoch)
-        self.election = ElectionState(epoch, stored.voted_id if epoch == stored.epoch else NOBODY, NOBODY, stored.catching_up)
+        self.election = replace(stored, leader_id=NOBODY)
+        if epoch > stored.epoch:
+            self.election = ElectionState(epoch, catching_up=stored.catching_up)
         # The latest epoch whose leader this replica has known, even before a restart, and that leader's id.
         self._known_leader = (stored.epoch, stored.leader_id)
         self.other_logs = OtherLogs(self.peers)
         self.high_watermark = committed
+        self._init_role_state()
+
+    def _init_role_state(self) -> None:
         self.leader: QuorumLeader | None = None
         # For a prospective replica or a candidate: the votes so far, and when the pre-vote requests may go out.
-        self.tally = Tally(voters)
+        self.tally = Tally(self.voters)
         self.vote_at = 0
         # Elections lost since a leader was last known; this sets the backoff.
         self._elections_lost = 0
@@ -109,6 +135,9 @@ class RaftCore:
         self._leader_is_gone = False
         self._leader_committed = 0
         self.busy = False
+        # For an observer: the epoch and id of the leader that it last gave up, and since when it has been looking for one.
+        self._lost_leader = (NO_EPOCH, NOBODY)
+        self._searching_since = 0
         self.successors: tuple[int, ...] = ()
         self.requests = RequestManager()
         # When the current role's timeout (election or fetch) expires.
@@ -128,16 +157,54 @@ class RaftCore:
         """The leader of the current epoch, or -1. It is -1 after resigning too, although the election state still names us."""
         return NOBODY if self.role is Role.RESIGNED else self.election.leader_id
 
+    # The voters.
+
     @property
     def is_voter(self) -> bool:
-        return self.node_id in self.voters
+        return self._is_controller and self.voter_set.has(self.node_id, self.directory_id)
+
+    @property
+    def is_sole_voter(self) -> bool:
+        return not self.peers and self.is_voter
+
+    @property
+    def voters_are_committed(self) -> bool:
+        return self._voters_offset < self.high_watermark
+
+    @property
+    def may_lead(self) -> bool:
+        """Whether this replica may run for election and lead: it is a voter, or its removal may be uncommitted.
+
+        If one of two voters removes itself and restarts before the other has that record, only the removed one can be elected,
+        since it has the longer log. Its own vote does not count (Ongaro's dissertation, section 4.2.2).
+        """
+        return self.is_voter or (self._is_controller and self._was_removed and not self.voters_are_committed)
+
+    def may_follow(self, leader_id: int) -> bool:
+        """Return whether that node can be a leader. Only a static voter knows all voters; the others may lag behind a change."""
+        knows_all = self.is_voter and not self.voter_set.is_dynamic
+        return leader_id in self.voters or (leader_id >= 0 and (not knows_all or leader_id == self.leader_id))
+
+    def is_dead(self, peer: int) -> bool:
+        return peer in self._dead_peers
+
+    def set_voters(self, voters: VoterSet, offset: int, previous: VoterSet) -> None:
+        """Adopt the voters at the end of the log, whose record at `offset` replaced `previous`. It need not be committed."""
+        assert self.role not in (Role.PROSPECTIVE, Role.CANDIDATE), "the log does not change during an election"
+        self.voter_set, self.voters, self._voters_offset = voters, voters.ids, offset
+        self._was_removed = self.node_id not in self.voters and previous.has(self.node_id, self.directory_id)
+        self.peers = tuple(voter for voter in self.voters if voter != self.node_id)
+        self.other_logs = OtherLogs(self.peers)
+        if self.leader is not None:
+            self.leader.set_voters(voters)
 
     # Every role: effects and timeouts.
 
     def start(self, now: int) -> None:
         """Start the election timer: no delay for a sole voter, else a short jitter, since a pre-vote disrupts nobody."""
         self._deadline = None
-        if self.is_voter:
+        self._searching_since = now
+        if self.may_lead:
             self._deadline = now + (self._randomness.randint(0, JITTER_MS) if self.peers else 0)
         self.on_deadline(now)
 
@@ -163,7 +230,7 @@ class RaftCore:
         """Handle whatever is due: the role's timeout, the leader's quorum check, expired fetches and request retries."""
         if self.leader is not None:
             quorum_ms = self._quorum_deadline()
-            if quorum_ms is not None and quorum_ms <= now:
+            if any(due is not None and due <= now for due in (quorum_ms, self._deadline)):
                 self.resign(now)
             else:
                 self._respond_to_parked(now)
@@ -175,13 +242,14 @@ class RaftCore:
         if self.role is Role.RESIGNED:
             # The stored state names this replica as the leader of its epoch, so it moves on to the next.
             self._become_unattached(self.epoch + 1, now)
-        elif not self.is_voter:
+        elif not self.may_lead:
             # An observer cannot run for election. It forgets the leader and looks for one among the voters.
-            self._set_election(ElectionState(self.epoch))
+            self._lost_leader = (self.epoch, self.leader_id)
+            self._set_election(replace(self.election, leader_id=NOBODY))
             self._become_unattached(self.epoch, now)
         elif self.role is Role.PROSPECTIVE:
             self._lose(now)
-        elif self.role is Role.CANDIDATE and not self.tally.granted_by(self.node_id):
+        elif self.role is Role.CANDIDATE and self.is_voter and not self.tally.granted_by(self.node_id):
             # Its own vote is not durable yet, so no request has gone out. A new epoch would only add another slow write.
             self._deadline = now + self._election_timeout()
         else:
@@ -200,7 +268,7 @@ class RaftCore:
 
     def node_down(self, node_id: int, now: int) -> None:
         """Handle the failure detector's report that a node is dead: stop waiting for it as a leader, or for its vote."""
-        if node_id in self.peers:
+        if node_id in self.peers or node_id == self.leader_id != self.node_id:
             self._dead_peers[node_id] = None
             self._leader_gone(node_id, now + self._randomness.randint(0, JITTER_MS))
             if self.role is Role.CANDIDATE and self.tally.lost(self._dead_peers):
@@ -220,11 +288,11 @@ class RaftCore:
 
     def _become(self, role: Role, deadline: int | None) -> None:
         """Enter `role`, with a timeout at `deadline`. Responses to requests of the previous role will no longer count."""
-        check(self.role, role, voter=self.is_voter)
+        check(self.role, role, voter=self.may_lead)
         self.role = role
         if self.leader is not None:
             self._drop_leader_state()
-        self._deadline = deadline if self.is_voter or role is Role.FOLLOWER else None
+        self._deadline = deadline if self.may_lead or role is not Role.UNATTACHED else None
         self._leader_is_gone = self._fetched = self.busy = False
         self.requests.clear()
 
@@ -254,7 +322,7 @@ class RaftCore:
 
     def _observe_leader(self, epoch: int, leader_id: int, now: int) -> None:
         """Adopt the epoch and leader that a message names, if the epoch is higher or the leader of ours was still unknown."""
-        known = leader_id if leader_id in self.voters and leader_id != self.node_id else NOBODY
+        known = leader_id if leader_id != self.node_id else NOBODY
         if epoch < self.epoch or (epoch == self.epoch and (known == NOBODY or self.leader_id != NOBODY)):
             return
         if known == NOBODY:
@@ -265,11 +333,11 @@ class RaftCore:
     def _become_unattached(self, epoch: int, now: int) -> None:
         if epoch > self.epoch:
             self._set_election(ElectionState(epoch))
+        self._searching_since = now
         self._become(Role.UNATTACHED, now + self._election_timeout())
 
     def _become_follower(self, leader_id: int, epoch: int, now: int) -> None:
-        voted_id = self.election.voted_id if epoch == self.epoch else NOBODY
-        self._set_election(ElectionState(epoch, voted_id, leader_id))
+        self._set_election(replace(self.election if epoch == self.epoch else ElectionState(epoch), leader_id=leader_id))
         self._elections_lost = 0
         self._become(Role.FOLLOWER, now + self.timing.fetch_timeout_ms)
         self._leader_committed = 0
@@ -283,7 +351,8 @@ class RaftCore:
 
     def _become_candidate(self, now: int) -> None:
         """Become a candidate in the next epoch. Its vote for itself counts only once it is durable (`persisted`)."""
-        self._set_election(ElectionState(self.epoch + 1, self.node_id))
+        directory_id = self.directory_id if self.voter_set.is_dynamic else NO_DIRECTORY
+        self._set_election(ElectionState(self.epoch + 1, self.node_id, voted_directory_id=directory_id))
         if self._log_end == EMPTY_LOG:
             self._end_catching_up()
         self._become(Role.CANDIDATE, now + self._election_timeout())
@@ -297,14 +366,15 @@ class RaftCore:
         self._elections_lost = 0
         self._become(Role.LEADER, None)
         self.leader = self.leader_state(self.node_id, self.voters, self.log.end_offset, now)
+        self.leader.set_voters(self.voter_set)
         self._at_once.append(OpenEpoch(self.epoch, granting))
 
     def resign(self, now: int) -> None:
-        """Stop leading, due to a shutdown, a disk error or a lost majority. EndEpoch names the preferred successors."""
+        """Stop leading, due to a shutdown, a disk error, a removal or a lost majority. EndEpoch names the successors."""
         if self.leader is None:
             return
         self.successors = self.leader.successors()
-        self._become(Role.RESIGNED, now + self._election_timeout())
+        self._become(Role.RESIGNED, now + (self._election_timeout() if self.may_lead else HANDOVER_MS))
         self._poll(now)
 
     # A voter: granting votes, and learning that an epoch begins or ends.
@@ -317,12 +387,14 @@ class RaftCore:
             return
         self._dead_peers.pop(vote.candidate_id, None)
         candidate = EpochEnd(vote.last_epoch, vote.last_offset)
-        self.other_logs.observe(vote.candidate_id, candidate)
+        if vote.candidate_id in self.peers:
+            self.other_logs.observe(vote.candidate_id, candidate)
         self._observe_leader(vote.epoch, NOBODY, now)
         granted = self.may_grant(vote, now)
         effect = Reply(token, VoteResponse(ErrorCode.NONE, self.epoch, self.leader_id, granted))
         if granted and not vote.pre_vote:
-            self._set_election(replace(self.election, voted_id=vote.candidate_id))
+            directory_id = vote.directory_id if self._is_of_dynamic_quorum(vote) else NO_DIRECTORY
+            self._set_election(replace(self.election, voted_id=vote.candidate_id, voted_directory_id=directory_id))
             if candidate == EMPTY_LOG:
                 self._end_catching_up()
             if self.role is not Role.FOLLOWER:
@@ -334,9 +406,20 @@ class RaftCore:
                 self._defer_election(now)
         self._poll(now)
 
+    def _is_of_dynamic_quorum(self, request: Vote | BeginEpoch) -> bool:
+        """Return whether the sender may know newer voters than this replica, which can even have missed the upgrade."""
+        return self.voter_set.is_dynamic or request.voter_directory_id != NO_DIRECTORY
+
+    def _is_for_this_directory(self, request: Vote | BeginEpoch) -> bool:
+        return request.voter_directory_id in (NO_DIRECTORY, self.directory_id)
+
     def _vote_error(self, vote: Vote) -> ErrorCode:
         """Validate a Vote request. NONE does not mean that the vote is granted; `may_grant` decides that."""
-        if vote.candidate_id not in self.peers or not self.is_voter:
+        if not self._is_for_this_directory(vote):
+            return ErrorCode.INVALID_VOTER_KEY
+        # A dynamic quorum may need this vote before this replica has fetched the record that adds it, or the candidate.
+        may_be_new = self._is_of_dynamic_quorum(vote) and 0 <= vote.candidate_id != self.node_id
+        if not may_be_new and (vote.candidate_id not in self.peers or not self.is_voter):
             return ErrorCode.INCONSISTENT_VOTER_SET
         if vote.epoch < self.epoch:
             return ErrorCode.FENCED_LEADER_EPOCH
@@ -362,7 +445,8 @@ class RaftCore:
                 return False
             return up_to_date and self.ranks_behind(vote, now)
         if self.election.voted_id != NOBODY:
-            return self.election.voted_id == vote.candidate_id
+            is_same_directory = self.election.voted_directory_id in (NO_DIRECTORY, vote.directory_id)
+            return self.election.voted_id == vote.candidate_id and is_same_directory
         return up_to_date and self.leader_id == NOBODY and self.role is not Role.RESIGNED
 
     @property
@@ -401,6 +485,9 @@ class RaftCore:
                 # The leader that we doubted is alive. `_observe_leader` would do nothing, since it is already known.
                 self._become_follower(begin.leader_id, begin.epoch, now)
             self._observe_leader(begin.epoch, begin.leader_id, now)
+            if not self._is_for_this_directory(begin):
+                # This replica follows the leader all the same, as an observer.
+                error = ErrorCode.INVALID_VOTER_KEY
         self._reply(token, self._epoch_response(error))
         self._poll(now)
 
@@ -416,7 +503,8 @@ class RaftCore:
 
     def _begin_error(self, request: BeginEpoch | EndEpoch) -> ErrorCode:
         """Validate a BeginEpoch or EndEpoch request, which only the leader of an epoch may send."""
-        if request.leader_id not in self.voters:
+        may_be_new = isinstance(request, BeginEpoch) and request.leader_id >= 0 and self._is_of_dynamic_quorum(request)
+        if not may_be_new and not self.may_follow(request.leader_id):
             return ErrorCode.INCONSISTENT_VOTER_SET
         if request.epoch < self.epoch:
             return ErrorCode.FENCED_LEADER_EPOCH
@@ -487,8 +575,9 @@ class RaftCore:
             error = error if error is not ErrorCode.NONE else ErrorCode.NOT_LEADER_OR_FOLLOWER
             self._reply(token, FetchResponse(error, self.epoch, self.leader_id))
             return
-        self._dead_peers.pop(fetch.replica_id, None)
-        leader.heard_of(fetch.replica_id, now)
+        if fetch.replica_id not in self.voters or self.voter_set.has(fetch.replica_id, fetch.directory_id):
+            self._dead_peers.pop(fetch.replica_id, None)
+        leader.heard_of(fetch.replica_id, now, fetch.directory_id)
         if fetch.offset == 0:
             leader.forget_log_of(fetch.replica_id)
         diverging, snapshot = self.log.compare(fetch.offset, fetch.last_epoch)
@@ -498,7 +587,7 @@ class RaftCore:
                 replace(self._fetch_response(), diverging=diverging, snapshot=snapshot, log_start_offset=self.log.start_offset),
             )
             return
-        leader.observe_fetch(fetch.replica_id, fetch.offset, self.log.end_offset, now)
+        leader.observe_fetch(fetch.replica_id, fetch.offset, self.log.end_offset, now, fetch.directory_id)
         leader.parked[token] = Parked(fetch, now + fetch.max_wait_ms)
         self._commit(now)
         self._poll(now)
@@ -519,10 +608,10 @@ class RaftCore:
         """Build the leader's Fetch response. The driver adds the records."""
         return FetchResponse(ErrorCode.NONE, self.epoch, self.leader_id, self.told_high_watermark, self.log.start_offset)
 
-    def observe_snapshot_fetch(self, replica_id: int, now: int) -> None:
+    def observe_snapshot_fetch(self, replica_id: int, now: int, directory_id: UUID = NO_DIRECTORY) -> None:
         """Count a FetchSnapshot request as a sign that the replica still follows this leader."""
         if self.leader is not None:
-            self.leader.heard_of(replica_id, now)
+            self.leader.heard_of(replica_id, now, directory_id)
 
     def observe_appended(self, now: int) -> None:
         self._respond_to_parked(now)
@@ -541,6 +630,8 @@ class RaftCore:
     def _commit(self, now: int) -> None:
         assert self.leader is not None
         self._raise_high_watermark(self.leader.committed(self.high_watermark))
+        if self._deadline is None and not self.may_lead:
+            self._deadline = now + HANDOVER_MS
         self._respond_to_parked(now)
 
     @property
@@ -568,8 +659,7 @@ class RaftCore:
     def _on_fetch_response(self, peer: int, response: FetchResponse, now: int) -> LogChange | None:
         if self.role is not Role.FOLLOWER:
             # We are looking for the leader and this voter did not know one: try the next.
-            self.requests.next_peer += 1
-            self.requests.pause(peer, now + ASK_AGAIN_MS)
+            self._search_on(peer, now, ASK_AGAIN_MS)
             return None
         if response.error is not ErrorCode.NONE:
             self.requests.pause(peer, now + self.timing.retry_backoff_ms)
@@ -627,7 +717,7 @@ class RaftCore:
         """Send each request that the role needs, unless it is already in flight or its backoff has not passed."""
         for peer, kind, not_before in self._needed_requests():
             if not_before <= now and not self.requests.is_open(peer, kind):
-                request = self._request(kind)
+                request = self._request(kind, peer)
                 self.requests.put(peer, request)
                 effects = self._after_persist if self._needs_persistence(kind) else self._at_once
                 effects.append(Send(peer, request))
@@ -636,7 +726,9 @@ class RaftCore:
         """Return the requests that the current role needs, as (peer, request type, earliest time to send)."""
         pause = self.requests.not_before
         if self.role is Role.PROSPECTIVE:
-            return [(peer, Vote, max(pause(peer), self.vote_at)) for peer in self.peers if not self.tally.granted_by(peer)]
+            # The voters that this replica knows may all have been replaced, so it also asks the bootstrap servers who leads.
+            asked = [peer for peer in self.peers if not self.tally.granted_by(peer)]
+            return [*((peer, Vote, max(pause(peer), self.vote_at)) for peer in asked), *self._next_fetch(self._bootstrap_ids)]
         if self.role is Role.CANDIDATE:
             return [(peer, Vote, pause(peer)) for peer in self.peers if not self.tally.has_responded(peer)]
         if self.leader is not None:
@@ -648,19 +740,37 @@ class RaftCore:
             ]
         if self.role is Role.RESIGNED:
             return [(peer, EndEpoch, pause(peer)) for peer in self.peers]
-        if self.busy or not self.peers:
-            return []
-        peer = self.leader_id if self.role is Role.FOLLOWER else self.peers[self.requests.next_peer % len(self.peers)]
-        return [(peer, Fetch, pause(peer))]
+        if self.role is Role.FOLLOWER:
+            return [] if self.busy else self._next_fetch((self.leader_id,))
+        epoch, lost_id = self._lost_leader
+        lost = (lost_id,) if epoch == self.epoch and lost_id not in self.peers else ()
+        return self._next_fetch((*self._bootstrap_ids, *self.peers, *lost))
 
-    def _request(self, kind: Kind) -> Request:
-        log, timing = self.log, self.timing
+    def _next_fetch(self, peers: tuple[int, ...]) -> list[tuple[int, Kind, int]]:
+        """Return a Fetch for the one of `peers` whose turn it is."""
+        if not peers:
+            return []
+        peer = peers[self.requests.next_peer % len(peers)]
+        return [(peer, Fetch, self.requests.not_before(peer))]
+
+    def _search_on(self, peer: int, now: int, pause_ms: int) -> None:
+        """Ask the next peer who leads. Observers can be many, so they pause for a quarter of the time that they have searched."""
+        if not self.may_lead:
+            pause_ms = max(pause_ms, min((now - self._searching_since) // 4, SEARCH_PAUSE_MS_MAX))
+        self.requests.next_peer += 1
+        self.requests.pause(peer, now + pause_ms)
+
+    def _request(self, kind: Kind, peer: int = NOBODY) -> Request:
+        log, timing, voters = self.log, self.timing, self.voter_set.voters
+        theirs = voters[peer].directory_id if peer in voters else NO_DIRECTORY
         if kind is Vote:
-            return Vote(self.node_id, self.epoch, log.last_epoch, log.end_offset, self.role is Role.PROSPECTIVE)
+            pre_vote = self.role is Role.PROSPECTIVE
+            return Vote(self.node_id, self.epoch, log.last_epoch, log.end_offset, pre_vote, self.directory_id, theirs)
         if kind is BeginEpoch:
-            return BeginEpoch(self.node_id, self.epoch)
+            return BeginEpoch(self.node_id, self.epoch, theirs)
         if kind is EndEpoch:
-            return EndEpoch(self.node_id, self.epoch, self.successors)
+            directory_ids = tuple(voters[one].directory_id for one in self.successors if self.voter_set.is_dynamic)
+            return EndEpoch(self.node_id, self.epoch, self.successors, directory_ids)
         return Fetch(
             self.node_id,
             self.epoch,
@@ -669,6 +779,7 @@ class RaftCore:
             self.high_watermark,
             timing.fetch_wait_ms,
             timing.fetch_bytes,
+            self.directory_id,
         )
 
     def _needs_persistence(self, kind: Kind) -> bool:
@@ -688,7 +799,7 @@ class RaftCore:
                     f"which node {self._known_leader[1]} has led"
                 )
             self._dead_peers.pop(peer, None)
-            self._observe_leader(answer.epoch, answer.leader_id, now)
+            self._observe_leader(answer.epoch, answer.leader_id if self._believes(answer) else NOBODY, now)
         # If the request was sent in an earlier role or epoch, only the epoch and leader of its response count.
         if self.requests.close(peer, request, answered=answer is not None):
             if answer is None:
@@ -698,12 +809,21 @@ class RaftCore:
         self._poll(now)
         return change
 
+    def _believes(self, answer: AnyResponse) -> bool:
+        """Return whether to follow the leader that a response names.
+
+        Voters go on naming a dead leader until they have elected another. An observer that has given it up returns only after a
+        successful fetch, or it would go back and forth, and write its election state each time.
+        """
+        is_lost = (answer.epoch, answer.leader_id) == self._lost_leader and answer.error is not ErrorCode.NONE
+        return self.may_follow(answer.leader_id) and not is_lost
+
     def _on_no_response(self, peer: int, request: Request, now: int) -> None:
         first_ms = self.timing.retry_backoff_ms
-        if isinstance(request, Fetch):
+        if isinstance(request, Fetch) and self.role is Role.FOLLOWER:
             self.requests.pause(peer, now + first_ms)
-            # A replica that is looking for the leader moves on to the next voter.
-            self.requests.next_peer += self.role is Role.UNATTACHED
+        elif isinstance(request, Fetch):
+            self._search_on(peer, now, first_ms)
         else:
             longest_ms = ASK_AGAIN_MS if isinstance(request, Vote) else self.timing.begin_epoch_ms
             self.requests.back_off(peer, now, first_ms, longest_ms)

@@ -5,7 +5,7 @@ write to disk is in flight, and changes made meanwhile share the next one (group
 until it is durable. All appends of one turn of the event loop wake the followers once.
 
 This is the I/O half of Kafka's ``KafkaRaftClient``. `requests` receives the requests of other nodes, and `publication` notifies
-the listeners.
+the listeners. `voter_history` reads the voters from the log, and `voter_changes` and `membership` change them.
 """
 
 import errno
@@ -14,13 +14,14 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Protocol
+from uuid import UUID
 
 from tinykraft_wire.client.exchange import Outcome, RequestFailed
-from tinykraft_wire.protocol import codec
+from tinykraft_wire.protocol import codec, message
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage, Voter
 from tinykraft_wire.record.batch import BatchHeader, CorruptBatch
-from tinykraft_wire.record.builder import ControlType, build_batch, build_control_batch
+from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
 from tinykraft.client import UNSECURED, LinkSecurity
@@ -34,9 +35,11 @@ from tinykraft.log.properties import DirectoryError
 from tinykraft.network.port import Network
 from tinykraft.raft.core import RaftCore, RaftError
 from tinykraft.raft.election_store import ElectionState, ElectionStore
+from tinykraft.raft.endpoints import AddressBook, own_endpoints
 from tinykraft.raft.freshness import Freshness
 from tinykraft.raft.history import ADVICE, CommittedHistory
-from tinykraft.raft.kraft_version import UnsupportedQuorum, check_batches, check_file
+from tinykraft.raft.kraft_version import UnsupportedQuorum, check_batches, check_file, quorum_records
+from tinykraft.raft.membership import Membership
 from tinykraft.raft.messages import (
     NOT_TOLD,
     AnyResponse,
@@ -61,8 +64,11 @@ from tinykraft.raft.requests import Requests
 from tinykraft.raft.roles import Role
 from tinykraft.raft.settings import QuorumSettings
 from tinykraft.raft.snapshot_transfer import Download
-from tinykraft.raft.snapshots import SnapshotStore
+from tinykraft.raft.snapshots import SnapshotStore, control_batch
 from tinykraft.raft.snapshotting import Records, Snapshotting
+from tinykraft.raft.voter_changes import VoterChanges
+from tinykraft.raft.voter_history import VoterHistory
+from tinykraft.raft.voter_set import NO_DIRECTORY, VoterSet
 from tinykraft.raft.wire import Wire
 from tinykraft.storage.port import Buffer, Storage
 
@@ -94,15 +100,21 @@ class World(Protocol):
     def network(self) -> Network: ...
 
 
-def _election_at_start(store: ElectionStore, quorum_log: QuorumLog, *, alone: bool) -> ElectionState:
+def _election_at_start(store: ElectionStore, quorum_log: QuorumLog, *, has_other_voters: bool) -> ElectionState:
     """Read the stored election state. A voter with neither a state nor a log may have lost its disk (see `empty_voter`)."""
     stored = store.read()
     is_empty = stored == ElectionState() and not quorum_log.end_offset
-    return replace(stored, catching_up=True) if is_empty and not alone else stored
+    return replace(stored, catching_up=True) if is_empty and has_other_voters else stored
 
 
 class RaftDriver(Requests):
-    """This node's replica of the metadata quorum. `voters` maps each voter's id to its controller listener's host and port."""
+    """This node's replica of the metadata quorum.
+
+    `voters` maps each static voter's id to its controller listener's host and port. They apply unless the log records voters.
+    `on_peer_lost` gets the id of a node whose connection ended, and `on_address` the id, host and port of another voter or leader
+    whenever they are new. `snapshot` returns the records of the committed state. `on_fatal` gets the reason why this node must
+    leave the quorum; by default that is reported as a failure of the log.
+    """
 
     def __init__(
         self,
@@ -119,46 +131,64 @@ class RaftDriver(Requests):
         settings: QuorumSettings | None = None,
         security: LinkSecurity = UNSECURED,
         on_fatal: Callable[[str], None] | None = None,
+        directory_id: UUID = NO_DIRECTORY,
+        on_address: Callable[[int, str, int], None] = lambda node_id, host, port: None,
     ) -> None:
-        """`on_peer_lost` gets the id of a node whose connection ended; `snapshot` returns the records of the committed state.
-
-        `on_fatal` gets the reason why this node must leave the quorum. By default that is reported as a failure of the log.
-        """
-        settings = settings or QuorumSettings.of(config)
+        settings, clock = settings or QuorumSettings.of(config), world.clock
         quorum_log = QuorumLog(partition, SnapshotStore(world.storage, partition.directory))
+        self._voters = VoterHistory(quorum_log, VoterSet.static(voters, settings.listener_name))
+        first = self._voters.latest
+        self.address_book = AddressBook(config, first, settings.listener_name, self._address_changed)
+        addresses = self.address_book.addresses
         core = RaftCore(
             config.node_id,
-            tuple(voters),
-            _election_at_start(store, quorum_log, alone=len(voters) == 1),
+            first.ids,
+            _election_at_start(
+                store, quorum_log, has_other_voters=first.has(config.node_id, directory_id) and len(first.ids) > 1
+            ),
             quorum_log,
             randomness=world.randomness,
             timing=settings.timing,
             committed=quorum_log.newest.end_offset,
+            directory_id=directory_id,
+            bootstrap_ids=tuple(self.address_book.bootstrap),
+            is_controller=config.is_controller,
         )
-        wire = Wire(cluster_id, config.node_id, voters, settings.listener_name)
-        peers = Peers(config.node_id, voters, world.network, world.clock, on_peer_lost, security=security)
+        wire = Wire(cluster_id, config.node_id, addresses, settings.listener_name, directory_id)
+        peers = Peers(config.node_id, addresses, world.network, clock, on_peer_lost, security=security)
         super().__init__(
-            core, wire, quorum_log, peers, clock=world.clock, settings=settings, addresses=voters, on_observed=self.pump
+            core, wire, quorum_log, peers, clock=clock, settings=settings, addresses=addresses, on_observed=self.pump
         )
+        self.voter_changes = VoterChanges(core, cluster_id, peers, clock=clock, settings=settings, append=self._append_control)
+        self._membership = Membership(core, wire, peers, self.voter_changes, clock=clock, settings=settings)
+        self._config = config
+        self._on_address = on_address
         self.log = partition
         self._store = store
         self._storage = world.storage
         self._on_fatal = on_fatal or (lambda reason: partition.fail(OSError(errno.EIO, reason)))
-        self._history = CommittedHistory(world.storage, quorum_log)
+        self._publication = Publication(config.node_id, quorum_log)
+        self._snapshotting = Snapshotting(
+            settings, slices, quorum_log, self._publication, snapshot, on_failure=partition.fail, voters=self._voters
+        )
+        self._init_state()
+        self._adopt_voters()
+
+    def _init_state(self) -> None:
+        self._history = CommittedHistory(self._storage, self.quorum_log)
         self._freshness = Freshness()
+        # The bound port of each listener, and the host under which this node was last a voter.
+        self._ports: Mapping[str, int] = {}
+        self._known_as = ""
         # The number of consecutive failed reads of committed metadata, and when to retry.
         self._failed_reads = self._next_read_ms = 0
-        self._publication = Publication(config.node_id, self.quorum_log)
-        self._snapshotting = Snapshotting(
-            self.settings, slices, self.quorum_log, self._publication, snapshot, on_failure=partition.fail
-        )
         self._durable_epoch = self.core.epoch
         self._held: list[Effect] = []
         self._unsaved: ElectionState | None = None
         self._persisting = False
         self._pumping = self._again = False
         self._grown = False
-        self._misfits = Misfits(config.node_id, self.addresses)
+        self._misfits = Misfits(self.core.node_id, self.addresses)
         # A token that identifies the current snapshot download. A download that holds another token is stale.
         self._download_wanted: object = None
         self._timer: Timer | None = None
@@ -192,15 +222,30 @@ class RaftDriver(Requests):
     def voters(self) -> tuple[int, ...]:
         return self.core.voters
 
+    @property
+    def voter_set(self) -> VoterSet:
+        """The latest voters, which may be uncommitted."""
+        return self.core.voter_set
+
     def is_up_to_date(self, for_ms: int = 0) -> bool:
         """Return whether the listeners have had all committed metadata, without interruption, for `for_ms` (see `freshness`)."""
-        return not self.core.peers or self._freshness.has_lasted(for_ms, self.now)
+        return self.core.is_sole_voter or self._freshness.has_lasted(for_ms, self.now)
 
-    def start(self) -> None:
-        """Load the newest snapshot and join the quorum. Raises DirectoryError if the snapshot is damaged."""
+    def start(self, ports: Mapping[str, int] | None = None) -> None:
+        """Load the newest snapshot and join the quorum. Raises DirectoryError if the snapshot is damaged.
+
+        `ports` has the port to which each listener is bound.
+        """
         snapshot = self.quorum_log.snapshots.latest
-        if snapshot is not None:
+        if snapshot is not None and snapshot.end_offset:
             self._publication.load(snapshot)
+        elif snapshot is not None:
+            # The snapshot of `format` holds nothing committed. It is only checked, since its voters must not get lost silently.
+            list(self.quorum_log.snapshots.values(snapshot))
+        self._ports = ports or {}
+        self._find_own_endpoints()
+        for peer in self.core.peers:
+            self._address_changed(peer)
         self.core.start(self.now)
         self.pump()
 
@@ -210,14 +255,16 @@ class RaftDriver(Requests):
         Raises KafkaError, with nothing appended, if this node does not lead, too many appends are pending, or the disk fails.
         After a disk error the node resigns if there are other voters, since they may have room for the records.
         """
+        now = self.clock.wall_ms()
+        return self._append_batch(build_batch([Record(0, now, None, value) for value in values]), done)
+
+    def _append_batch(self, batch: Buffer, done: Done) -> int:
         if not self.is_leader or self._stopped:
             raise KafkaError(ErrorCode.NOT_CONTROLLER)
         if self._publication.is_full:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "too many metadata changes are waiting for the disk")
-        now = self.clock.wall_ms()
-        batch = build_batch([Record(0, now, None, value) for value in values])
         try:
-            info = self.log.append_own(batch, self.core.epoch, now)
+            info = self.log.append_own(batch, self.core.epoch, self.clock.wall_ms())
         except KafkaError as error:
             if error.code is ErrorCode.KAFKA_STORAGE_ERROR:
                 self._give_up_leading(str(error))
@@ -228,7 +275,7 @@ class RaftDriver(Requests):
 
     def _give_up_leading(self, why: str) -> None:
         """Resign after a disk error so that another voter can lead. A sole voter keeps leading."""
-        if len(self.core.voters) > 1:
+        if self.core.peers:
             log.error("node %d resigns as the leader of the quorum: %s", self.core.node_id, why)
             self.clock.call_soon(self._resign)
 
@@ -267,6 +314,48 @@ class RaftDriver(Requests):
         if self._timer is not None:
             self._timer.cancel()
         self.clock.call_at(self.now + FAREWELL_MS, self.peers.close)
+
+    # The voters.
+
+    def upgrade_kraft_version(self, *, validate_only: bool = False) -> None:
+        """Make a static quorum dynamic; `when_committed` tells when that is done. Raises KafkaError if it is refused."""
+        self.voter_changes.upgrade(self._membership.own, validate_only=validate_only)
+
+    def _append_control(self, records: Sequence[message.Record], done: Done) -> None:
+        batch = control_batch(records, self.clock.wall_ms(), self.log.log_end_offset, self.core.epoch)
+        self._append_batch(batch, done)
+        self._adopt_voters(batch)
+
+    def _adopt_voters(self, appended: Buffer = b"") -> None:
+        """Give the core the voters at the end of the log. This follows every change of the log that can affect them."""
+        self._voters.follow_log(appended)
+        self._voters.forget_before(self._publication.delivered)
+        voters = self._voters.latest
+        if voters is self.core.voter_set:
+            return
+        if voters.is_dynamic and str(voters) != str(self.core.voter_set):
+            log.info("the voters of the quorum are %s", voters)
+        self.core.set_voters(voters, self._voters.latest_offset, self._voters.previous)
+        self.address_book.set_voters(voters)
+        self._find_own_endpoints()
+        static = () if voters.is_dynamic else voters.ids
+        if static != self._store.voters:
+            self._store.voters = static
+            self._unsaved = self.core.election
+
+    def _find_own_endpoints(self) -> None:
+        core, name = self.core, self.settings.listener_name
+        if core.is_voter and (recorded := core.voter_set.voters[core.node_id].address(name)):
+            self._known_as = recorded[0]
+        endpoints = own_endpoints(self._config, self._ports, self._known_as)
+        self._membership.own = replace(self._membership.own, endpoints=endpoints)
+        if (address := self._membership.own.address(name)) is not None:
+            self.address_book.set_own(core.node_id, address)
+
+    def _address_changed(self, node_id: int) -> None:
+        self.peers.disconnect(node_id)
+        if node_id != self.core.node_id and node_id in self.addresses:
+            self._on_address(node_id, *self.addresses[node_id])
 
     # Driving the core.
 
@@ -318,7 +407,7 @@ class RaftDriver(Requests):
         """Give the listeners the committed records, then the leader, and only then complete the appends that waited for them."""
         if not self.is_leader:
             self._publication.refuse()
-        if self.core.peers:
+        if not self.core.is_sole_voter:
             self._history.advance(self.core.high_watermark)
         if self.now < self._next_read_ms:
             return
@@ -334,11 +423,15 @@ class RaftDriver(Requests):
             self._confirm(self.core.told_high_watermark, followed_ms)
         self._publication.complete_delivered()
         self._snapshotting.consider()
+        if self.is_leader:
+            self._membership.consider(self.addresses)
 
     def _confirm(self, high_watermark: int, at_ms: int) -> None:
         """Mark the metadata as fresh at `at_ms` if the listeners have reached the high watermark that the leader had then."""
         if high_watermark != NOT_TOLD and self._publication.delivered >= high_watermark:
             self._freshness.confirm(self.core.epoch, at_ms)
+            if self.core.role is Role.FOLLOWER and not self._stopped:
+                self._membership.consider(self.addresses)
 
     def _cannot_deliver(self, error: Exception) -> None:
         """Handle a failure to deliver committed records. Damaged metadata stops the node at once; an I/O error is retried."""
@@ -466,13 +559,15 @@ class RaftDriver(Requests):
 
     def _open_epoch(self, effect: OpenEpoch) -> None:
         """Append the LeaderChange record that opens an epoch. Nothing can be committed without it, so resign if that fails."""
-        message = LeaderChangeMessage(
+        change = LeaderChangeMessage(
             leader_id=self.core.node_id,
             voters=[Voter(voter_id=voter) for voter in self.core.voters],
             granting_voters=[Voter(voter_id=voter) for voter in effect.granting_voters],
         )
         now = self.clock.wall_ms()
-        batch = build_control_batch(ControlType.LEADER_CHANGE, b"".join(codec.encode(message, 0)), now)
+        # The first leader of a dynamic quorum copies the voters of `format` into the log, where the other nodes find them.
+        initial = () if self.log.log_end_offset else quorum_records(self.core.voter_set)
+        batch = control_batch([change, *initial], now, self.log.log_end_offset, effect.epoch)
         log.info("node %d became the leader of the quorum in epoch %d", self.core.node_id, effect.epoch)
         try:
             self.log.append_own(batch, effect.epoch, now)
@@ -480,6 +575,7 @@ class RaftDriver(Requests):
             log.error("failed to start epoch %d: %s", effect.epoch, error)
             self.core.resign(self.now)
         else:
+            self._adopt_voters(batch)
             self._wake()
 
     def _send(self, peer: int, request: Request) -> None:
@@ -513,12 +609,14 @@ class RaftDriver(Requests):
         try:
             response = self.wire.response_of(outcome)
         except KafkaError as error:
-            self._misfits.observe_response(peer, error.code)
+            self._misfits.observe_response(peer, error.code, is_dynamic=self.voter_set.is_dynamic)
             return None
-        self._misfits.observe_response(peer, response.error)
-        if response.error is ErrorCode.INCONSISTENT_VOTER_SET:
-            # The response's epoch and leader belong to another quorum, so they neither replace nor contradict this node's.
+        self._misfits.observe_response(peer, response.error, is_dynamic=self.voter_set.is_dynamic)
+        if response.error in (ErrorCode.INCONSISTENT_VOTER_SET, ErrorCode.INVALID_VOTER_KEY):
+            # The response's epoch and leader may belong to another quorum, so they neither replace nor contradict this node's.
             return None
+        if response.epoch >= self.core.epoch and self.core.may_follow(response.leader_id):
+            self.address_book.set_leader(response.leader_id, self.wire.leader_address(outcome, response.leader_id))
         if response.epoch == self.core.epoch:
             leads = self.core.role in (Role.LEADER, Role.RESIGNED)
             self._misfits.told_of_leader(peer, response.leader_id, leads=leads, now_ms=self.now)
@@ -552,7 +650,7 @@ class RaftDriver(Requests):
         if isinstance(change, LoadSnapshot):
             self._download(change)
             return
-        refused = False
+        refused, end_offset = False, self.log.log_end_offset
         try:
             if isinstance(change, Truncate):
                 log.info("truncating the metadata log from offset %d to %d", self.log.log_end_offset, change.offset)
@@ -563,6 +661,7 @@ class RaftDriver(Requests):
         except KafkaError as error:
             log.error("failed to apply the leader's response to the metadata log: %s", error)
             refused = True
+        self._adopt_voters(change.records if isinstance(change, Append) and self.log.log_end_offset > end_offset else b"")
         self.core.log_changed(self.now, refused=refused)
 
     def _download(self, load: LoadSnapshot) -> None:
@@ -586,6 +685,8 @@ class RaftDriver(Requests):
                     path = self.quorum_log.snapshots.path(load.snapshot)
                     check_file(self._storage, path, f"the quorum that node {load.leader_id} leads", header_only=True)
                     self.quorum_log.begin_behind(load.snapshot)
+                    self._voters.load()
+                    self._adopt_voters()
                     self._publication.load(load.snapshot)
                 except UnsupportedQuorum as unsupported:
                     self.quorum_log.snapshots.remove(load.snapshot)

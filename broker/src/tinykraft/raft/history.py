@@ -10,6 +10,7 @@ with an older value, or none, the checks merely cover less.
 import contextlib
 import struct
 import zlib
+from dataclasses import replace
 
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.record.batch import BatchHeader, iter_batches
@@ -85,7 +86,8 @@ class CommittedHistory:
             own, _ = next(iter_batches(self._log.log.read(self.end_offset - 1, 1, self.end_offset)[0]))
         except KafkaError:
             return None  # The log has reported the read error, and the next fetch tries again.
-        return Fetch(fetch.replica_id, fetch.epoch, own.base_offset, own.partition_leader_epoch, max_bytes=own.size), own
+        probe = Fetch(fetch.replica_id, fetch.epoch, own.base_offset, own.partition_leader_epoch, max_bytes=own.size)
+        return replace(probe, directory_id=fetch.directory_id), own
 
     def check_probe(self, leader_id: int, epoch: int, own: BatchHeader, answer: FetchResponse) -> None:
         """Raise RaftError if the leader's batch differs from `own`. A leader that has only a snapshot of that offset passes."""

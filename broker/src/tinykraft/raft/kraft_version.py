@@ -1,47 +1,94 @@
-"""Recognises the metadata of a dynamic quorum (KIP-853, `kraft.version=1`), which this broker cannot take part in.
+"""Writes and reads the control records of a dynamic quorum: KRaftVersionRecord and VotersRecord (KIP-853).
 
-Such a quorum keeps its voters in control records of the log and of each snapshot. This broker would ignore them, and leave them
-out of its own snapshots.
+A static quorum has neither. The record that sets `kraft.version=1` shares its batch with the first VotersRecord, in the log and
+in every snapshot, so a quorum is dynamic exactly if it has recorded voters.
 """
 
 import contextlib
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
 from tinykraft_wire.protocol import codec
-from tinykraft_wire.protocol.messages.raft_records import KRaftVersionRecord
+from tinykraft_wire.protocol.message import Record
+from tinykraft_wire.protocol.messages import raft_records
+from tinykraft_wire.protocol.messages.raft_records import KRaftVersionFeature, KRaftVersionRecord, ResponseVoter, VotersRecord
 from tinykraft_wire.record.batch import CorruptBatch, crc_is_right, iter_batches, read_header
 from tinykraft_wire.record.builder import ControlType, control_type
 from tinykraft_wire.record.records import iter_records
 
+from tinykraft.config.broker import Endpoint
 from tinykraft.log.properties import DirectoryError
 from tinykraft.raft.snapshots import read_batches
+from tinykraft.raft.voter_set import DYNAMIC, Voter, VoterSet
 from tinykraft.storage.port import Buffer, Storage
 
 
 class UnsupportedQuorum(DirectoryError):
-    """The metadata belongs to a dynamic quorum. The message says where that was found, and what to do."""
+    """The metadata has a `kraft.version` that this release does not know. The message says where that was found."""
 
     def __init__(self, where: str, level: int) -> None:
         super().__init__(
-            f"{where} has kraft.version={level}, a dynamic quorum, which is not supported yet. Apache Kafka cannot downgrade "
-            "that level, so an existing cluster has to stay on Apache Kafka. For a new cluster, use an empty directory, or run "
-            "kafka-storage.sh format with controller.quorum.voters set and without --standalone or --initial-controllers"
+            f"{where} has kraft.version={level}, and this release supports the levels up to {DYNAMIC}. The level cannot be "
+            "lowered, so run a release that supports it"
         )
 
 
-def check_batches(batches: Buffer, where: str) -> None:
-    """Raise UnsupportedQuorum if one of these batches sets `kraft.version` above 0. `where` names them in the message."""
+def voters_record(voters: VoterSet) -> VotersRecord:
+    return VotersRecord(
+        voters=[
+            ResponseVoter(
+                voter_id=one.node_id,
+                voter_directory_id=one.directory_id,
+                endpoints=[raft_records.Endpoint(name=at.name, host=at.host, port=at.port) for at in one.endpoints],
+                k_raft_version_feature=KRaftVersionFeature(
+                    min_supported_version=one.levels[0], max_supported_version=one.levels[1]
+                ),
+            )
+            for one in voters.voters.values()
+        ]
+    )
+
+
+def quorum_records(voters: VoterSet) -> Sequence[Record]:
+    """Return the records that state the level and the voters; none for a static quorum."""
+    return [KRaftVersionRecord(k_raft_version=DYNAMIC), voters_record(voters)] if voters.is_dynamic else []
+
+
+def endpoints_of(listeners: Iterable[Any]) -> tuple[Endpoint, ...]:
+    """Convert the listeners of a record or request. Each message has a class of its own for them, with the same fields."""
+    return tuple(Endpoint(one.name.upper(), one.host, one.port) for one in listeners)
+
+
+def voter_sets(batches: Buffer) -> Iterator[tuple[int, VoterSet]]:
+    """Yield the offset and the content of each VotersRecord in these batches."""
+    for offset, value in _control_values(batches, ControlType.KRAFT_VOTERS):
+        record, _ = codec.decode_prefix(VotersRecord, 0, value, 0)
+        yield offset, VoterSet.of(map(_voter, record.voters))
+
+
+def _voter(entry: ResponseVoter) -> Voter:
+    levels = entry.k_raft_version_feature.min_supported_version, entry.k_raft_version_feature.max_supported_version
+    return Voter(entry.voter_id, entry.voter_directory_id, endpoints_of(entry.endpoints), levels)
+
+
+def _control_values(batches: Buffer, kind: ControlType) -> Iterator[tuple[int, bytes]]:
     for header, batch in iter_batches(batches):
-        if not header.is_control or not crc_is_right(batch, header):
-            continue
-        for record in iter_records(batch, header):
-            if control_type(record.key) == ControlType.KRAFT_VERSION:
-                found, _ = codec.decode_prefix(KRaftVersionRecord, 0, record.value or b"", 0)
-                if found.k_raft_version:
-                    raise UnsupportedQuorum(where, found.k_raft_version)
+        if header.is_control and crc_is_right(batch, header):
+            for record in iter_records(batch, header):
+                if control_type(record.key) == kind:
+                    yield record.offset, record.value or b""
+
+
+def check_batches(batches: Buffer, where: str) -> None:
+    """Raise UnsupportedQuorum if one of these batches sets an unknown `kraft.version`. `where` names them in the message."""
+    for _, value in _control_values(batches, ControlType.KRAFT_VERSION):
+        found, _ = codec.decode_prefix(KRaftVersionRecord, 0, value, 0)
+        if found.k_raft_version > DYNAMIC:
+            raise UnsupportedQuorum(where, found.k_raft_version)
 
 
 def check_file(storage: Storage, path: str, where: str, *, header_only: bool = False) -> None:
-    """Raise UnsupportedQuorum if a segment or snapshot sets `kraft.version` above 0. Damage is left to the file's loader.
+    """Raise UnsupportedQuorum if a segment or snapshot sets an unknown `kraft.version`. Damage is left to the file's loader.
 
     `header_only` stops at the first metadata record, which is enough for a snapshot.
     """

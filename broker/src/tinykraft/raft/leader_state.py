@@ -6,8 +6,10 @@ when a majority has it (Raft paper, section 5.4.2). This corresponds to Kafka's 
 """
 
 from dataclasses import dataclass
+from uuid import UUID
 
 from tinykraft.raft.messages import Fetch
+from tinykraft.raft.voter_set import NO_DIRECTORY, Voter, VoterSet
 
 UNKNOWN = -1
 # An observer is forgotten after this time without a fetch, and at most this many observers are tracked.
@@ -26,6 +28,8 @@ class Progress:
     # `last_fetch_ms` cannot serve as that time, because `heard_of` has already advanced it.
     leader_end_offset: int = UNKNOWN
     observed_ms: int = UNKNOWN
+    # The directory that holds the acknowledged records.
+    directory_id: UUID = NO_DIRECTORY
 
     @property
     def asked(self) -> bool:
@@ -51,35 +55,59 @@ class Parked:
 
 
 class QuorumLeader:
-    """The state that a leader keeps during one epoch. `parked` holds the waiting fetches by request token."""
+    """The state that a leader keeps during one epoch. `parked` holds the waiting fetches by request token.
+
+    A node id can be among both `voters` and `observers`: with a directory that was lost, and with the one that replaced it. A
+    leader that has removed itself is among the observers, so it counts for no majority.
+    """
 
     def __init__(self, node_id: int, voters: tuple[int, ...], epoch_start_offset: int, now: int) -> None:
         self.node_id = node_id
         self.began_ms = now
         self.epoch_start_offset = epoch_start_offset
-        self.majority = len(voters) // 2 + 1
+        self._voter_set = VoterSet.of(map(Voter, voters), is_dynamic=False)
         self.voters = {voter: Progress() for voter in voters}
         self.observers: dict[int, Progress] = {}
         self.parked: dict[int, Parked] = {}
 
-    def heard_of(self, replica_id: int, now: int) -> None:
+    @property
+    def majority(self) -> int:
+        return len(self.voters) // 2 + 1
+
+    def set_voters(self, voters: VoterSet) -> None:
+        """Count these voters from now on. A replica that is added or removed keeps its progress."""
+        self._voter_set = voters
+        for removed in [one for one in self.voters if one not in voters.voters]:
+            self.observers.setdefault(removed, self.voters.pop(removed))
+        for one, voter in voters.voters.items():
+            if one not in self.voters:
+                observer = self.observers.get(one)
+                is_known = observer is not None and observer.directory_id == voter.directory_id
+                self.voters[one] = self.observers.pop(one) if is_known else Progress()
+            self.voters[one].directory_id = voter.directory_id
+
+    def heard_of(self, replica_id: int, now: int, directory_id: UUID = NO_DIRECTORY) -> None:
         """Note that a voter is alive and follows this leader, without changing its acknowledged offset."""
-        progress = self.voters.get(replica_id)
-        if progress is not None:
-            progress.last_fetch_ms = now
+        if self._voter_set.has(replica_id, directory_id):
+            self.voters[replica_id].last_fetch_ms = now
+            self.voters[replica_id].directory_id = directory_id
 
     def forget_log_of(self, replica_id: int) -> None:
         """Forget a voter's offset because its log is empty: what it acknowledged on a replaced disk must not count any more."""
         if replica_id in self.voters:
             self.voters[replica_id].end_offset = UNKNOWN
 
-    def observe_fetch(self, replica_id: int, offset: int, leader_end_offset: int, now: int) -> None:
+    def observe_fetch(
+        self, replica_id: int, offset: int, leader_end_offset: int, now: int, directory_id: UUID = NO_DIRECTORY
+    ) -> None:
         """Note that a replica has persisted the log up to `offset`. The caller has checked that its log has not diverged."""
-        progress = self.voters.get(replica_id)
-        if progress is None and replica_id >= 0:
+        if self._voter_set.has(replica_id, directory_id):
+            self.voters[replica_id].observe(offset, leader_end_offset, now)
+        elif replica_id >= 0:
             self._forget_observers(now)
-            progress = self.observers.setdefault(replica_id, Progress())
-        if progress is not None:
+            progress = self.observers.get(replica_id)
+            if progress is None or progress.directory_id != directory_id or offset == 0:
+                progress = self.observers[replica_id] = Progress(directory_id=directory_id)
             progress.observe(offset, leader_end_offset, now)
 
     def _forget_observers(self, now: int) -> None:
@@ -91,8 +119,8 @@ class QuorumLeader:
 
     def observe_persisted(self, end_offset: int) -> None:
         """Note that the leader's own log is fsynced up to `end_offset`."""
-        own = self.voters[self.node_id]
-        own.end_offset = max(own.end_offset, end_offset)
+        if (own := self.voters.get(self.node_id)) is not None:
+            own.end_offset = max(own.end_offset, end_offset)
 
     def committed(self, high_watermark: int) -> int:
         """Return the offset that a majority has persisted if it is in this epoch and above `high_watermark`; else the latter."""
@@ -100,8 +128,8 @@ class QuorumLeader:
         return max(high_watermark, by_majority) if by_majority > self.epoch_start_offset else high_watermark
 
     def majority_fetched_ms(self) -> int | None:
-        """Return when a majority, counting this leader, last fetched (at first, the epoch's start); None for a sole voter."""
-        others = self.majority - 1
+        """Return when a majority of the voters last fetched (at first, the epoch's start); None for a sole voter."""
+        others = self.majority - (self.node_id in self.voters)
         if not others:
             return None
         times = (max(p.last_fetch_ms, self.began_ms) for voter, p in self.voters.items() if voter != self.node_id)

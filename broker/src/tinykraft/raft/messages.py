@@ -1,15 +1,18 @@
 """Defines the messages between the replicas of the quorum, and the effects that the core asks its driver to perform.
 
 `wire` converts the messages to and from Kafka's protocol. A leader id of -1 means that no leader is known, and an end offset is
-the offset after the last record.
+the offset after the last record. `directory_id` is that of the sender. `voter_directory_id` is the one that the sender's set of
+voters has for the receiver, so only a dynamic quorum sets it.
 """
 
 from dataclasses import dataclass
 from typing import NamedTuple
+from uuid import UUID
 
 from tinykraft_wire.protocol.errors import ErrorCode
 
 from tinykraft.raft.election_store import ElectionState
+from tinykraft.raft.voter_set import NO_DIRECTORY
 
 NO_EPOCH = -1
 NO_LIMIT = 2**63 - 1
@@ -33,6 +36,8 @@ class Vote:
     last_epoch: int
     last_offset: int
     pre_vote: bool
+    directory_id: UUID = NO_DIRECTORY
+    voter_directory_id: UUID = NO_DIRECTORY
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +54,7 @@ class BeginEpoch:
 
     leader_id: int
     epoch: int
+    voter_directory_id: UUID = NO_DIRECTORY
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +64,8 @@ class EndEpoch:
     leader_id: int
     epoch: int
     successors: tuple[int, ...]
+    # The directory id of each successor; empty in a static quorum.
+    directory_ids: tuple[UUID, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +88,7 @@ class Fetch:
     high_watermark: int = NO_LIMIT
     max_wait_ms: int = 0
     max_bytes: int = 2**31 - 1
+    directory_id: UUID = NO_DIRECTORY
 
 
 @dataclass(frozen=True, slots=True)

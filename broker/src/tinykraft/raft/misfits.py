@@ -16,6 +16,12 @@ ADVICE = {
     ErrorCode.INCONSISTENT_VOTER_SET: "its controller.quorum.voters does not name this node; make it the same on all nodes",
     ErrorCode.INVALID_VOTER_KEY: "it has another node.id; correct the address in controller.quorum.voters",
 }
+DYNAMIC_ADVICE = {
+    ErrorCode.INCONSISTENT_CLUSTER_ID: "it belongs to another cluster; give all nodes the same CLUSTER_ID, or name another node "
+    "in controller.quorum.bootstrap.servers",
+    ErrorCode.INVALID_VOTER_KEY: "it has another node.id or directory than the voter; if it has lost its disk, remove the voter "
+    "and add it again with `tinykraft metadata-quorum`",
+}
 # Peers give up a dead leader within a fetch timeout. If they name this node as leader for this long, its id is a duplicate.
 TAKEN_FOR_LEADER_MS = 10_000
 # The delay before a withheld vote is logged. With the default timeouts, the running voters have asked for votes by then.
@@ -49,13 +55,17 @@ class Misfits:
                 " or ".join(map(str, awaited)),
             )
 
-    def observe_response(self, peer: int, code: ErrorCode) -> None:
-        advice = ADVICE.get(code)
+    def observe_response(self, peer: int, code: ErrorCode, *, is_dynamic: bool = False) -> None:
+        advice = (DYNAMIC_ADVICE if is_dynamic or peer < 0 else ADVICE).get(code)
         if advice is None:
             self._refusals.pop(peer, None)
         elif self._refusals.get(peer) != code:
             self._refusals[peer] = code
-            log.error("node %d at %s:%d responded with %s: %s", peer, *self._addresses[peer], code.name, advice)
+            log.error("%s responded with %s: %s", self._name(peer), code.name, advice)
+
+    def _name(self, peer: int) -> str:
+        name = f"node {peer}" if peer >= 0 else "the bootstrap server"
+        return "{} at {}:{}".format(name, *self._addresses[peer]) if peer in self._addresses else name
 
     def told_of_leader(self, peer: int, leader_id: int, *, leads: bool, now_ms: int) -> None:
         """Detect a duplicate `node.id`: peers keep naming this node as the leader though it neither `leads` nor just resigned."""
@@ -67,9 +77,7 @@ class Misfits:
         elif not self._duplicate_logged and now_ms - self._taken_since_ms >= TAKEN_FOR_LEADER_MS:
             self._duplicate_logged = True
             log.error(
-                "node %d at %s:%d follows another node with node.id=%d, which is also the id of this node; give this one an id "
-                "of its own",
-                peer,
-                *self._addresses[peer],
+                "%s follows another node with node.id=%d, which is also the id of this node; give this one an id of its own",
+                self._name(peer),
                 self._node_id,
             )

@@ -1,8 +1,10 @@
-"""Holds one connection to the controller listener of each other voter, which is opened by the first request."""
+"""Holds the connections to the controller listeners of the peers, which are opened by the first request."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
 from tinykraft_wire.client.exchange import Outcome, RequestFailed
+from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.message import Request
 
 from tinykraft.client import UNSECURED, ClientConnection, LinkSecurity
@@ -14,7 +16,7 @@ CONNECT_MS = 1000
 
 
 class Peers:
-    """The connections to the other voters. `on_lost` is called with the id of a node whose connection ended or failed."""
+    """The connections to the nodes in `addresses`, which may change. `on_lost` gets the id of one whose connection ended."""
 
     def __init__(
         self,
@@ -26,30 +28,52 @@ class Peers:
         *,
         security: LinkSecurity = UNSECURED,
     ) -> None:
-        self._connections = {
-            peer: ClientConnection(
-                network,
-                clock,
-                host,
-                port,
-                f"raft-client-{node_id}",
-                on_lost=lambda reason, peer=peer: on_lost(peer),  # type: ignore[misc]
-                connect_ms=CONNECT_MS,
-                security=security,
-            )
-            for peer, (host, port) in addresses.items()
-            if peer != node_id
-        }
+        self._addresses = addresses
+        self._clock = clock
+        self._on_lost = on_lost
+        self._connect = partial(
+            ClientConnection, network, clock, client_id=f"raft-client-{node_id}", connect_ms=CONNECT_MS, security=security
+        )
+        self._connections: dict[tuple[int, bool], ClientConnection] = {}
+        self._single_use: list[ClientConnection] = []
         self._closed = False
 
     def ask(self, peer: int, request: Request, timeout_ms: int, on_done: Callable[[Outcome], None]) -> None:
         """Send a request. `on_done` is called once, with the response or a `RequestFailed`; after `close` it fails at once."""
         if self._closed:
             on_done(RequestFailed("this node has stopped"))
+        elif peer not in self._addresses:
+            self._clock.call_soon(lambda: on_done(RequestFailed(f"the address of node {peer} is not known")))
         else:
-            self._connections[peer].submit(request, timeout_ms, on_done)
+            # Responses come in order, so a client's request has its own connection, where it does not wait behind a parked fetch.
+            key = peer, request.API_KEY == ApiKey.DESCRIBE_QUORUM
+            if key not in self._connections:
+                self._connections[key] = self._connect(*self._addresses[peer], on_lost=lambda reason: self._lost(peer))
+            self._connections[key].submit(request, timeout_ms, on_done)
+
+    def _lost(self, peer: int) -> None:
+        # The negative id of a bootstrap server means nothing outside the quorum.
+        if peer >= 0:
+            self._on_lost(peer)
+
+    def ask_once(self, address: tuple[str, int], request: Request, timeout_ms: int, on_done: Callable[[Outcome], None]) -> None:
+        """Send a request on a connection of its own, where it neither waits for a fetch nor delays one."""
+        connection = self._connect(*address)
+        self._single_use.append(connection)
+
+        def done(outcome: Outcome) -> None:
+            self._single_use.remove(connection)
+            self._clock.call_soon(connection.close)
+            on_done(outcome)
+
+        connection.submit(request, timeout_ms, done)
+
+    def disconnect(self, peer: int) -> None:
+        """Give up the connection to a node's former address. Its requests fail later, so the caller is not re-entered."""
+        for key in [key for key in self._connections if key[0] == peer]:
+            self._clock.call_soon(self._connections.pop(key).close)
 
     def close(self) -> None:
         self._closed = True
-        for connection in self._connections.values():
+        for connection in (*self._connections.values(), *self._single_use):
             connection.close()

@@ -2,7 +2,7 @@
 
 Every `handle_*` method responds through `context.respond`, at once or later. A request is rejected if it comes from another
 cluster (INCONSISTENT_CLUSTER_ID), is meant for another voter (INVALID_VOTER_KEY), or is one that only voters may send and comes
-from a non-voter (INCONSISTENT_VOTER_SET).
+from outside a static quorum (INCONSISTENT_VOTER_SET).
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -23,15 +23,18 @@ from tinykraft.clock.port import Clock
 from tinykraft.log.log_manager import METADATA_TOPIC
 from tinykraft.raft import snapshot_transfer, wire
 from tinykraft.raft.core import RaftCore
+from tinykraft.raft.endpoints import AddressBook
 from tinykraft.raft.leader_state import UNKNOWN, Progress
 from tinykraft.raft.messages import AnyResponse, BeginEpoch, EndEpoch, Fetch, Request, Vote
 from tinykraft.raft.peers import Peers
 from tinykraft.raft.quorum_log import QuorumLog
 from tinykraft.raft.settings import QuorumSettings
+from tinykraft.raft.voter_changes import VoterChanges
+from tinykraft.raft.voter_set import NO_DIRECTORY
 from tinykraft.raft.wire import Wire
 from tinykraft.storage.port import Buffer
 
-# The first version of DescribeQuorum whose response lists the voters' endpoints.
+# The first version of DescribeQuorum whose response has directory ids and the voters' endpoints.
 NODES_SINCE = 2
 
 
@@ -51,6 +54,9 @@ class QuorumRequestContext(Protocol):
 class Requests:
     """The request handlers of `RaftDriver`. `on_observed` is called after the core has seen a request, to perform its effects."""
 
+    address_book: AddressBook
+    voter_changes: VoterChanges
+
     def __init__(
         self,
         core: RaftCore,
@@ -69,7 +75,7 @@ class Requests:
         self.peers = peers
         self.clock = clock
         self.settings = settings
-        self.addresses = dict(addresses)
+        self.addresses = addresses
         self._on_observed = on_observed
         self._tokens = 0
         # The requests that await a response, by the token under which the core knows them.
@@ -99,7 +105,7 @@ class Requests:
             context.respond(wire.refusal(request, error.code))
             return
         asker = _asker(asked)
-        if asker in self.core.peers:
+        if asker in self.core.peers or (isinstance(asked, Fetch) and 0 <= asker != self.core.node_id):
             context.is_peer(asker)
         self._tokens += 1
         token = self._tokens
@@ -114,6 +120,8 @@ class Requests:
         else:
             assert isinstance(asked, Fetch)
             self.core.observe_fetch(token, asked, now)
+        if isinstance(asked, BeginEpoch | EndEpoch) and (asker, asked.epoch) == (self.core.leader_id, self.core.epoch):
+            self.address_book.set_leader(asker, self.wire.leader_address(request, asker))
         self._on_observed()
 
     def reply(self, token: int, answer: AnyResponse, records: Sequence[Buffer]) -> None:
@@ -132,10 +140,7 @@ class Requests:
         context.respond(snapshot_transfer.give(request, self.core, self.quorum_log, self.clock.monotonic_ms()))
 
     def handle_update_raft_voter(self, request: UpdateRaftVoterRequest, context: QuorumRequestContext) -> None:
-        """Change nothing, since the voters are static. The leader reports success, or an Apache Kafka voter would retry."""
-        code = ErrorCode.NONE if self.core.leader is not None else ErrorCode.NOT_LEADER_OR_FOLLOWER
-        if self.wire.is_foreign(request):
-            code = ErrorCode.INCONSISTENT_CLUSTER_ID
+        code = self.voter_changes.handle_update(request)
         host, port = self.addresses.get(self.core.leader_id, ("", 0))
         leader = CurrentLeader(leader_id=self.core.leader_id, leader_epoch=self.core.epoch, host=host, port=port)
         context.respond(UpdateRaftVoterResponse(error_code=code, current_leader=leader))
@@ -147,23 +152,27 @@ class Requests:
     ) -> None:
         """Report every replica's progress. Only the leader knows it, so with `relay` another node forwards the request there."""
         leader_id = self.core.leader_id
-        if relay and self.core.leader is None and leader_id in self.core.peers:
-            self.peers.ask(leader_id, request, self.settings.request_timeout_ms, lambda outcome: self._relay(outcome, context))
+        if relay and self.core.leader is None and leader_id in self.addresses:
+            self.peers.ask(
+                leader_id, request, self.settings.request_timeout_ms, lambda outcome: self._send_description(outcome, context)
+            )
             return
         topics = []
         for topic in request.topics:
             known = topic.topic_name == METADATA_TOPIC
             partitions = [self._describe(item.partition_index, known=known) for item in topic.partitions]
             topics.append(quorum.ResponseTopicData(topic_name=topic.topic_name, partitions=partitions))
-        nodes = self._nodes() if context.api_version >= NODES_SINCE else []
-        context.respond(quorum.DescribeQuorumResponse(error_message=None, topics=topics, nodes=nodes))
+        self._send_description(quorum.DescribeQuorumResponse(error_message=None, topics=topics, nodes=self._nodes()), context)
 
     @staticmethod
-    def _relay(outcome: Outcome, context: QuorumRequestContext) -> None:
+    def _send_description(outcome: Outcome, context: QuorumRequestContext) -> None:
         if isinstance(outcome, RequestFailed):
             outcome = quorum.DescribeQuorumResponse(error_code=ErrorCode.REQUEST_TIMED_OUT, error_message=str(outcome))
         if context.api_version < NODES_SINCE and isinstance(outcome, quorum.DescribeQuorumResponse):
             outcome.nodes = []
+            for partition in (one for topic in outcome.topics for one in topic.partitions):
+                for replica in (*partition.current_voters, *partition.observers):
+                    replica.replica_directory_id = NO_DIRECTORY
         context.respond(outcome)
 
     def _describe(self, index: int, *, known: bool) -> quorum.ResponsePartitionData:
@@ -180,6 +189,8 @@ class Requests:
         else:
             data.high_watermark = core.high_watermark
             data.current_voters = [self._replica(one, progress) for one, progress in sorted(leader.voters.items())]
+            for voter in data.current_voters:
+                voter.replica_directory_id = core.voter_set.voters[voter.replica_id].directory_id
             data.observers = [self._replica(one, progress) for one, progress in sorted(leader.observers.items())]
         return data
 
@@ -193,16 +204,18 @@ class Requests:
         own = replica_id == self.core.node_id
         return quorum.ReplicaState(
             replica_id=replica_id,
+            replica_directory_id=progress.directory_id,
             log_end_offset=self.quorum_log.end_offset if own else progress.end_offset,
             last_fetch_timestamp=wall if own else at(progress.last_fetch_ms),
             last_caught_up_timestamp=wall if own else at(progress.last_caught_up_ms),
         )
 
     def _nodes(self) -> list[quorum.Node]:
-        name = self.settings.listener_name
         return [
-            quorum.Node(node_id=node_id, listeners=[quorum.Listener(name=name, host=host, port=port)])
-            for node_id, (host, port) in sorted(self.addresses.items())
+            quorum.Node(
+                node_id=one, listeners=[quorum.Listener(name=at.name, host=at.host, port=at.port) for at in voter.endpoints]
+            )
+            for one, voter in sorted(self.core.voter_set.voters.items())
         ]
 
 

@@ -1,6 +1,6 @@
 """Lists the roles of a quorum replica and the allowed transitions, as Kafka's ``QuorumState`` does (KIP-595, KIP-996).
 
-An observer has no vote, so it is only ever unattached or a follower.
+An observer has no vote, so it is only ever unattached or a follower, or resigned after it has removed itself as the leader.
 """
 
 from enum import StrEnum
@@ -22,7 +22,7 @@ class Role(StrEnum):
 # - prospective (asking for pre-votes) when its election or fetch timeout expires, or it loses an election;
 # - a candidate when a majority grants its pre-vote, and the leader when a majority grants its vote;
 # - a follower when it learns who leads;
-# - resigned when it leads and shuts down, has a disk error, or is no longer fetched from by a majority.
+# - resigned when it leads and shuts down, has a disk error, is removed, or is no longer fetched from by a majority.
 TRANSITIONS: dict[Role, frozenset[Role]] = {
     Role.UNATTACHED: frozenset({Role.UNATTACHED, Role.PROSPECTIVE, Role.FOLLOWER}),
     Role.PROSPECTIVE: frozenset({Role.UNATTACHED, Role.CANDIDATE, Role.FOLLOWER}),
@@ -36,4 +36,4 @@ OBSERVER_ROLES = frozenset({Role.UNATTACHED, Role.FOLLOWER})
 
 def check(before: Role, after: Role, *, voter: bool = True) -> None:
     assert after in TRANSITIONS[before], f"a voter cannot go from {before} to {after}"
-    assert voter or after in OBSERVER_ROLES, f"an observer cannot be {after}"
+    assert voter or after in OBSERVER_ROLES or before is Role.LEADER, f"an observer cannot be {after}"

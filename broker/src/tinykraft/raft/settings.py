@@ -17,6 +17,7 @@ class QuorumSettings:
     snapshot_interval_ms: int = 3_600_000
     retention_bytes: int = 100 * 2**20
     retention_ms: int = 7 * 24 * 3_600_000
+    auto_join: bool = False
 
     @classmethod
     def of(cls, config: BrokerConfig) -> "QuorumSettings":
@@ -36,4 +37,5 @@ class QuorumSettings:
             snapshot_interval_ms=config.value("metadata.log.max.snapshot.interval.ms"),
             retention_bytes=config.value("metadata.max.retention.bytes"),
             retention_ms=config.value("metadata.max.retention.ms"),
+            auto_join=config.value("controller.quorum.auto.join.enable"),
         )

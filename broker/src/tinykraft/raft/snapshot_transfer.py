@@ -52,7 +52,7 @@ def give(request: FetchSnapshotRequest, core: RaftCore, quorum_log: QuorumLog, n
         _check_leader(core, asked.current_leader_epoch)
         if snapshot not in quorum_log.snapshots.ids:
             raise KafkaError(ErrorCode.SNAPSHOT_NOT_FOUND)
-        core.observe_snapshot_fetch(request.replica_id, now)
+        core.observe_snapshot_fetch(request.replica_id, now, asked.replica_directory_id)
         data.size = quorum_log.snapshots.size(snapshot)
         if not 0 <= asked.position < data.size:
             raise KafkaError(ErrorCode.POSITION_OUT_OF_RANGE)

@@ -3,15 +3,23 @@
 The name has the snapshot's end offset (exclusive) and the epoch of its last record. The file holds record batches, numbered from
 0: a SnapshotHeader control record, the records of the metadata image, and a SnapshotFooter. Each attempt writes its own file,
 `…-<number>.checkpoint.part`, which is fsynced and then renamed, so a file with its final name is complete. This corresponds to
-Kafka's ``RecordsSnapshotWriter`` and ``FileRawSnapshotWriter`` (KIP-630).
+Kafka's ``RecordsSnapshotWriter`` and ``FileRawSnapshotWriter`` (KIP-630). In a dynamic quorum the header's batch also has the
+voters.
 """
 
+import contextlib
 from collections.abc import Callable, Iterator, Sequence
 
-from tinykraft_wire.protocol import codec
-from tinykraft_wire.protocol.messages.raft_records import SnapshotFooterRecord, SnapshotHeaderRecord
+from tinykraft_wire.protocol import codec, message
+from tinykraft_wire.protocol.messages.raft_records import (
+    KRaftVersionRecord,
+    LeaderChangeMessage,
+    SnapshotFooterRecord,
+    SnapshotHeaderRecord,
+    VotersRecord,
+)
 from tinykraft_wire.record.batch import CorruptBatch, check_crc, peek_size, read_header
-from tinykraft_wire.record.builder import ControlType, build_batch, build_control_batch
+from tinykraft_wire.record.builder import ControlType, build_batch, control_key
 from tinykraft_wire.record.records import Record, iter_records
 
 from tinykraft.log.properties import DirectoryError
@@ -23,6 +31,13 @@ SUFFIX = ".checkpoint"
 PART = ".part"
 OFFSET_DIGITS, EPOCH_DIGITS = 20, 10
 READ_BYTES = 1 << 20
+CONTROL_TYPES: dict[type[message.Record], ControlType] = {
+    LeaderChangeMessage: ControlType.LEADER_CHANGE,
+    SnapshotHeaderRecord: ControlType.SNAPSHOT_HEADER,
+    SnapshotFooterRecord: ControlType.SNAPSHOT_FOOTER,
+    KRaftVersionRecord: ControlType.KRAFT_VERSION,
+    VotersRecord: ControlType.KRAFT_VOTERS,
+}
 
 
 class SnapshotStore:
@@ -92,6 +107,16 @@ class SnapshotStore:
         finally:
             file.close()
 
+    def header(self, snapshot: EpochEnd) -> bytes:
+        """Return the control batches before the first metadata record. Damage is left to `values`, which reports it."""
+        found = b""
+        with contextlib.suppress(CorruptBatch):
+            for batch in read_batches(self._storage, self.path(snapshot)):
+                if not read_header(batch).is_control:
+                    break
+                found += batch
+        return found
+
     def values(self, snapshot: EpochEnd) -> Iterator[list[bytes]]:
         """Yield the record values, one list per batch. Raises DirectoryError if the file is damaged."""
         return read_values(self._storage, self.path(snapshot))
@@ -138,27 +163,33 @@ def _batches(file: File) -> Iterator[memoryview]:
         window = window[size:]
 
 
+def control_batch(records: Sequence[message.Record], now_ms: int, base_offset: int, epoch: int) -> bytes:
+    """Build one batch of Raft's control records, for a snapshot or the log. `now_ms` is wall time."""
+    pairs = [(control_key(CONTROL_TYPES[type(one)]), b"".join(codec.encode(one, 0))) for one in records]
+    return build_batch(pairs, now_ms, base_offset=base_offset, leader_epoch=epoch, control=True)
+
+
 class SnapshotWriter:
     """Writes a snapshot file: the header at once, a batch for each `append`, and the footer at `finish`. Times are wall times."""
 
-    def __init__(self, file: File, snapshot: EpochEnd, last_contained_ms: int, now_ms: int) -> None:
+    def __init__(
+        self, file: File, snapshot: EpochEnd, last_contained_ms: int, now_ms: int, quorum_records: Sequence[message.Record] = ()
+    ) -> None:
         self._file = file
         self._epoch = snapshot.epoch
         self._now_ms = now_ms
         self._next_offset = 0
-        self._control(ControlType.SNAPSHOT_HEADER, SnapshotHeaderRecord(last_contained_log_timestamp=last_contained_ms))
+        self._control(SnapshotHeaderRecord(last_contained_log_timestamp=last_contained_ms), *quorum_records)
 
     def append(self, values: Sequence[bytes]) -> None:
         records = [Record(0, self._now_ms, None, value) for value in values]
         self._write(build_batch(records, base_offset=self._next_offset, leader_epoch=self._epoch), len(values))
 
     def finish(self) -> None:
-        self._control(ControlType.SNAPSHOT_FOOTER, SnapshotFooterRecord())
+        self._control(SnapshotFooterRecord())
 
-    def _control(self, kind: ControlType, message: SnapshotHeaderRecord | SnapshotFooterRecord) -> None:
-        value = b"".join(codec.encode(message, 0))
-        batch = build_control_batch(kind, value, self._now_ms, leader_epoch=self._epoch, base_offset=self._next_offset)
-        self._write(batch, 1)
+    def _control(self, *records: message.Record) -> None:
+        self._write(control_batch(records, self._now_ms, self._next_offset, self._epoch), len(records))
 
     def _write(self, batch: Buffer, count: int) -> None:
         self._file.append([batch])

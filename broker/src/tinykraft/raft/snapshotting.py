@@ -11,11 +11,13 @@ from tinykraft_wire.protocol.errors import KafkaError
 
 from tinykraft.clock.slices import Slices
 from tinykraft.log.failure import is_of_directory
+from tinykraft.raft.kraft_version import quorum_records
 from tinykraft.raft.messages import EpochEnd
 from tinykraft.raft.publication import Publication
 from tinykraft.raft.quorum_log import QuorumLog
 from tinykraft.raft.settings import QuorumSettings
 from tinykraft.raft.snapshots import SnapshotWriter
+from tinykraft.raft.voter_history import VoterHistory
 from tinykraft.storage.port import File
 
 log = logging.getLogger("tinykraft.raft")
@@ -34,7 +36,9 @@ class Snapshotting:
         records: Records | None,
         *,
         on_failure: Callable[[OSError], None],
+        voters: VoterHistory | None = None,
     ) -> None:
+        self._voters = voters
         self._settings = settings
         self._slices = slices
         self._clock = slices.clock
@@ -76,9 +80,10 @@ class Snapshotting:
         assert self._records is not None
         self._changed_since_ms = None
         self._bytes_then = self._publication.delivered_bytes
+        quorum = quorum_records(self._voters.at(snapshot.end_offset)) if self._voters is not None else ()
         try:
             file = self._log.snapshots.begin(snapshot)
-            writer = SnapshotWriter(file, snapshot, self._publication.last_timestamp, self._clock.wall_ms())
+            writer = SnapshotWriter(file, snapshot, self._publication.last_timestamp, self._clock.wall_ms(), quorum)
         except OSError as error:
             self._refused(error)
             return

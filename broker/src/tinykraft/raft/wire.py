@@ -11,7 +11,16 @@ from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.message import Request as KafkaRequest
 from tinykraft_wire.protocol.message import Response as KafkaResponse
-from tinykraft_wire.protocol.messages import begin_quorum_epoch, end_quorum_epoch, fetch, fetch_snapshot, vote
+from tinykraft_wire.protocol.messages import (
+    add_raft_voter,
+    begin_quorum_epoch,
+    end_quorum_epoch,
+    fetch,
+    fetch_snapshot,
+    remove_raft_voter,
+    update_raft_voter,
+    vote,
+)
 
 from tinykraft.log.log_manager import METADATA_TOPIC
 from tinykraft.raft.messages import (
@@ -26,6 +35,7 @@ from tinykraft.raft.messages import (
     Vote,
     VoteResponse,
 )
+from tinykraft.raft.voter_set import NO_DIRECTORY, Address, Voter
 from tinykraft.storage.port import Buffer
 
 # Kafka's fixed topic id of `__cluster_metadata`.
@@ -39,7 +49,15 @@ FETCH_VERSION_MIN, FETCH_ENDPOINTS_SINCE, ENDPOINTS_SINCE = 12, 16, 1
 class Wire:
     """Converts the quorum messages of one node. `addresses` has the host and port of every voter's controller listener."""
 
-    def __init__(self, cluster_id: str, node_id: int, addresses: Mapping[int, tuple[str, int]], listener: str) -> None:
+    def __init__(
+        self,
+        cluster_id: str,
+        node_id: int,
+        addresses: Mapping[int, tuple[str, int]],
+        listener: str,
+        directory_id: uuid.UUID = NO_DIRECTORY,
+    ) -> None:
+        self._directory_id = directory_id
         self.cluster_id = cluster_id
         self._node_id = node_id
         self._addresses = addresses
@@ -53,6 +71,8 @@ class Wire:
                 partition_index=0,
                 replica_epoch=asked.epoch,
                 replica_id=asked.candidate_id,
+                replica_directory_id=asked.directory_id,
+                voter_directory_id=asked.voter_directory_id,
                 last_offset_epoch=asked.last_epoch,
                 last_offset=asked.last_offset,
                 pre_vote=asked.pre_vote,
@@ -66,7 +86,9 @@ class Wire:
         return self._fetch(asked)
 
     def _begin(self, peer: int, asked: BeginEpoch) -> KafkaRequest:
-        data = begin_quorum_epoch.PartitionData(partition_index=0, leader_id=asked.leader_id, leader_epoch=asked.epoch)
+        data = begin_quorum_epoch.PartitionData(
+            partition_index=0, voter_directory_id=asked.voter_directory_id, leader_id=asked.leader_id, leader_epoch=asked.epoch
+        )
         host, port = self._addresses[self._node_id]
         return begin_quorum_epoch.BeginQuorumEpochRequest(
             cluster_id=self.cluster_id,
@@ -76,12 +98,16 @@ class Wire:
         )
 
     def _end(self, asked: EndEpoch) -> KafkaRequest:
+        directory_ids = dict(zip(asked.successors, asked.directory_ids, strict=False))
         data = end_quorum_epoch.PartitionData(
             partition_index=0,
             leader_id=asked.leader_id,
             leader_epoch=asked.epoch,
             preferred_successors=list(asked.successors),
-            preferred_candidates=[end_quorum_epoch.ReplicaInfo(candidate_id=one) for one in asked.successors],
+            preferred_candidates=[
+                end_quorum_epoch.ReplicaInfo(candidate_id=one, candidate_directory_id=directory_ids.get(one, NO_DIRECTORY))
+                for one in asked.successors
+            ],
         )
         host, port = self._addresses[self._node_id]
         return end_quorum_epoch.EndQuorumEpochRequest(
@@ -98,6 +124,7 @@ class Wire:
             last_fetched_epoch=asked.last_epoch,
             partition_max_bytes=asked.max_bytes,
             high_watermark=asked.high_watermark,
+            replica_directory_id=asked.directory_id,
         )
         return fetch.FetchRequest(
             cluster_id=self.cluster_id,
@@ -133,6 +160,43 @@ class Wire:
             return VoteResponse(error, data.leader_epoch, data.leader_id, data.vote_granted)
         return EpochResponse(error, data.leader_epoch, data.leader_id)
 
+    def leader_address(self, message: Any, leader_id: int) -> Address | None:
+        """Return the leader's address from a response, or from a BeginQuorumEpoch or EndQuorumEpoch request, if it has one."""
+        if isinstance(message, KafkaResponse):
+            found = [one for one in getattr(message, "node_endpoints", ()) if one.node_id == leader_id]
+        else:
+            found = [one for one in message.leader_endpoints if one.name.upper() == self._listener]
+        return (found[0].host, found[0].port) if found else None
+
+    # Requests about this node's entry among the voters.
+
+    def add_voter_request(self, voter: Voter, timeout_ms: int) -> KafkaRequest:
+        return add_raft_voter.AddRaftVoterRequest(
+            cluster_id=self.cluster_id,
+            timeout_ms=timeout_ms,
+            voter_id=voter.node_id,
+            voter_directory_id=voter.directory_id,
+            listeners=[add_raft_voter.Listener(name=one.name, host=one.host, port=one.port) for one in voter.endpoints],
+        )
+
+    def remove_voter_request(self, voter: Voter) -> KafkaRequest:
+        return remove_raft_voter.RemoveRaftVoterRequest(
+            cluster_id=self.cluster_id, voter_id=voter.node_id, voter_directory_id=voter.directory_id
+        )
+
+    def update_voter_request(self, voter: Voter, epoch: int) -> KafkaRequest:
+        lowest, highest = voter.levels
+        return update_raft_voter.UpdateRaftVoterRequest(
+            cluster_id=self.cluster_id,
+            current_leader_epoch=epoch,
+            voter_id=voter.node_id,
+            voter_directory_id=voter.directory_id,
+            listeners=[update_raft_voter.Listener(name=one.name, host=one.host, port=one.port) for one in voter.endpoints],
+            k_raft_version_feature=update_raft_voter.KRaftVersionFeature(
+                min_supported_version=lowest, max_supported_version=highest
+            ),
+        )
+
     # Incoming requests.
 
     def asked_by(self, request: Any, api_version: int) -> Request:
@@ -142,10 +206,18 @@ class Wire:
         data = _partition(request)
         if isinstance(request, vote.VoteRequest):
             self._check_voter(request.voter_id)
-            return Vote(data.replica_id, data.replica_epoch, data.last_offset_epoch, data.last_offset, data.pre_vote)
+            return Vote(
+                data.replica_id,
+                data.replica_epoch,
+                data.last_offset_epoch,
+                data.last_offset,
+                data.pre_vote,
+                data.replica_directory_id,
+                data.voter_directory_id,
+            )
         if isinstance(request, begin_quorum_epoch.BeginQuorumEpochRequest):
             self._check_voter(request.voter_id)
-            return BeginEpoch(data.leader_id, data.leader_epoch)
+            return BeginEpoch(data.leader_id, data.leader_epoch, data.voter_directory_id)
         successors = data.preferred_successors or [one.candidate_id for one in data.preferred_candidates]
         return EndEpoch(data.leader_id, data.leader_epoch, tuple(successors))
 
@@ -168,6 +240,7 @@ class Wire:
             data.high_watermark,
             max(0, request.max_wait_ms),
             max(0, min(request.max_bytes, data.partition_max_bytes)),
+            data.replica_directory_id,
         )
 
     def _check_voter(self, voter_id: int) -> None:
@@ -233,6 +306,7 @@ class Wire:
             current_leader_epoch=epoch,
             snapshot_id=fetch_snapshot.SnapshotId(end_offset=snapshot.end_offset, epoch=snapshot.epoch),
             position=position,
+            replica_directory_id=self._directory_id,
         )
         topic = fetch_snapshot.TopicSnapshot(name=METADATA_TOPIC, partitions=[data])
         return fetch_snapshot.FetchSnapshotRequest(

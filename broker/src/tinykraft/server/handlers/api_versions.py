@@ -14,13 +14,14 @@ from tinykraft_wire.protocol.messages.api_versions import (
 )
 
 from tinykraft.metadata.records import SUPPORTED_FEATURES
+from tinykraft.metadata.releases import KRAFT_FEATURE
 from tinykraft.server.api_table import ADVERTISED_FIRST, BROKER, BY_KEY, CONTROLLER, Api, served_on
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import NodeServices, RequestContext
 
 NAME_CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.")
 
 
-def handle(request: ApiVersionsRequest, context: RequestContext, broker: BrokerServices) -> ApiVersionsResponse:
+def handle(request: ApiVersionsRequest, context: RequestContext, broker: NodeServices) -> ApiVersionsResponse:
     row = BY_KEY[ApiKey.API_VERSIONS]
     if not row.first <= context.api_version <= row.last:
         return ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION, api_keys=[_range(row)])
@@ -36,7 +37,7 @@ def handle(request: ApiVersionsRequest, context: RequestContext, broker: BrokerS
     ]
     finalized = [
         FinalizedFeatureKey(name=name, min_version_level=level, max_version_level=level)
-        for name, level in sorted(image.features.items())
+        for name, level in sorted({**image.features, KRAFT_FEATURE: broker.quorum.voter_set.level}.items())
         if level > 0
     ]
     return ApiVersionsResponse(

@@ -2,9 +2,9 @@
 
 from tinykraft_wire.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: BeginQuorumEpochRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: BeginQuorumEpochRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.quorum.handle_begin_quorum_epoch(request, context)
     return DEFERRED

@@ -5,10 +5,10 @@ A broker returns the response of the active controller; a controller that is not
 
 from tinykraft_wire.protocol.messages.describe_quorum import DescribeQuorumRequest
 
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: DescribeQuorumRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: DescribeQuorumRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     relay = context.listener_name not in broker.config.controller_listener_names
     broker.quorum.handle_describe_quorum(request, context, relay=relay)
     return DEFERRED

@@ -2,9 +2,9 @@
 
 from tinykraft_wire.protocol.messages.end_quorum_epoch import EndQuorumEpochRequest
 
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: EndQuorumEpochRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: EndQuorumEpochRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.quorum.handle_end_quorum_epoch(request, context)
     return DEFERRED

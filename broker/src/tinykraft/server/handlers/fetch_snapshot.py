@@ -2,9 +2,9 @@
 
 from tinykraft_wire.protocol.messages.fetch_snapshot import FetchSnapshotRequest
 
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: FetchSnapshotRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: FetchSnapshotRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.quorum.handle_fetch_snapshot(request, context)
     return DEFERRED

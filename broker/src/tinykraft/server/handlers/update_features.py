@@ -3,9 +3,9 @@
 from tinykraft_wire.protocol.messages.update_features import UpdateFeaturesRequest
 
 from tinykraft.server.in_parts import forward
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: UpdateFeaturesRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: UpdateFeaturesRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     forward(request, context, broker)
     return DEFERRED

@@ -2,9 +2,9 @@
 
 from tinykraft_wire.protocol.messages.vote import VoteRequest
 
-from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
+from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 
-def handle(request: VoteRequest, context: RequestContext, broker: BrokerServices) -> Deferred:
+def handle(request: VoteRequest, context: RequestContext, broker: NodeServices) -> Deferred:
     broker.quorum.handle_vote(request, context)
     return DEFERRED

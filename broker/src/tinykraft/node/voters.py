@@ -1,0 +1,72 @@
+"""The voters that a node starts with: those of its settings, or those that formatting wrote for a dynamic quorum (KIP-853).
+
+Voters in the log directory take precedence over the settings (`raft.voter_history`). Source: ``Formatter``.
+"""
+
+import logging
+import posixpath
+
+from tinykraft.config import BrokerConfig
+from tinykraft.log.properties import MetaProperties
+from tinykraft.metadata.topic_names import CLUSTER_METADATA
+from tinykraft.raft import snapshots
+from tinykraft.raft.election_store import ElectionStore
+from tinykraft.raft.kraft_version import check_file, quorum_records
+from tinykraft.raft.quorum_log import NOTHING
+from tinykraft.raft.voter_set import Address, VoterSet
+from tinykraft.storage.port import Storage
+
+log = logging.getLogger("tinykraft.node")
+
+
+def metadata_directory(log_directory: str) -> str:
+    return posixpath.join(log_directory, f"{CLUSTER_METADATA}-0")
+
+
+def static_voters(config: BrokerConfig, storage: Storage) -> dict[int, Address]:
+    """Return the voters that apply while the directory records none. A node that joins a quorum knows none at first.
+
+    A node that names no other node is a quorum of one. It stays one if it has run as one, since its metadata fits no other.
+    """
+    if config.voters:
+        return {voter.node_id: (voter.host, voter.port) for voter in config.voters}
+    if config.joins_quorum:
+        if not config.is_controller or ElectionStore(storage, metadata_directory(config.log_directory), ()).stored_voters() != (
+            config.node_id,
+        ):
+            return {}
+        log.warning(
+            "controller.quorum.bootstrap.servers names another node, but this one goes on as a static quorum of one, as which it "
+            "has run before. To let other controllers join it, raise kraft.version to 1; to join theirs, use an empty directory"
+        )
+    return {config.node_id: ("", 0)}
+
+
+def write_initial_voters(storage: Storage, log_directory: str, voters: VoterSet) -> None:
+    """Durably write the first voters of a dynamic quorum, as the snapshot at offset 0."""
+    directory = metadata_directory(log_directory)
+    storage.make_directory(directory)
+    file = storage.open(snapshots.SnapshotStore(storage, directory).path(NOTHING))
+    try:
+        snapshots.SnapshotWriter(file, NOTHING, 0, 0, quorum_records(voters)).finish()
+        file.fsync()
+    finally:
+        file.close()
+    storage.fsync_directory(directory)
+    storage.fsync_directory(log_directory)
+
+
+def format_voter(storage: Storage, log_directory: str, cluster_id: str, node_id: int, voters: VoterSet) -> None:
+    """Create the log directory of one of the first `voters`, for a simulation or a test that knows it to be empty."""
+    write_initial_voters(storage, log_directory, voters)
+    meta = MetaProperties(cluster_id, node_id, voters.voters[node_id].directory_id)
+    storage.write_atomically(posixpath.join(log_directory, MetaProperties.FILE), meta.render())
+    storage.fsync_directory(posixpath.dirname(log_directory) or ".")
+
+
+def check_kraft_version(config: BrokerConfig, storage: Storage) -> None:
+    """Raise DirectoryError, before anything in the directory is changed, if a snapshot has an unknown `kraft.version`."""
+    directory = metadata_directory(config.log_directory)
+    for name in storage.list_directory(directory) if storage.exists(directory) else ():
+        if name.endswith(snapshots.SUFFIX):
+            check_file(storage, posixpath.join(directory, name), f"log.dirs={config.log_directory}", header_only=True)

@@ -1,0 +1,88 @@
+"""Knows where the controller listeners of the quorum are: this node's, the voters', the leader's and the bootstrap servers'."""
+
+from collections.abc import Callable, Mapping
+
+from tinykraft.config.broker import BrokerConfig, Endpoint
+from tinykraft.config.sources import ANY_HOST
+from tinykraft.raft.voter_set import Address, VoterSet
+
+# The node id of a bootstrap server is unknown. As in Kafka, they are numbered from here downwards.
+FIRST_BOOTSTRAP_ID = -2
+
+
+def own_endpoints(config: BrokerConfig, ports: Mapping[str, int], known_as: str = "") -> tuple[Endpoint, ...]:
+    """Return this node's controller listeners as others reach them. `ports` has the bound ones, for listeners with port 0.
+
+    A listener on every interface that advertises no host gets `known_as`, which is the host that the quorum has for this node.
+    Failing that, it gets the bootstrap server that names this node, the host that it advertises to other brokers, or the
+    name of the machine.
+    """
+    advertised = config.advertised
+    hosts = [known_as, *(voter.host for voter in config.voters if voter.node_id == config.node_id)]
+    if not config.voters and not config.joins_quorum:
+        hosts += [host for host, _ in config.quorum_bootstrap_servers]
+    if config.is_broker and config.inter_broker_listener_name in advertised:
+        hosts.append(advertised[config.inter_broker_listener_name].host)
+    host = next((one for one in hosts if one not in ANY_HOST), config.host_name)
+    return tuple(
+        Endpoint(one.name, host if one.host in ANY_HOST else one.host, one.port or ports.get(one.name, 0))
+        for one in (advertised[name] for name in config.controller_listener_names if name in advertised)
+    )
+
+
+def _moved_addresses(config: BrokerConfig, voters: VoterSet, listener_name: str) -> dict[Address | None, Address]:
+    """Return the new address for each recorded one, if `controller.quorum.voters` puts every recorded voter somewhere else.
+
+    Voters report new addresses to the leader, so a quorum that has moved or was copied as a whole needs this to elect one. In any
+    other case the setting is a leftover of the static quorum, and is ignored as by Kafka.
+    """
+    configured = {one.node_id: (one.host, one.port) for one in config.voters}
+    if configured.keys() != voters.voters.keys():
+        return {}
+    moved = {voter.address(listener_name): configured[one] for one, voter in voters.voters.items()}
+    return moved if moved.keys().isdisjoint(configured.values()) else {}
+
+
+class AddressBook:
+    """Keeps `addresses` up to date, in place. `on_change` gets the id of each node whose address is new, different or gone."""
+
+    def __init__(self, config: BrokerConfig, voters: VoterSet, listener_name: str, on_change: Callable[[int], None]) -> None:
+        # A static voter knows the whole quorum, and must not follow a leader that some other node names.
+        servers = [] if config.node_id in voters.ids and not voters.is_dynamic else config.quorum_bootstrap_servers
+        self.bootstrap = {FIRST_BOOTSTRAP_ID - number: address for number, address in enumerate(servers)}
+        self._moved = _moved_addresses(config, voters, listener_name)
+        self._voters = voters
+        self._listener_name = listener_name
+        self._on_change = on_change
+        self._own: dict[int, Address] = {}
+        self._leader: dict[int, Address] = {}
+        self.addresses = self._combined()
+
+    def set_voters(self, voters: VoterSet) -> None:
+        self._voters = voters
+        self._update()
+
+    def set_own(self, node_id: int, address: Address) -> None:
+        self._own = {node_id: address}
+        self._update()
+
+    def set_leader(self, leader_id: int, address: Address | None) -> None:
+        """Note the leader's address from a message. The leader need not be among the voters that this node knows."""
+        if address is not None and address[0] and self._leader.get(leader_id) != address:
+            self._leader = {leader_id: address}
+            self._update()
+
+    def _combined(self) -> dict[int, Address]:
+        listed = {one.node_id: at for one in self._voters.voters.values() if (at := one.address(self._listener_name)) and at[0]}
+        listed = {one: self._moved.get(address, address) for one, address in listed.items()}
+        current = self._leader | self._own
+        # Recorded voters can be out of date on a node that lags. Configured ones are how this node is meant to reach them.
+        return self.bootstrap | (listed | current if self._voters.is_dynamic else current | listed)
+
+    def _update(self) -> None:
+        before, after = dict(self.addresses), self._combined()
+        self.addresses.clear()
+        self.addresses.update(after)
+        for node_id in before | after:
+            if before.get(node_id) != after.get(node_id):
+                self._on_change(node_id)

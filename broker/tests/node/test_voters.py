@@ -1,0 +1,345 @@
+"""Whole nodes with a dynamic quorum (KIP-853), on simulated machines."""
+
+import json
+import random
+from base64 import b64decode
+from uuid import UUID
+
+import pytest
+from tinykraft.config.broker import Endpoint
+from tinykraft.log.properties import DirectoryError, MetaProperties
+from tinykraft.node.voters import format_voter, write_initial_voters
+from tinykraft.raft.kraft_version import voter_sets
+from tinykraft.raft.snapshots import control_batch
+from tinykraft.raft.voter_set import Voter, VoterSet
+from tinykraft.storage.simulated import SimulatedStorage
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
+from tinykraft_wire.protocol.messages.raft_records import KRaftVersionRecord
+from tinykraft_wire.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
+from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest, UpgradeType
+
+from .machines import CLUSTER_ID, Machine, Machines
+
+METADATA = "/data/__cluster_metadata-0"
+FIRST_SNAPSHOT = f"{METADATA}/{0:020}-{0:010}.checkpoint"
+ALL = range(1, 7)
+DYNAMIC = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers": ",".join(f"b{one}:9093" for one in ALL)}
+AUTO_JOIN = {"controller.quorum.auto.join.enable": "true"}
+SNAPSHOTS = {"metadata.log.max.snapshot.interval.ms": "1000", "metadata.max.retention.bytes": "1"}
+# What `kafka-storage.sh format --standalone` of Apache Kafka 4.3.1 wrote for node 1 at 127.0.0.1:41193.
+KAFKA_SNAPSHOT = b64decode(
+    "AAAAAAAAAAAAAACaAAAAAAIYdEAhACAAAAACAAABorc64yMAAAGitzrjI///////////////////AAAAAyoAAAAIAAAAAxYAAAAAAaK3OuKjAAAe"
+    "AAACCAAAAAUKAAAAAQAAggEAAAQIAAAABm4AAAIAAAABsPnO3zzhTtm6BXPdjZ1vuQILQ09OVFJPTExFUgoxMjcuMC4wLjGg6QAAAAABAAAAAAAA"
+    "AAAAAAADAAAAPwAAAAACQ/+gGwAgAAAAAAAAAaK3OuOHAAABorc644f//////////////////wAAAAEaAAAACAAAAAQGAAAAAA=="
+)
+KAFKA_DIRECTORY = UUID("b0f9cedf-3ce1-4ed9-ba05-73dd8d9d6fb9")
+
+pytestmark = pytest.mark.full
+
+
+def first_voters(*ids: int) -> VoterSet:
+    return VoterSet.of(Voter(one, UUID(int=1000 + one), (Endpoint("CONTROLLER", f"b{one}", 9093),)) for one in ids)
+
+
+class Nodes(Machines):
+    """Six machines. The `voters` are formatted and started; without any, nodes 1 to 3 start as a static quorum."""
+
+    def __init__(self, *voters: int, seed: int = 1, **settings: str) -> None:
+        super().__init__(seed, **settings)
+        self.machines = {one: Machine(self, one) for one in ALL}
+        for one in ALL if voters else (4, 5, 6):
+            self[one].settings = dict(DYNAMIC)
+        for one in voters:
+            format_voter(self[one].storage, "/data", CLUSTER_ID, one, first_voters(*voters))
+        self.start(*voters)
+
+    def directory(self, node_id: int) -> UUID:
+        return self[node_id].broker.driver.core.directory_id
+
+    def addition(self, node_id: int, **fields: object) -> AddRaftVoterRequest:
+        listeners = [Listener(name="CONTROLLER", host=f"b{node_id}", port=9093)]
+        usual = {"cluster_id": None, "voter_directory_id": self.directory(node_id), "listeners": listeners}
+        return AddRaftVoterRequest(voter_id=node_id, timeout_ms=10_000, **usual | fields)
+
+    def removal(self, node_id: int, directory: UUID | None = None) -> RemoveRaftVoterRequest:
+        return RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=directory or self.directory(node_id))
+
+    def add(self, node_id: int, **fields: object) -> ErrorCode:
+        return ErrorCode(self.ask(self.up[-1].node_id, self.addition(node_id, **fields)).error_code)
+
+    def remove(self, node_id: int, directory: UUID | None = None) -> ErrorCode:
+        return ErrorCode(self.ask(self.up[-1].node_id, self.removal(node_id, directory)).error_code)
+
+    def set_level(self, level: int, *, validate_only: bool = False) -> str | None:
+        kind = UpgradeType.UPGRADE if level else UpgradeType.SAFE_DOWNGRADE
+        update = FeatureUpdateKey(feature="kraft.version", max_version_level=level, upgrade_type=kind)
+        return self.ask(
+            self.up[0].node_id, UpdateFeaturesRequest(feature_updates=[update], validate_only=validate_only)
+        ).error_message
+
+    def wipe(self, node_id: int) -> None:
+        self[node_id].kill()
+        self[node_id].storage = SimulatedStorage(self[node_id].clock)
+
+    def wait_for_voters(self, *ids: int) -> None:
+        """Wait until all running nodes have committed these voters, with their present directories, and follow one of them."""
+        expected = {one: self.directory(one) for one in ids}
+
+        def agrees(machine: Machine) -> bool:
+            core = machine.broker.driver.core
+            found = {one: voter.directory_id for one, voter in core.voter_set.voters.items()}
+            return found == expected and core.voters_are_committed and core.leader_id in ids and self[core.leader_id].up
+
+        self.until(lambda: all(map(agrees, self.up)))
+        self.run(500)
+        assert not any(one.fatal for one in self.machines.values())
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("settings", [{}, SNAPSHOTS], ids=["log", "snapshots"])
+def test_a_quorum_of_one_grows_and_loses_its_first_voter(settings: dict[str, str]) -> None:
+    nodes = Nodes(1, **settings)
+    for one in (2, 3):
+        nodes.run(3000)
+        nodes.start(one)
+        assert nodes.add(one) is ErrorCode.NONE
+    assert nodes.remove(1) is ErrorCode.NONE
+    nodes.wait_for_voters(2, 3)
+    nodes.run(3000)
+    assert (nodes[2].broker.driver.log.log_start_offset > 0) == bool(settings)
+    for machine in nodes.up:
+        machine.kill()
+    nodes.start(2, 3)
+    nodes.wait_for_voters(2, 3)
+    state = json.loads(nodes[2].storage.read(f"{METADATA}/quorum-state"))
+    assert list(state) == ["leaderId", "leaderEpoch", "votedId", "votedDirectoryId", "data_version"]
+    assert state["data_version"] == 1
+
+
+def test_changes_that_are_refused() -> None:
+    nodes = Nodes(1)
+    nodes.start(2)
+    assert nodes.add(1) is ErrorCode.DUPLICATE_VOTER
+    assert nodes.add(2, cluster_id="another") is ErrorCode.INCONSISTENT_CLUSTER_ID
+    assert nodes.add(2, listeners=[]) is ErrorCode.INVALID_REQUEST
+    assert nodes.add(2, voter_directory_id=UUID(int=0)) is ErrorCode.INVALID_REQUEST
+    assert nodes.add(2, voter_directory_id=UUID(int=500)) is ErrorCode.REQUEST_TIMED_OUT
+    assert nodes.add(2, listeners=[Listener(name="CONTROLLER", host="b2", port=1)]) is ErrorCode.REQUEST_TIMED_OUT
+    assert [nodes.remove(1), nodes.remove(2), nodes.remove(1, UUID(int=500))] == [ErrorCode.VOTER_NOT_FOUND] * 3
+    nodes.wait_for_voters(1)
+
+
+def test_one_change_at_a_time() -> None:
+    nodes = Nodes(1, 2, 3)
+    responses = []
+    for one in (1, 2):
+        nodes[nodes.controller].broker.driver.voter_changes.submit(nodes.removal(one), responses.append)
+    nodes.wait_for_voters(2, 3)
+    assert [one.error_code for one in responses] == [ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NONE]
+
+
+def test_a_removal_must_leave_a_running_majority() -> None:
+    nodes = Nodes(1, 2, 3)
+    nodes[3].kill()
+    nodes.run(1000)
+    assert (nodes.remove(2), nodes.remove(3)) == (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NONE)
+
+
+def test_a_voter_that_lost_its_disk_counts_only_after_it_is_added_again() -> None:
+    nodes = Nodes(1, 2, 3)
+    lost = nodes.directory(3)
+    nodes.wipe(3)
+    nodes.start(3)
+    leader = nodes.controller
+    driver = nodes[leader].broker.driver
+    nodes[3 - leader].kill()
+    end_offset = driver.log.log_end_offset
+    nodes.run(10_000)
+    assert not driver.is_leader
+    assert driver.high_watermark <= end_offset < driver.log.log_end_offset
+    nodes.start(3 - leader)
+    assert (nodes.add(3), nodes.remove(3, lost), nodes.add(3)) == (ErrorCode.DUPLICATE_VOTER, ErrorCode.NONE, ErrorCode.NONE)
+    nodes.wait_for_voters(1, 2, 3)
+
+
+def test_auto_join_adds_and_replaces_but_does_not_undo_a_removal() -> None:
+    nodes = Nodes(1, **AUTO_JOIN)
+    nodes.start(2, 3)
+    nodes.wait_for_voters(1, 2, 3)
+    nodes.wipe(1)
+    nodes.start(1)
+    nodes.wait_for_voters(1, 2, 3)
+    assert nodes.remove(2) is ErrorCode.NONE
+    nodes.run(3000)
+    nodes.wait_for_voters(1, 3)
+
+
+def test_a_leader_that_restarts_before_its_removal_is_replicated_completes_it() -> None:
+    nodes = Nodes(1, 2)
+    leader = nodes.controller
+    nodes[3 - leader].kill()
+    driver, responses = nodes[leader].broker.driver, []
+    driver.voter_changes.submit(nodes.removal(leader), responses.append)
+    nodes.until(lambda: bool(responses))
+    assert responses[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert not driver.core.voters_are_committed
+    nodes[leader].kill()
+    nodes.start(1, 2)
+    nodes.wait_for_voters(3 - leader)
+
+
+def test_truncation_undoes_a_change_and_no_snapshot_has_it() -> None:
+    nodes = Nodes(1, 2, 3, **SNAPSHOTS)
+    leader = nodes.controller
+    others = sorted({1, 2, 3} - {leader})
+    for one in others:
+        nodes[one].kill()
+    driver = nodes[leader].broker.driver
+    driver.voter_changes.submit(nodes.removal(others[0]), lambda response: None)
+    nodes.run(2000)
+    ((_, in_snapshot),) = voter_sets(driver.quorum_log.snapshots.header(driver.quorum_log.newest))
+    assert driver.quorum_log.newest.end_offset > 0
+    assert (len(driver.voters), in_snapshot.ids) == (2, (1, 2, 3))
+    nodes[leader].kill()
+    nodes.settings.clear()
+    nodes.start(*others)
+    nodes.start(leader)
+    nodes.wait_for_voters(1, 2, 3)
+
+
+def test_a_voter_that_missed_the_changes_elects_a_candidate_that_it_does_not_know() -> None:
+    nodes = Nodes(1, 2, 3)
+    nodes[3].kill()
+    nodes.start(4)
+    assert (nodes.add(4), nodes.remove(1)) == (ErrorCode.NONE, ErrorCode.NONE)
+    nodes.wait_for_voters(2, 3, 4)
+    nodes[1].kill()
+    nodes[2].kill()
+    nodes.run(5000)
+    nodes[3].settings["controller.quorum.bootstrap.servers"] = "b1:9093"
+    nodes.start(3)
+    assert nodes.controller == 4
+
+
+def test_a_voter_whose_peers_are_all_gone_finds_the_leader_through_the_bootstrap_servers() -> None:
+    nodes = Nodes(1, 2, 3)
+    nodes[3].kill()
+    nodes.start(4)
+    assert [nodes.remove(3), nodes.add(4), nodes.remove(1)] == [ErrorCode.NONE] * 3
+    nodes.wait_for_voters(2, 4)
+    assert nodes.remove(2) is ErrorCode.NONE
+    nodes[1].kill()
+    nodes[2].kill()
+    nodes.start(3)
+    nodes.wait_for_voters(4)
+
+
+@pytest.mark.parametrize("moved", [(3,), (1, 2, 3)])
+def test_voters_record_their_new_addresses(moved: tuple[int, ...]) -> None:
+    nodes = Nodes(1, 2, 3)
+    for one in moved:
+        nodes[one].kill()
+        nodes[one].settings["listeners"] = f"PLAINTEXT://b{one}:9092,CONTROLLER://b{one}:9099"
+        if len(moved) > 1:
+            nodes[one].settings["controller.quorum.voters"] = "1@b1:9099,2@b2:9099,3@b3:9099"
+    nodes.start(*moved)
+    nodes.until(lambda: all(nodes[1].broker.driver.voter_set.voters[one].endpoints[0].port == 9099 for one in moved))
+
+
+def test_a_static_quorum_becomes_dynamic_on_request_and_stays_so() -> None:
+    nodes = Nodes()
+    nodes.start(4)
+    assert nodes.set_level(1, validate_only=True) is None
+    assert nodes.add(4) is nodes.remove(1) is ErrorCode.UNSUPPORTED_VERSION
+    nodes[3].kill()
+    nodes.run(1000)
+    assert "The directory id of voter 3 is not known" in nodes.set_level(1)
+    nodes.start(3)
+    assert nodes.set_level(1) is None
+    nodes.wait_for_voters(1, 2, 3)
+    assert json.loads(nodes[2].storage.read(f"{METADATA}/quorum-state"))["data_version"] == 1
+    assert "Can't downgrade the version of this feature." in nodes.set_level(0)
+    assert nodes.add(4) is ErrorCode.NONE
+    nodes.wait_for_voters(1, 2, 3, 4)
+    nodes.until(lambda: 4 in nodes[1].broker.metadata.image.controllers)
+
+
+def test_an_observer_without_a_quorum_asks_slowly_and_writes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    nodes = Nodes(1, 2, 3)
+    nodes[4].settings |= {"process.roles": "broker", "listeners": "PLAINTEXT://b4:9092"}
+    nodes.start(4)
+    leader = nodes.controller
+    for one in (leader, leader % 3 + 1):
+        nodes[one].kill()
+    nodes.run(3000)
+    peers, asked = nodes[4].broker.driver.peers, []
+    ask, written_ms = peers.ask, nodes[4].storage.modified_ms(f"{METADATA}/quorum-state")
+    monkeypatch.setattr(peers, "ask", lambda peer, *rest: (asked.append(peer), ask(peer, *rest)))
+    nodes.run(5000)
+    assert 0 < max(map(asked.count, asked)) <= 11
+    assert nodes[4].storage.modified_ms(f"{METADATA}/quorum-state") == written_ms
+    nodes.start(leader)
+    nodes.wait_for_voters(1, 2, 3)
+
+
+def test_a_directory_that_apache_kafka_formatted_runs(machine) -> None:
+    machine.storage.make_directory(METADATA)
+    machine.storage.write_atomically("/data/meta.properties", MetaProperties("c", 1, KAFKA_DIRECTORY).render())
+    machine.storage.write_atomically(FIRST_SNAPSHOT, KAFKA_SNAPSHOT)
+    assert machine.start().driver.voter_set.voters[1].directory_id == KAFKA_DIRECTORY
+
+
+def test_a_log_that_began_without_the_voters_of_its_format_stays_static(machine) -> None:
+    machine.stop(machine.start())
+    write_initial_voters(machine.storage, "/data", first_voters(1))
+    assert not machine.start().driver.voter_set.is_dynamic
+
+
+def test_a_node_that_has_run_alone_joins_no_other_quorum(caplog: pytest.LogCaptureFixture) -> None:
+    nodes = Nodes(1)
+    nodes[2].settings = {"controller.quorum.voters": ""}
+    nodes.start(2)
+    nodes[2].kill()
+    nodes[2].settings = DYNAMIC
+    nodes.start(2)
+    assert nodes[2].broker.driver.voters == (2,)
+    assert "goes on as a static quorum of one" in caplog.text
+
+
+def test_an_unknown_level_is_refused_from_a_leader_and_in_a_directory() -> None:
+    nodes = Nodes(1)
+    nodes.start(2)
+    leader, batch = nodes[1].broker.driver, control_batch([KRaftVersionRecord(k_raft_version=2)], 0, 0, 0)
+    offset = leader.log.append_own(batch, leader.epoch, 0).last_offset
+    nodes.until(lambda: bool(nodes[2].fatal))
+    assert "has kraft.version=2" in nodes[2].fatal[0]
+    assert nodes[2].broker.driver.log.log_end_offset <= offset
+    nodes[2].storage.write_atomically(FIRST_SNAPSHOT, batch)
+    for machine in nodes.up:
+        machine.kill()
+        with pytest.raises(DirectoryError, match=r"has kraft\.version=2"):
+            machine.start()
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 40))])
+def test_crashes_in_the_middle_of_changes(seed: int) -> None:
+    """A node stops if it meets a second leader of an epoch, or a leader that lacks committed records."""
+    rng, nodes = random.Random(seed), Nodes(1, 2, 3, seed=seed, **(SNAPSHOTS if seed % 2 else {}))
+    nodes.start(4, 5)
+    for _ in range(25):
+        for machine in nodes.up:
+            driver, one = machine.broker.driver, rng.randint(1, 5)
+            driver.voter_changes.submit(
+                nodes.removal(one) if one in driver.voters else nodes.addition(one), lambda response: None
+            )
+        nodes.run(rng.choice([0, 1, 2, 5, 10, 150]))
+        for machine in (nodes[one] for one in range(1, 6)):
+            if machine.up and rng.random() < 0.2:
+                machine.kill(rng.choice(["process", "torn"]))
+            elif not machine.up and rng.random() < 0.7:
+                machine.start()
+        nodes.run(rng.choice([10, 500, 2500]))
+    nodes.start(6, *(one for one in range(1, 6) if not nodes[one].up))
+    nodes.run(3000)
+    nodes.wait_for_voters(*nodes[nodes.controller].broker.driver.voters)
