@@ -29,8 +29,10 @@ from tinykraft.cli.failures import Failure
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
+from tinykraft.testing import voters
 from tinykraft.testing.access import Access
 from tinykraft.testing.faults.control import Faults
+from tinykraft.testing.formatting import format_node
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.proxies import Proxies
@@ -106,6 +108,10 @@ class Cluster(Access):
             self._reserve(roles)
         for one in self.ids:
             self._make_process(one, {"broker.rack": racks[one - 1]} if racks and one <= brokers else {})
+        if dynamic_quorum:
+            first, users = voters.first_voters(self._controller_ports), self.credentials.scram_users() if self.credentials else []
+            for one in self.controller_ids:
+                format_node(self.brokers[one].settings, self._cluster_id, users, first)
 
     @property
     def broker_ids(self) -> list[int]:
@@ -236,6 +242,9 @@ class Cluster(Access):
         except BaseException:
             self._forget(node_id)
             raise
+        if CONTROLLER in roles:
+            self._change_voters(voters.try_add, node_id, self._controller_ports[node_id])
+            self._update_bootstrap_servers()
         if BROKER in roles:
             self._wait(lambda: all(node_id in listed for listed in self._listed_brokers()), f"broker {node_id} is not listed")
         return node_id
@@ -255,6 +264,8 @@ class Cluster(Access):
         is_broker = node_id in self.broker_ids
         if is_broker:
             self._decommission(node_id)
+        if node_id in self.controller_ids:
+            self._change_voters(voters.try_remove, node_id)
         process.stop()
         self._forget(node_id)
         if is_broker:
@@ -275,6 +286,20 @@ class Cluster(Access):
         self._client_ports.pop(node_id, None)
         self._controller_ports.pop(node_id, None)
         del self._settings[node_id]
+        self._update_bootstrap_servers()
+
+    def _change_voters(self, change: Callable[..., bool], *arguments: int) -> None:
+        def attempt() -> bool:
+            with self._connect() as connections:
+                return change(connections, *arguments)
+
+        self._wait(attempt, "the voters have not changed")
+
+    def _update_bootstrap_servers(self) -> None:
+        """At its next start, each node looks for the present controllers."""
+        if self._is_dynamic:
+            for settings in self._settings.values():
+                settings[BOOTSTRAP_SERVERS] = self.bootstrap_controllers
 
     def _listed_brokers(self) -> list[set[int]]:
         """Return the ids in the Metadata response of each live broker."""
@@ -425,7 +450,7 @@ class Cluster(Access):
             with self._connect() as connections:
                 found = connections.transaction_coordinator(transactional_id).node_id
             # For a moment after a kill, the other brokers still name the dead one.
-            return self.brokers[found].running
+            return found in self.brokers and self.brokers[found].running
 
         self._wait(check, f"the transactional id {transactional_id!r} has no coordinator")
         return found
@@ -441,11 +466,12 @@ class Cluster(Access):
     def _wait(self, look: Callable[[], bool], what: str, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         deadline = time.monotonic() + timeout_s
         while True:
+            cause = None
             try:
                 if look():
                     return
-            except Failure:
-                pass
+            except Failure as error:
+                cause = error
             if time.monotonic() > deadline:
-                raise TimeoutError(f"after {timeout_s} s: {what}")
+                raise TimeoutError(f"after {timeout_s} s: {what}") from cause
             time.sleep(POLL_S)

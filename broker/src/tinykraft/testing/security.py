@@ -4,7 +4,6 @@ Every listener uses the same protocol, including those between brokers. The quor
 use SCRAM, because SCRAM users are stored in the quorum's own log. `access` creates the ACLs, once the broker runs.
 """
 
-import asyncio
 import base64
 import re
 import secrets
@@ -14,19 +13,12 @@ from typing import TYPE_CHECKING
 
 from tinykraft_wire.client.login import PLAIN
 from tinykraft_wire.client.scram import ITERATIONS_MIN, SCRAMS
-from tinykraft_wire.protocol.types import uuid_to_base64
 
-from tinykraft.cli.scram_options import SALT_BYTES, parse_add_scram
-from tinykraft.clock.randomness import Randomness
-from tinykraft.clock.real import RealClock
-from tinykraft.config import BrokerConfig
+from tinykraft.cli.scram_options import SALT_BYTES
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
 from tinykraft.config.sources import SHIPPED
-from tinykraft.controller.scram import record_of
-from tinykraft.log.log_manager import LogManager
-from tinykraft.node.identity import format_directory
-from tinykraft.storage.real import RealStorage
 from tinykraft.testing.clients import ClientSettings, login_module
+from tinykraft.testing.formatting import format_node
 from tinykraft.testing.rights import Rights, acls_of
 
 if TYPE_CHECKING:
@@ -174,20 +166,8 @@ class Credentials:
 
     def format(self, settings: Mapping[str, str], cluster_id: str | None = None) -> None:
         """Format a new log directory with the SCRAM users. One that is already formatted keeps the users that it has."""
-        if self.security.mechanism not in SCRAMS:
-            return
-        config, loop = BrokerConfig(SHIPPED | dict(settings)), asyncio.new_event_loop()
-        storage = RealStorage(loop.call_soon_threadsafe)
-        logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
-        try:
-            logs.claim()
-            if logs.meta is None:
-                users = [record_of(parse_add_scram(option)) for option in self.scram_users()]
-                cluster_id = cluster_id or uuid_to_base64(Randomness().uuid4())
-                format_directory(logs, storage, cluster_id, config.node_id, Randomness(), users=users)
-        finally:
-            logs.release()
-            loop.close()
+        if self.security.mechanism in SCRAMS:
+            format_node(settings, cluster_id, self.scram_users())
 
 
 def _chosen(value: str, known: tuple[str, ...], what: str) -> str:

@@ -1,0 +1,35 @@
+"""Formats the log directory of a test node that needs more than a node writes into an empty one by itself."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+
+from tinykraft_wire.protocol.types import uuid_to_base64
+
+from tinykraft.cli.scram_options import parse_add_scram
+from tinykraft.clock.randomness import Randomness
+from tinykraft.clock.real import RealClock
+from tinykraft.config import BrokerConfig
+from tinykraft.config.sources import SHIPPED
+from tinykraft.controller.scram import record_of
+from tinykraft.log.log_manager import LogManager
+from tinykraft.node.identity import format_directory
+from tinykraft.raft.voter_set import VoterSet
+from tinykraft.storage.real import RealStorage
+
+
+def format_node(
+    settings: Mapping[str, str], cluster_id: str | None, scram_users: Sequence[str], voters: VoterSet | None = None
+) -> None:
+    """`scram_users` are values of `--add-scram`. A directory that is already formatted stays as it is."""
+    config, loop = BrokerConfig(SHIPPED | dict(settings)), asyncio.new_event_loop()
+    storage = RealStorage(loop.call_soon_threadsafe)
+    logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
+    try:
+        logs.claim()
+        if logs.meta is None:
+            users = [record_of(parse_add_scram(option)) for option in scram_users]
+            cluster_id = cluster_id or uuid_to_base64(Randomness().uuid4())
+            format_directory(logs, storage, cluster_id, config.node_id, Randomness(), users=users, voters=voters)
+    finally:
+        logs.release()
+        loop.close()
