@@ -1,10 +1,15 @@
 """Broker-only and controller-only nodes in one simulated world."""
 
+from pathlib import Path
+
 import pytest
+from tinykraft.config import ConfigError
 from tinykraft.metrics import Summary
 from tinykraft.node.failover import REACH_AGAIN_MS
 from tinykraft.node.metrics_page import page_of
 from tinykraft.storage.simulated import SimulatedStorage
+from tinykraft.testing.certificates import CertificateAuthority
+from tinykraft.testing.clients import login_module
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
@@ -191,3 +196,30 @@ def test_replicas_are_assigned_to_a_new_disk() -> None:
     machines.wait_until_in_sync()
     machines.run(1000)
     assert machines.partition().directories == (before[0], machines[2].broker.logs.meta.directory_id, before[2]) != before
+
+
+def test_a_broker_is_only_a_client_of_a_secured_controller(tmp_path: Path) -> None:
+    """It needs a login and a trust store, but neither the controller's users nor a key store."""
+    authority = CertificateAuthority(tmp_path)
+    machines = shaped("bc", listener_security_protocol_map="PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL")
+    machines[2].storage.write_atomically("/key.pem", authority.issue("b2", ["b2"]).path.read_bytes())
+    machines[2].settings |= {
+        "ssl.keystore.location": "/key.pem",
+        "sasl.enabled.mechanisms": "PLAIN",
+        "sasl.jaas.config": login_module("PLAIN", {"user_node": "secret"}),
+    }
+    machines[1].settings |= {
+        "ssl.truststore.certificates": authority.path.read_text(),
+        "sasl.mechanism.controller.protocol": "PLAIN",
+    }
+    with pytest.raises(ConfigError, match="no login for the listener CONTROLLER"):
+        machines[1].start()
+    machines[1].settings["sasl.jaas.config"] = login_module("PLAIN", {"username": "node", "password": "secret"})
+    machines.start(1, 2)
+
+
+def test_a_single_node_on_localhost_says_that_a_new_broker_cannot_reach_it(caplog: pytest.LogCaptureFixture) -> None:
+    machines = shaped("xb")
+    machines[1].settings["advertised.listeners"] = "PLAINTEXT://:9092"
+    machines.start(1, 2)
+    assert "broker 2 at b2 may not reach this broker at localhost" in caplog.text

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import TracebackType
 
-from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumResponse,
@@ -470,7 +470,7 @@ class Cluster(Access):
             try:
                 if look():
                     return
-            except Failure as error:
+            except (Failure, KafkaError) as error:
                 cause = error
             if time.monotonic() > deadline:
                 raise TimeoutError(f"after {timeout_s} s: {what}") from cause

@@ -1,7 +1,7 @@
 """Chooses the first voters of a test cluster's dynamic quorum, and adds and removes voters (KIP-853).
 
 `try_add` and `try_remove` return whether the quorum is as wanted, and otherwise ask for the change. They can be repeated until
-then, whatever became of an earlier request. They raise Failure if the quorum refuses.
+then, whatever became of an earlier request. They raise KafkaError if the quorum refuses.
 """
 
 from collections.abc import Mapping
