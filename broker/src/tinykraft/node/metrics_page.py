@@ -103,6 +103,9 @@ def _traffic(page: Page, replicas: ReplicaManager) -> None:
     page.counter(f"{name}_bytesin_total", "Appended record batches.", metrics.bytes_in)
     page.counter(f"{name}_bytesout_total", "Record batches for consumers.", metrics.bytes_out)
     page.counter(f"{name}_replicationbytesout_total", "Record batches for followers.", metrics.replication_bytes_out)
+    page.counter(f"{name}_replicationbytesin_total", "Record batches from leaders.", metrics.replication_bytes_in)
+    page.counter(f"{name}_reassignmentbytesout_total", "Record batches for new replicas.", metrics.reassignment_bytes_out)
+    page.counter(f"{name}_reassignmentbytesin_total", "Record batches for new replicas here.", metrics.reassignment_bytes_in)
     name = "kafka_server_replicamanager"
     page.counter(f"{name}_isrshrinks_total", "Replicas that left the ISR of a partition led here.", metrics.isr_shrinks)
     page.counter(f"{name}_isrexpands_total", "Replicas that joined the ISR of a partition led here.", metrics.isr_expands)
@@ -111,7 +114,7 @@ def _traffic(page: Page, replicas: ReplicaManager) -> None:
 
 def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now_ms: int) -> None:
     """One pass over all partitions. There may be 10,000 of them, and the event loop waits: most cost next to nothing."""
-    leaders = under_replicated = under_minimum = max_lag = 0
+    leaders = under_replicated = under_minimum = reassigning = max_lag = 0
     # By follower: for how long it lacks something, in the partition where that is longest.
     behind = dict.fromkeys(others, 0)
     for partition in replicas.partitions.values():
@@ -120,9 +123,12 @@ def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now
             max_lag = max(max_lag, partition.lag)
             continue
         leaders += 1
-        # Replicas that are being added are not missing.
-        if len(leader.isr) < len(leader.image.replicas) - len(leader.image.adding):
-            under_replicated += 1
+        image = leader.image
+        if image.adding or image.removing:
+            reassigning += 1
+        if len(image.isr) < len(image.replicas):
+            # Replicas that are being added are not missing (KIP-352).
+            under_replicated += len(image.isr) < len(image.replicas) - len(image.adding)
             under_minimum += leader.is_under_minimum(partition.limits.min_insync_replicas)
         end_offset = partition.log.log_end_offset
         for replica, follower in leader.followers.items():
@@ -135,6 +141,7 @@ def _partitions(page: Page, replicas: ReplicaManager, others: Iterable[int], now
     page.gauge(f"{name}_leadercount", "Partitions led here.", leaders)
     page.gauge(f"{name}_underreplicatedpartitions", "Partitions led here that lack a replica in their ISR.", under_replicated)
     page.gauge(f"{name}_underminisrpartitioncount", "Partitions led here that refuse acks=all.", under_minimum)
+    page.gauge(f"{name}_reassigningpartitions", "Partitions led here that are being reassigned.", reassigning)
     name = "kafka_server_replicafetchermanager_maxlag"
     page.gauge(name, "Committed records that this node lacks, in its worst partition.", {"Replica": max_lag}, "clientId")
     lag_ms = {str(replica): lag for replica, lag in behind.items()}

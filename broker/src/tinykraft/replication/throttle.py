@@ -14,8 +14,10 @@ from collections.abc import Container, Sequence
 from tinykraft.clock.port import Clock
 
 UNLIMITED = 2**63 - 1
-# One transfer is this much of the rate, or one batch. As much again is saved up while idle, which makes up for late timers.
+# One transfer is this much of the rate, or one batch. An idle throttle saves up no more than that.
 TRANSFER_MS = 100
+# Until it has been idle this long, it saves up more, so that a move makes up for a moment in which a broker was busy.
+IDLE_AFTER_MS, SAVED_MS = 1_000, 500
 # In-sync replicas use at most this share of the rate, so that the others always advance, and are charged for at most this long.
 IN_SYNC_SHARE, IN_SYNC_DEBT_MS = 0.9, 2_000
 # A wait is computed again after this long, since the rate may have changed.
@@ -34,7 +36,7 @@ class Throttle:
         # The last ticket, and the total that the rate has allowed until `_updated_ms`.
         self._transferred = 0
         self._allowed = 0.0
-        self._updated_ms = 0
+        self._updated_ms = self._idle_from_ms = 0
         self._in_sync_debt = 0.0
         # The last ticket of each other broker.
         self._tickets: dict[int, int] = {}
@@ -53,7 +55,8 @@ class Throttle:
         earned, self._updated_ms = (now_ms - self._updated_ms) * self._bytes_per_ms, now_ms
         repaid = min(self._in_sync_debt, earned * IN_SYNC_SHARE)
         self._in_sync_debt -= repaid
-        self._allowed = min(self._allowed + earned - repaid, self._transferred + TRANSFER_MS * self._bytes_per_ms)
+        saved_ms = SAVED_MS if now_ms < self._idle_from_ms else TRANSFER_MS
+        self._allowed = min(self._allowed + earned - repaid, self._transferred + saved_ms * self._bytes_per_ms)
 
     def allowance(self, broker_id: int) -> int:
         """Return the size of a transfer that may begin now, or 0 if this broker must wait. A first batch may exceed it."""
@@ -76,6 +79,7 @@ class Throttle:
         """Count a throttled transfer, and return its ticket."""
         self._refill()
         self._transferred += size
+        self._idle_from_ms = self._updated_ms + IDLE_AFTER_MS
         self._tickets[broker_id] = self._transferred
         return self._transferred
 

@@ -1,0 +1,131 @@
+"""Replicas that are added and removed in a running cluster: what the new one holds, and that the old one goes."""
+
+import pytest
+from tinykraft.log.transactions import TxnMarker
+from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.node.monitor import Monitor
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
+from tinykraft_wire.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
+from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
+
+from ..log.disk import records
+from ..scraped_metrics import ScrapedMetrics
+from .moving import Moving
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def cluster() -> Moving:
+    made = Moving(log_cleaner_backoff_ms="100", log_segment_delete_delay_ms="100", offsets_topic_num_partitions="1")
+    made.create("t", (1, 2))
+    return made
+
+
+def directories(cluster: Moving, node_id: int) -> list[str]:
+    return [name for name in cluster[node_id].storage.list_directory("/data") if name.startswith("t-")]
+
+
+def begin_slow_move(cluster: Moving) -> None:
+    cluster.write(b"v", count=5)
+    cluster.throttle("leader", 1, "t")
+    cluster.reassign(t=[1, 3])
+    cluster.run(600)
+
+
+def test_a_cancelled_move_leaves_no_log(cluster: Moving) -> None:
+    begin_slow_move(cluster)
+    assert directories(cluster, 3) == ["t-0"]
+    cluster.reassign(t=None)
+    assert cluster.produce() is ErrorCode.NONE
+    cluster.run(600)
+    assert directories(cluster, 3) == []
+
+
+def test_the_metrics_tell_a_move_from_a_missing_replica(cluster: Moving) -> None:
+    monitors = {one.node_id: Monitor(one.broker, (one.host, 9404)) for one in cluster.up}
+
+    def metric(node_id: int, name: str) -> float:
+        return ScrapedMetrics(monitors[node_id].listener.text())[f"kafka_server_{name}"]
+
+    begin_slow_move(cluster)
+    assert metric(1, "replicamanager_reassigningpartitions") == 1
+    assert metric(1, "replicamanager_underreplicatedpartitions") == 0
+    assert cluster.replicas(1).is_under_replicated(("t", 0)), "the cleaner must keep tombstones"
+    cluster.throttle("leader", None)
+    cluster.run(1000)
+    size = cluster.replica(1).log.size_bytes
+    assert metric(1, "replicamanager_reassigningpartitions") == metric(1, "replicamanager_isrshrinks_total") == 0
+    assert metric(1, "brokertopicmetrics_reassignmentbytesout_total") == size
+    assert [metric(one, "brokertopicmetrics_reassignmentbytesin_total") for one in (2, 3)] == [0, size]
+    assert [metric(one, "brokertopicmetrics_replicationbytesin_total") for one in (2, 3)] == [size, size]
+    cluster.move(t=[1, 2, 3])
+    assert metric(1, "replicamanager_reassigningpartitions") == 0
+
+
+def test_a_transaction_stays_open_on_a_new_replica_that_lacks_its_beginning(cluster: Moving) -> None:
+    for sequence in range(4):
+        cluster.write(b"v", producer_id=7, producer_epoch=0, base_sequence=sequence, transactional=True)
+    cluster.run(600)
+    cluster.replicas(1).delete_before(cluster.replica(1), 2)
+    cluster.move(t=[3])
+    moved = cluster.replica(3)
+    assert (moved.log.log_start_offset, moved.last_stable_offset, moved.high_watermark) == (2, 2, 4)
+    cluster.replicas(3).append_marker(moved, TxnMarker(7, 0, 0, committed=False))
+    assert moved.last_stable_offset == 5
+    assert [one.producer_id for one in moved.log.aborted_among(range(2, 5))] == [7]
+    assert directories(cluster, 1) == directories(cluster, 2) == []
+
+
+def compact_without_second_broker(cluster: Moving, *, is_removed: bool) -> None:
+    """Delete a key that the second broker has while that is stopped, and compact the leader's log several times."""
+    cluster.configure("t", "cleanup.policy", "compact")
+    cluster.configure("t", "min.cleanable.dirty.ratio", 0)
+    cluster.write(b"old", key=b"deleted")
+    cluster.run(600)
+    cluster[2].stop()
+    cluster.move(t=[3] if is_removed else [3, 2])
+    cluster.write(None, key=b"deleted")
+    for _ in range(4):
+        cluster.write(b"v")
+        cluster.replica(3).log.roll(cluster.time.wall_ms())
+        cluster.run(500)
+
+
+@pytest.mark.parametrize("targets", [[[3, 2]], [[3, 2], [2, 3]]])
+def test_a_replica_removed_and_added_while_its_broker_was_down_keeps_no_deleted_key(
+    cluster: Moving, targets: list[list[int]]
+) -> None:
+    cluster.configure("t", "delete.retention.ms", 100)
+    compact_without_second_broker(cluster, is_removed=True)
+    for target in targets:
+        cluster.reassign(t=target)
+    cluster.start(2)
+    cluster.wait_until_in_sync()
+    assert [record.key for record in records(cluster.replica(2).log)] == [b"k"]
+
+
+def test_a_replica_that_cannot_have_missed_a_tombstone_keeps_its_log(cluster: Moving) -> None:
+    compact_without_second_broker(cluster, is_removed=False)
+    cluster.start(2)
+    cluster.wait_until_in_sync()
+    assert [record.value for record in records(cluster.replica(2).log)] == [b"old", None, b"v"]
+
+
+def test_committed_offsets_follow_their_partition_through_new_epochs_and_leaders(cluster: Moving) -> None:
+    cluster.ask(1, FindCoordinatorRequest(coordinator_keys=["g"]))
+    cluster.run(1000)
+    fetch = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=None)])
+    for offset, target in enumerate([[1, 2], [1], [1, 3], [1, 2], [3], [1]]):
+        partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
+        topic = OffsetCommitRequestTopic(name="t", topic_id=cluster.replica(1).topic_id, partitions=[partition])
+        cluster.ask(cluster.partition(CONSUMER_OFFSETS).leader, OffsetCommitRequest(group_id="g", topics=[topic]))
+        cluster.move(**{CONSUMER_OFFSETS: target})
+        groups = {one: cluster.ask(one, fetch).groups[0] for one in cluster.machines}
+        assert groups.pop(cluster.partition(CONSUMER_OFFSETS).leader).topics[0].partitions[0].committed_offset == offset
+        assert {group.error_code for group in groups.values()} == {ErrorCode.NOT_COORDINATOR}
