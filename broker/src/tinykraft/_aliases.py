@@ -104,6 +104,7 @@ ALIASES = {
     "tinykraft.cli.consumer_groups:TIMEOUT_MS": "tinykraft.cli.group_command:TIMEOUT_MS",
     "tinykraft.cli.consumer_groups:VIEWS": "tinykraft.cli.group_command:VIEWS",
     "tinykraft.cli.groups_reset:DURATION": "tinykraft.config.durations:DURATION",
+    "tinykraft.cli.migrate:KRAFT_VERSION": "tinykraft.metadata.releases:KRAFT_FEATURE",
     "tinykraft.cli.migrate:TRANSACTIONS": "tinykraft.metadata.topic_names:TRANSACTION_STATE",
     "tinykraft.cli.wire:CONNECT_TIMEOUT_S": "tinykraft_wire.client.blocking:CONNECT_TIMEOUT_S",
     "tinykraft.cli.wire:RECEIVE_BYTES": "tinykraft_wire.client.blocking:RECEIVE_BYTES",

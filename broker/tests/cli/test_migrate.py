@@ -3,14 +3,19 @@
 from pathlib import Path
 
 import pytest
-from tinykraft.cli.migrate import _others, _out_of_sync, _stand_still
+from tinykraft.cli import main as cli
+from tinykraft.cli.migrate import _out_of_sync, _stand_still
+from tinykraft.cli.migrate_controllers import lagging_controllers
+from tinykraft.testing import Cluster
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
+from tinykraft_wire.protocol.messages.describe_quorum import ReplicaState, ResponsePartitionData
 from tinykraft_wire.protocol.messages.metadata import (
     MetadataResponse,
     MetadataResponseBroker,
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
+from waiting import wait_until
 
 from .conftest import MakeTopic, Run
 
@@ -96,6 +101,43 @@ def test_a_topic_that_cannot_do_without_a_node_is_named(minimum: str) -> None:
     assert [text.partition(" ")[0] for text in found] == (["t"] if minimum == "3" else [])
 
 
-def test_what_this_broker_does_not_have() -> None:
-    (other,) = _others(metadata([1, 2, 3]), [1, 2])
-    assert other.startswith("node 3 ")
+@pytest.mark.parametrize("quorum", ["voters=2@localhost:9093", "bootstrap.servers=localhost:9093"])
+@pytest.mark.parametrize(
+    "role",
+    [
+        "node.id=1\nprocess.roles=broker\nlisteners=PLAINTEXT://localhost:9092",
+        "node.id=2\nprocess.roles=controller\nlisteners=CONTROLLER://localhost:9093",
+    ],
+    ids=["broker", "controller"],
+)
+def test_the_file_of_a_node_with_one_role_serves_both_ways(run: Run, tmp_path: Path, role: str, quorum: str) -> None:
+    file = tmp_path / "server.properties"
+    file.write_text(f"{role}\ncontroller.quorum.{quorum}\ncontroller.listener.names=CONTROLLER\nlog.dirs={tmp_path}/data\n")
+    for back in ([], ["--back"]):
+        found = run("migrate", "check", "-c", str(file), *back)
+        assert found.status == 0, found.out
+
+
+def test_a_controller_that_is_behind_is_waited_for() -> None:
+    times = {1: 60_000, 2: 59_500, 3: 50_000, 4: -1}
+    voters = [ReplicaState(replica_id=one, last_caught_up_timestamp=at_ms) for one, at_ms in times.items()]
+    found = lagging_controllers(ResponsePartitionData(leader_id=1, current_voters=voters), times)
+    assert [text.partition(" is behind")[0] for text in found] == ["controller 3", "controller 4"]
+
+
+@pytest.mark.full
+def test_separate_controllers_move_too_and_must_run(capsys: pytest.CaptureFixture[str]) -> None:
+    with Cluster(1, controllers=3) as cluster:
+
+        def says(status: int, text: str, *back: str) -> bool:
+            found = cli.main(["migrate", "check", "--bootstrap-server", cluster.bootstrap_servers, *back])
+            return text in capsys.readouterr().out and found == status
+
+        def order() -> list[int]:
+            return sorted([1, 2, 3, 4], key=cluster.controller_id().__eq__)
+
+        wait_until(lambda: says(0, f"order: {', '.join(map(str, order()))} "), "all nodes are named")
+        wait_until(lambda: says(0, "done: every node is tinykraft", "--back"), "the controllers are recognized")
+        victim = order()[1]
+        cluster.kill(victim)
+        wait_until(lambda: says(1, f"fix first: controller {victim}: "), "the controller is missed")

@@ -9,9 +9,12 @@ import contextlib
 from collections.abc import Iterator
 
 from tinykraft_wire.client.login import MECHANISMS
+from tinykraft_wire.client.security import ClientSecurity, SecurityError
 from tinykraft_wire.protocol.acls import AclOperation, AclPermissionType, PatternType, ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.api_versions import ApiVersionsResponse
 from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse
+from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
 from tinykraft_wire.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -22,9 +25,10 @@ from tinykraft_wire.protocol.messages.list_partition_reassignments import (
 from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 
 from tinykraft.cli.cluster import Cluster
-from tinykraft.cli.failures import check
+from tinykraft.cli.failures import Unavailable, UsageError, check
 from tinykraft.cli.features import abilities
 from tinykraft.cli.metadata_quorum import MOVED, quorum_of
+from tinykraft.cli.migrate_controllers import controller_abilities, lagging_controllers
 from tinykraft.cli.migrate_stores import stores_for_kafka, stores_for_us
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, read_properties, run
 from tinykraft.cli.retrying import with_retries
@@ -36,11 +40,9 @@ from tinykraft.config.entries import ConfigSource
 from tinykraft.config.group_definitions import outside_bounds
 from tinykraft.config.sources import ANY_HOST
 from tinykraft.metadata.records import SUPPORTED_FEATURES
-from tinykraft.metadata.releases import KRAFT_FEATURE
 from tinykraft.sasl.listeners import JAAS_CONFIG, enabled_mechanisms
 
 CHECK = "check"
-KRAFT_VERSION = KRAFT_FEATURE
 OTHER_GROUPS = ("Streams",)
 # Each has a default that Apache Kafka lacks, or another one there.
 TOLD_TO_KAFKA = ("node.id", "process.roles", "listeners", "controller.listener.names", "controller.quorum.voters", "log.dirs")
@@ -61,32 +63,43 @@ def _parser() -> Parser:
     made.add_argument(
         "-c", "--config", action="append", default=[], metavar="FILE", help="also check this server.properties of a node"
     )
+    made.add_argument(
+        "--controller-config", metavar="FILE", help="client settings for controller-only nodes (default: --command-config)"
+    )
     return made
 
 
 def _run(options: argparse.Namespace) -> int:
-    with connect(options, "migrate", client_settings(options.command_config, [])) as cluster:
+    client = client_settings(options.command_config, [])
+    try:
+        security = ClientSecurity.of(client_settings(options.controller_config, []) if options.controller_config else client)
+    except SecurityError as error:
+        raise UsageError(str(error)) from None
+    with connect(options, "migrate", client) as cluster:
         cluster_id = cluster.describe().cluster_id
         told = cluster.metadata(None)
-        quorum, _ = with_retries(lambda: quorum_of(cluster, controllers=False), MOVED)
-        voters = sorted(one.replica_id for one in quorum.current_voters)
-        problems = [*_out_of_sync(told, voters), *_moving(cluster)]
+        quorum, endpoints = with_retries(lambda: quorum_of(cluster, controllers=False), MOVED)
+        brokers = _registered_brokers(cluster)
+        controllers = sorted({one.replica_id for one in quorum.current_voters} - set(brokers))
+        problems = [*_out_of_sync(told, brokers), *lagging_controllers(quorum, controllers), *_moving(cluster)]
+        running = {node_id: abilities(cluster.node(node_id)) for node_id in cluster.node_ids()}
+        for node_id in controllers:
+            try:
+                running[node_id] = controller_abilities(endpoints.get(node_id, []), security)
+            except Unavailable as error:
+                problems.append(f"controller {node_id}: {error}; start it, or give its security settings in --controller-config")
         settings = topic_settings(cluster, [str(topic.name) for topic in told.topics])
         remarks = [*_stand_still(told, settings)]
         if options.back:
-            problems += [
-                *_others(told, voters),
-                *_features(cluster),
-                *_directories(cluster),
-                *_groups(cluster),
-            ]
+            problems += [*_features(cluster), *_directories(cluster), *_groups(cluster)]
             remarks += _settings_without_effect(settings)
-        left = _still_to_move(cluster, voters, back=options.back)
         for path in options.config:
             problems += _settings_for_us(path) if options.back else _settings_for_kafka(path)
             problems += _unguarded(cluster, path)
+    nodes = sorted([*brokers, *controllers])
+    left = [one for one in nodes if one not in running or _is_apache_kafka(running[one]) == options.back]
     kind = "tinykraft" if options.back else "Apache Kafka"
-    print(f"cluster {cluster_id}, nodes {_listed(voters)}; node {quorum.leader_id} has the active controller")
+    print(f"cluster {cluster_id}, nodes {_listed(nodes)}; node {quorum.leader_id} has the active controller")
     for text in problems:
         print(f"fix first: {text}")
     for text in remarks:
@@ -109,11 +122,18 @@ def _listed(items: list[int]) -> str:
 # Both ways.
 
 
-def _out_of_sync(told: MetadataResponse, voters: list[int]) -> Iterator[str]:
+def _registered_brokers(cluster: Cluster) -> list[int]:
+    """The ids of all brokers, including those that are stopped."""
+    response = cluster.any().ask(DescribeClusterRequest(include_fenced_brokers=True), DescribeClusterResponse)
+    check(response.error_code, "the brokers", response.error_message)
+    return sorted(one.broker_id for one in response.brokers)
+
+
+def _out_of_sync(told: MetadataResponse, brokers: list[int]) -> Iterator[str]:
     """A node that is gone may stand in the metadata for a moment, but not in the ISRs."""
-    missing = sorted(set(voters) - {broker.node_id for broker in told.brokers})
+    missing = sorted(set(brokers) - {broker.node_id for broker in told.brokers})
     if missing:
-        yield f"node {_listed(missing)} is not running as a broker: start it, and wait until it is in sync"
+        yield f"node {_listed(missing)} is not running as a broker: start it and wait until it is in sync, or decommission it"
     behind = [
         f"{topic.name}-{state.partition_index}"
         for topic in told.topics
@@ -149,14 +169,9 @@ def _unguarded(cluster: Cluster, path: str) -> Iterator[str]:
         yield f"{path} lacks authorizer.class.name, which the cluster has: this node would ignore all ACLs"
 
 
-def _still_to_move(cluster: Cluster, voters: list[int], *, back: bool) -> list[int]:
-    """The nodes that are of the other kind, or not running. Apache Kafka knows features that this broker lacks."""
-    left = set(voters)
-    for node_id in cluster.node_ids():
-        features = {one.name for one in abilities(cluster.node(node_id)).supported_features}
-        if bool(features - SUPPORTED_FEATURES.keys()) != back:
-            left.discard(node_id)
-    return sorted(left)
+def _is_apache_kafka(node: ApiVersionsResponse) -> bool:
+    """Apache Kafka knows features that this broker lacks."""
+    return any(one.name not in SUPPORTED_FEATURES for one in node.supported_features)
 
 
 def _stand_still(told: MetadataResponse, settings: Settings) -> Iterator[str]:
@@ -177,14 +192,19 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
     given = read_properties(path)
     given.setdefault("log.dirs", given.get("log.dir", ""))
     needed = list(TOLD_TO_KAFKA)
+    is_dynamic = bool(given.get("controller.quorum.bootstrap.servers"))
+    is_broker = given.get("process.roles", "").strip() != "controller"
+    if is_dynamic:
+        needed.remove("controller.quorum.voters")
     listeners = [text.strip().partition("://") for text in given.get("listeners", "PLAINTEXT://localhost:9092").split(",")]
     names = {name for name, _, _ in listeners}
     names -= {given.get("controller.listener.names", "CONTROLLER")}
-    if any(address.rpartition(":")[0] in ANY_HOST for _, _, address in listeners):
+    # A controller of a static quorum is found through controller.quorum.voters, whatever it advertises.
+    if (is_broker or is_dynamic) and any(address.rpartition(":")[0] in ANY_HOST for _, _, address in listeners):
         needed += ["advertised.listeners"]
     if names - PROTOCOLS or names & PROTOCOLS - {"PLAINTEXT"}:
         needed += ["listener.security.protocol.map"]
-    if given.get("security.inter.broker.protocol", "PLAINTEXT") not in names:
+    if is_broker and given.get("security.inter.broker.protocol", "PLAINTEXT") not in names:
         needed += ["inter.broker.listener.name"]
     for name in needed:
         if not given.get(name):
@@ -215,17 +235,9 @@ def _settings_for_us(path: str) -> Iterator[str]:
         yield f"{path}: {error}"
 
 
-def _others(told: MetadataResponse, voters: list[int]) -> Iterator[str]:
-    others = sorted({broker.node_id for broker in told.brokers} - set(voters))
-    if others:
-        yield f"node {_listed(others)} lacks the controller role, which this release requires: move its replicas and remove it"
-
-
 def _features(cluster: Cluster) -> Iterator[str]:
     """Levels that the cluster has agreed on and this release lacks."""
     levels = {one.name: one.max_version_level for one in abilities(cluster.any()).finalized_features}
-    if levels.pop(KRAFT_VERSION, 0):
-        yield f"{KRAFT_VERSION} is 1, which Apache Kafka cannot downgrade: this cluster cannot move back"
     here = {name: SUPPORTED_FEATURES.get(name, (0, 0))[1] for name in sorted(levels)}
     higher = [name for name, highest in here.items() if levels[name] > highest]
     if higher:
