@@ -17,6 +17,7 @@ from waiting import wait_until
 READ_TIMEOUT_SECONDS = 120.0
 HIGH_WATERMARKS = "replication-offset-checkpoint"
 SHOWN = 10
+REPLICAS = 3
 Logs = dict[str, dict[int, bytes]]
 
 
@@ -117,26 +118,29 @@ def high_watermarks(data: Path) -> dict[str, int]:
 
 def high_watermark_problems(cluster: Cluster, found: Sequence[dict[int, int]]) -> list[str]:
     """All records are below the high watermark that each replica has noted."""
-    marks = [high_watermarks(cluster.brokers[one].data) for one in cluster.ids]
+    marks = [high_watermarks(cluster.brokers[one].data) for one in cluster.broker_ids]
     ends = {f"{TOPIC}-{index}": len(records) for index, records in enumerate(found)}
-    noted = {name: [one.get(name) for one in marks] for name in ends}
-    return [f"{name}: high watermarks {noted[name]}, records {end}" for name, end in ends.items() if set(noted[name]) != {end}]
+    noted = {name: [one[name] for one in marks if name in one] for name in ends}
+    return [
+        f"{name}: high watermarks {noted[name]}, records {end}" for name, end in ends.items() if noted[name] != [end] * REPLICAS
+    ]
 
 
 def directory_problems(cluster: Cluster) -> list[str]:
     """Below the smallest high watermark the three logs of each partition are the same bytes."""
-    marks = {one: high_watermarks(cluster.brokers[one].data) for one in cluster.ids}
-    names = sorted(marks[cluster.ids[0]])
-    if any(sorted(one) != names for one in marks.values()):
-        return [f"the directories hold different partitions: {[sorted(one) for one in marks.values()]}"]
+    marks = {one: high_watermarks(cluster.brokers[one].data) for one in cluster.broker_ids}
     problems = []
-    for name in names:
-        mark = min(one[name] for one in marks.values())
-        logs = {one: batches(cluster.brokers[one].data / name) for one in cluster.ids}
+    for name in sorted(set().union(*marks.values())):
+        holders = [one for one in marks if name in marks[one]]
+        if len(holders) != REPLICAS:
+            problems.append(f"{name}: the directories of the brokers {holders} hold it")
+            continue
+        mark = min(marks[one][name] for one in holders)
+        logs = {one: batches(cluster.brokers[one].data / name) for one in holders}
         below = {one: {offset: data for offset, data in log.items() if offset < mark} for one, log in logs.items()}
-        first = below[cluster.ids[0]]
-        for one in cluster.ids[1:]:
+        first = below[holders[0]]
+        for one in holders[1:]:
             if below[one] != first:
                 differ = sorted(at for at in below[one].keys() | first.keys() if below[one].get(at) != first.get(at))
-                problems.append(f"{name}: brokers {cluster.ids[0]} and {one} differ below {mark} at {differ[:SHOWN]}")
+                problems.append(f"{name}: brokers {holders[0]} and {one} differ below {mark} at {differ[:SHOWN]}")
     return problems

@@ -7,6 +7,7 @@ must hold at the end (`chaos_check`).
 import json
 import signal
 import subprocess
+import time
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,8 +20,10 @@ from peers.apache_kafka import TOOLS, KafkaNode
 from peers.java import PROGRAM_FLAGS, java
 from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
+from tinykraft.cli.metadata_quorum import quorum_of
 from tinykraft.testing.cluster import Cluster
 from tinykraft.testing.process import BrokerProcess
+from tinykraft_wire.protocol.errors import KafkaError
 from waiting import wait_until
 
 OURS, KAFKA = "ours", "Apache Kafka"
@@ -53,11 +56,15 @@ class EitherKind:
         assert self.runs(node_id), f"node {node_id}, {self.kinds[node_id]}, has ended by itself: {self.log_tail(node_id)}"
         self._end(node_id, kill=kill)
         self.kinds[node_id] = kind
+        ended_ms = time.time() * 1000
         if kind is KAFKA:
             self._kafka[node_id].start()
         else:
             self._cluster.start(node_id)
-        wait_until(lambda: self._is_in_sync(node_id), f"node {node_id}, {kind}, is in sync", IN_SYNC_SECONDS)
+        if node_id in self._cluster.broker_ids:
+            wait_until(lambda: self._is_in_sync(node_id), f"node {node_id}, {kind}, is in sync", IN_SYNC_SECONDS)
+        else:
+            wait_until(lambda: self._has_caught_up(node_id, ended_ms), f"controller {node_id}, {kind}, votes", IN_SYNC_SECONDS)
 
     def _end(self, node_id: int, *, kill: bool) -> None:
         node = self._cluster.brokers[node_id] if self.kinds[node_id] is OURS else self._kafka[node_id]
@@ -83,6 +90,14 @@ class EitherKind:
     def log_tail(self, node_id: int) -> str:
         log = self._kafka[node_id].directory / "log" if self.kinds[node_id] is KAFKA else self._cluster.brokers[node_id].log_path
         return "\n".join(log.read_text(errors="replace").splitlines()[-40:])
+
+    def _has_caught_up(self, voter_id: int, since_ms: float) -> bool:
+        try:
+            with Connections(self._cluster.bootstrap_servers, "migration", 2) as connections:
+                quorum, _ = quorum_of(connections, controllers=False)
+        except (Failure, KafkaError):
+            return False
+        return any(one.replica_id == voter_id and one.last_caught_up_timestamp > since_ms for one in quorum.current_voters)
 
     def _is_in_sync(self, node_id: int) -> bool:
         """As the node itself says: the others may not have noticed yet that it was gone."""

@@ -6,6 +6,7 @@ topics: 1, 2, 3, … for every key. Anything else is a loss, a duplicate or an a
 
 import signal
 import subprocess
+import sys
 import threading
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -19,10 +20,20 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from waiting import TIMEOUT_SECONDS, wait_until
 
+PROGRAMS = Path(__file__).with_name("workers")
 INPUT, OUTPUTS, GROUP = "in", ("out-a", "out-b"), "workers"
 PARTITIONS, WORKERS, KEYS = 3, 2, 12
 RECORDS_PER_SECOND = 100
 OPEN = ("Ongoing", "PrepareCommit", "PrepareAbort")
+
+
+def aborted_transactions(data: Path) -> dict[str, bytes]:
+    """The entries of `.txnindex` in each partition of the output."""
+    return {one.name: b"".join(path.read_bytes() for path in sorted(one.glob("*.txnindex"))) for one in data.glob("out-*")}
+
+
+def python_worker(name: str) -> list[str]:
+    return [sys.executable, str(PROGRAMS / name)]
 
 
 class Feeder(threading.Thread):
@@ -83,9 +94,9 @@ class Reader:
                 self._reached[topic, message.partition()] = message.offset()
         return sum(counts.total() for counts in self.last.values())
 
-    def read_to_the_high_watermarks(self) -> None:
+    def read_to_the_high_watermarks(self, bootstrap_servers: str) -> None:
         """A transaction that hangs in a partition would keep it from there."""
-        uncommitted = Consumer({**self._settings, "isolation.level": "read_uncommitted"})
+        uncommitted = Consumer({**self._settings, "bootstrap.servers": bootstrap_servers, "isolation.level": "read_uncommitted"})
         ends = {
             (one.topic, one.partition): uncommitted.get_watermark_offsets(one, TIMEOUT_SECONDS)[1] for one in self._partitions
         }
@@ -104,8 +115,9 @@ class Reader:
 class Workers:
     """The processes of the application. One that has ended is started again, as a supervisor would do."""
 
-    def __init__(self, command: Sequence[str], bootstrap_servers: str, directory: Path) -> None:
-        self._command = [*command, bootstrap_servers]
+    def __init__(self, command: Sequence[str], cluster: Cluster, directory: Path) -> None:
+        self._command = command
+        self._cluster = cluster
         self._directory = directory
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
 
@@ -116,7 +128,8 @@ class Workers:
                 if process is not None and process.returncode != -signal.SIGKILL:
                     print(f"worker {number} has ended with {process.returncode}: {self.log_tail(number)}", flush=True)
                 with self._log(number).open("ab") as log:
-                    command = [*self._command, str(number), str(self._directory / f"state-{number}")]
+                    state = self._directory / f"state-{number}"
+                    command = [*self._command, self._cluster.bootstrap_servers, str(number), str(state)]
                     self._processes[number] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def _log(self, number: int) -> Path:
@@ -139,7 +152,7 @@ def coordinators_of(cluster: Cluster, states: Sequence[str]) -> list[int] | None
     """The coordinator of each transaction in one of these states; None while a coordinator loads."""
     request = ListTransactionsRequest(state_filters=list(states))
     answers = {}
-    for node_id in cluster.ids:
+    for node_id in cluster.broker_ids:
         with Connections(cluster.brokers[node_id].bootstrap_servers, "exactly-once") as connections:
             answers[node_id] = connections.any().ask(request, ListTransactionsResponse)
     if any(answer.error_code != ErrorCode.NONE for answer in answers.values()):
@@ -153,7 +166,7 @@ class Application:
     def __init__(self, cluster: Cluster, command: Sequence[str], directory: Path) -> None:
         self._cluster = cluster
         self.feeder, self.reader = Feeder(cluster.bootstrap_servers), Reader(cluster.bootstrap_servers)
-        self.workers = Workers(command, cluster.bootstrap_servers, directory)
+        self.workers = Workers(command, cluster, directory)
         self.feeder.start()
 
     def run_until(self, condition: Callable[[], object], what: str) -> None:
@@ -191,7 +204,7 @@ class Application:
         self.run_until(lambda: all(last == sent for last in self.reader.last.values()), f"all {sent.total()} records are there")
         self.workers.kill()
         wait_until(lambda: coordinators_of(self._cluster, OPEN) == [], "no transaction is open")
-        self.reader.read_to_the_high_watermarks()
+        self.reader.read_to_the_high_watermarks(self._cluster.bootstrap_servers)
         assert self.reader.last == dict.fromkeys(OUTPUTS, sent), f"{self.reader.last} of {sent}"
         committed = self.reader.committed_input()
         assert committed == sent.total(), f"the offsets have passed {committed} of {sent.total()} records"

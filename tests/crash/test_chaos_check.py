@@ -78,6 +78,13 @@ def test_a_missing_batch_is_found(cluster: Cluster) -> None:
     assert directory_problems(cluster) == [f"{TOPIC}-0: brokers 1 and 2 differ below 5 at [4]"]
 
 
+def test_a_missing_replica_is_found(cluster: Cluster, load: Load) -> None:
+    noted = cluster.brokers[2].data / "replication-offset-checkpoint"
+    noted.write_text(noted.read_text().replace(f"{TOPIC} 1 {RECORDS}\n", ""))
+    assert directory_problems(cluster) == [f"{TOPIC}-1: the directories of the brokers [1, 3] hold it"]
+    assert high_watermark_problems(cluster, load.read) == [f"{TOPIC}-1: high watermarks [5, 5], records 5"]
+
+
 def test_a_replica_that_has_not_heard_of_the_end_is_found(cluster: Cluster, load: Load) -> None:
     assert high_watermark_problems(cluster, load.read) == []
     noted = cluster.brokers[2].data / "replication-offset-checkpoint"

@@ -17,12 +17,21 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from conformance.dump_log import dump_log_problems
 from crash.chaos_check import directory_problems
 from crash.chaos_load import QUIET
-from crash.exactly_once import GROUP, INPUT, OUTPUTS, PARTITIONS, WORKERS, Application
+from crash.exactly_once import (
+    GROUP,
+    INPUT,
+    OUTPUTS,
+    PARTITIONS,
+    PROGRAMS,
+    WORKERS,
+    Application,
+    aborted_transactions,
+    python_worker,
+)
 from peers.java import PROGRAM_FLAGS, compiled, jars, java, streams_jars
 from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.testing.cluster import Cluster
 
-PROGRAMS = Path(__file__).with_name("workers")
 OVERRIDES = {
     "offsets.topic.num.partitions": "3",
     "transaction.state.log.num.partitions": "3",
@@ -125,15 +134,6 @@ def survive(command: Sequence[str], faults: Sequence[Fault], directory: Path) ->
     indexes = [aborted_transactions(cluster.brokers[one].data) for one in cluster.ids]
     assert indexes == [indexes[0]] * len(indexes)
     return cluster
-
-
-def aborted_transactions(data: Path) -> dict[str, bytes]:
-    """The entries of `.txnindex` in each partition of the output."""
-    return {one.name: b"".join(path.read_bytes() for path in sorted(one.glob("*.txnindex"))) for one in data.glob("out-*")}
-
-
-def python_worker(name: str) -> list[str]:
-    return [sys.executable, str(PROGRAMS / name)]
 
 
 def java_worker(name: str, classpath: list[Path]) -> list[str]:

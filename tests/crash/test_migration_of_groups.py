@@ -4,18 +4,18 @@ Each node coordinates one group of each kind, so both brokers load what the othe
 of share partitions passes between them in both directions.
 """
 
-import threading
-from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from confluent_kafka import AcknowledgeType, Consumer, KafkaException, Producer, ShareConsumer
+from confluent_kafka import Producer
 from conformance.dump_log import dump_log_problems
 from crash.either_kind import KAFKA, OURS, EitherKind
+from crash.group_readers import Member, Reader, Sharer
+from crash.mixed_load import run
 from crash.stepwise import PARTITIONS
-from crash.test_migration_of_transactions import run, spread_leaders
+from crash.test_migration_of_transactions import spread_leaders
 from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
@@ -28,66 +28,6 @@ SETTINGS = {
     **{f"group.{kind}{bound}.heartbeat.interval.ms": "500" for kind in ("consumer", "share") for bound in ("", ".min")},
 }
 TOPIC, PER_STEP, WAIT_SECONDS = "orders", 30, 180
-
-
-class Reader(threading.Thread):
-    """A member that reads until it is left. `done` has what the cluster has confirmed as committed or acknowledged."""
-
-    def __init__(self, servers: str, group: str) -> None:
-        super().__init__(name=group)
-        self.settings = {"bootstrap.servers": servers, "group.id": group, "log_level": 3}
-        self.done: set[bytes] = set()
-        self.problems: list[str] = []
-        self.left = threading.Event()
-
-    def __enter__(self) -> "Reader":
-        self.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.left.set()
-        self.join()
-
-    def note(self, value: bytes) -> None:
-        if value in self.done:
-            self.problems.append(f"{self.name} got {value!r} again")
-
-
-class Member(Reader):
-    def run(self) -> None:
-        changes: Counter[str] = Counter()
-        settings = {"group.protocol": "consumer", "auto.offset.reset": "earliest", "enable.auto.commit": False}
-        consumer = Consumer(self.settings | settings)
-        consumer.subscribe([f"^{TOPIC}$"], on_revoke=lambda *_: changes.update(["revoked"]))
-        read: set[bytes] = set()
-        while not self.left.is_set():
-            for message in consumer.consume(100, 0.2):
-                if not message.error():
-                    self.note(message.value())
-                    read.add(message.value())
-            try:
-                if read:
-                    consumer.commit(asynchronous=False)
-                    self.done, read = self.done | read, set()
-            except KafkaException:
-                continue
-        if changes:
-            self.problems.append(f"{self.name} lost its partitions")
-        consumer.close()
-
-
-class Sharer(Reader):
-    def run(self) -> None:
-        consumer = ShareConsumer(self.settings | {"share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 200})
-        consumer.subscribe([TOPIC])
-        while not self.left.is_set():
-            messages = [message for message in consumer.poll(0.2) if not message.error()]
-            for message in messages:
-                self.note(message.value())
-                consumer.acknowledge(message, AcknowledgeType.ACCEPT)
-            confirmed = {key.partition for key, error in consumer.commit_sync(30).items() if error is None}
-            self.done |= {message.value() for message in messages if message.partition() in confirmed}
-        consumer.close()
 
 
 @pytest.fixture
@@ -103,7 +43,7 @@ def nodes(kafka_jars: str, tmp_path: Path) -> Iterator[tuple[Cluster, EitherKind
 def readers_of(cluster: Cluster) -> list[Reader]:
     """Ids that differ by one in their last character have neighbouring coordinators."""
     servers = cluster.bootstrap_servers
-    return [kind(servers, f"{kind.__name__}-{number}") for kind in (Member, Sharer) for number in range(PARTITIONS)]
+    return [kind(servers, f"{kind.__name__}-{number}", TOPIC) for kind in (Member, Sharer) for number in range(PARTITIONS)]
 
 
 @pytest.mark.parametrize("kill", [False, True], ids=["stopped", "killed"])

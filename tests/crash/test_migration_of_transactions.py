@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 from conformance.dump_log import dump_log_problems
 from crash.either_kind import KAFKA, OURS, EitherKind
+from crash.mixed_load import run
 from crash.stepwise import PARTITIONS, Librdkafka, Producers, committed_offset, java_producers, visible
-from tinykraft.cli import main as cli
 from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
@@ -92,10 +92,6 @@ def nodes(kafka_jars: str, tmp_path: Path) -> Iterator[tuple[Cluster, EitherKind
             yield cluster, either
         finally:
             print("\n".join(f"--- node {one}, {kind}\n{either.log_tail(one)}" for one, kind in either.kinds.items()))
-
-
-def run(cluster: Cluster, command: str, *arguments: str) -> int:
-    return cli.main([command, "--bootstrap-server", cluster.bootstrap_servers, *arguments])
 
 
 def spread_leaders(cluster: Cluster) -> bool:

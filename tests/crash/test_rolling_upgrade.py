@@ -1,8 +1,6 @@
 """Three brokers of an earlier commit are restarted on today's code one by one, under load, and one command raises the level."""
 
-import subprocess
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 import pytest
@@ -10,44 +8,23 @@ from crash import chaos_load
 from crash.chaos_check import settle
 from crash.chaos_load import TOPIC, Load
 from crash.stepwise import PARTITIONS, Librdkafka, visible
+from peers.earlier import Earlier, unpack
 from tinykraft.cli import main as cli
 from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.testing import Cluster
-from tinykraft.testing.settings import SETTINGS_VARIABLE
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from waiting import wait_until
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(900)]
-ROOT = Path(__file__).resolve().parents[2]
-SOURCES = ("broker/src", "libs/wire/src")
 UPGRADE = ("features", "upgrade", "--feature", "transaction.version=2")
 ORDERS = "orders"
-# In place of the earlier commit's program for tests, which takes its settings in another way than today's `Cluster` gives them.
-START = f"""
-import json, os, sys
-from tinykraft.cli import start
-
-sys.exit(start.main([f"--override={{setting}}" for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"])]))
-"""
-Earlier = Callable[[], AbstractContextManager[None]]
 
 
 @pytest.fixture(params=["7c3e7dc", "fffcb6d"])
 def earlier(request: pytest.FixtureRequest, tmp_path: Path) -> Earlier:
     """Brokers that are started within `earlier()` run the code of that commit."""
-    command = ["git", "archive", request.param, *SOURCES]
-    archive = subprocess.run(command, cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive, timeout=60, check=True)
-    (tmp_path / "broker/src/tinykraft/testing/start.py").write_text(START)
-
-    @contextmanager
-    def code() -> Iterator[None]:
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("PYTHONPATH", ":".join(str(tmp_path / one) for one in SOURCES))
-            yield
-
-    return code
+    return unpack(request.param, tmp_path)
 
 
 @pytest.fixture

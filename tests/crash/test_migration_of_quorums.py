@@ -1,0 +1,77 @@
+"""Clusters with separate controllers or a dynamic quorum become Apache Kafka and come back, as `tinykraft migrate check` says."""
+
+import contextlib
+import io
+import re
+from pathlib import Path
+
+import pytest
+from conformance.dump_log import dump_log_problems
+from crash.administration import refusals
+from crash.chaos_check import directory_problems, settle
+from crash.chaos_load import PARTITIONS, TOPIC, Load
+from crash.either_kind import KAFKA, OURS, EitherKind
+from crash.mixed_load import run
+from tinykraft.testing import Cluster
+from waiting import wait_until
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(1500)]
+SETTINGS = {"offsets.topic.num.partitions": "1"}
+
+
+def still_to_move(cluster: Cluster, kind: str) -> list[int]:
+    """Wait until the check finds nothing to fix in the cluster or in any node's file, and return its order."""
+    options = [f"--config={cluster.directory / str(one) / 'server.properties'}" for one in cluster.brokers]
+    said = io.StringIO()
+
+    def passes() -> bool:
+        said.seek(said.truncate(0))
+        with contextlib.redirect_stdout(said):
+            return run(cluster, "migrate", "check", *options, *(["--back"] if kind is OURS else [])) == 0
+
+    try:
+        wait_until(passes, "the check passes")
+    finally:
+        print(said.getvalue(), flush=True)
+    order = re.search(r"^order: ([\d, ]+)", said.getvalue(), re.MULTILINE)
+    return [int(one) for one in order[1].split(",")] if order else []
+
+
+def move_all(cluster: Cluster, either: EitherKind, kind: str) -> None:
+    while order := still_to_move(cluster, kind):
+        assert set(order) == {one for one, now in either.kinds.items() if now is not kind}
+        either.change(order[0], kind)
+        for one in cluster.broker_ids:
+            assert refusals(cluster.brokers[one].bootstrap_servers, f"made-by-{one}") == [], f"asked of node {one}"
+    assert set(either.kinds.values()) == {kind}
+
+
+@pytest.mark.parametrize(
+    ("controllers", "dynamic"),
+    [(3, False), (0, True), (3, True)],
+    ids=["separate-static", "combined-dynamic", "separate-dynamic"],
+)
+def test_the_check_leads_there_and_back(kafka_jars: str, tmp_path: Path, controllers: int, dynamic: bool) -> None:
+    with (
+        Cluster(3, SETTINGS, tmp_path, controllers=controllers, dynamic_quorum=dynamic) as cluster,
+        EitherKind(cluster) as either,
+    ):
+        assert run(cluster, "topics", "--create", "--topic", TOPIC, "--partitions", str(PARTITIONS)) == 0
+        # See test_migration.py for why librdkafka gets one request in flight.
+        load = Load(cluster.bootstrap_servers, dense=False, per_second=20, pipelined=False)
+        load.start()
+        try:
+            wait_until(lambda: min(load.committed) > 0, "the clients write, and the group commits")
+            move_all(cluster, either, KAFKA)
+            if dynamic:
+                # Apache Kafka adds and removes a voter of ours, and our nodes later read these records.
+                cluster.remove_node(cluster.add_node("controller"))
+            move_all(cluster, either, OURS)
+            settle(cluster, load)
+        except (AssertionError, TimeoutError, RuntimeError):
+            print("\n".join(f"--- node {one}, {kind}\n{either.log_tail(one)}" for one, kind in either.kinds.items()))
+            raise
+        finally:
+            load.end()
+    assert directory_problems(cluster) == []
+    assert dump_log_problems(*(node.data for node in cluster.brokers.values())) == []

@@ -1,0 +1,32 @@
+"""The broker of an earlier commit of this repository, for `tinykraft.testing.Cluster` to start in place of today's."""
+
+import os
+import subprocess
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from pathlib import Path
+from unittest import mock
+
+from tinykraft.testing.settings import SETTINGS_VARIABLE
+
+ROOT = Path(__file__).resolve().parents[2]
+SOURCES = ("broker/src", "libs/wire/src")
+# In place of the earlier commit's program for tests, which takes its settings in another way than today's `Cluster` gives them.
+START = f"""
+import json, os, sys
+from tinykraft.cli import start
+
+sys.exit(start.main([f"--override={{setting}}" for setting in json.loads(os.environ["{SETTINGS_VARIABLE}"])]))
+"""
+Earlier = Callable[[], AbstractContextManager[object]]
+
+
+def unpack(commit: str, directory: Path) -> Earlier:
+    """Unpack the commit, and return a function. Brokers that are started within its context manager run that code.
+
+    Raises CalledProcessError if git has no broker at that commit.
+    """
+    archive = subprocess.run(["git", "archive", commit, *SOURCES], cwd=ROOT, capture_output=True, timeout=60, check=True).stdout
+    subprocess.run(["tar", "-x", "-C", directory], input=archive, timeout=60, check=True)
+    (directory / "broker/src/tinykraft/testing/start.py").write_text(START)
+    return lambda: mock.patch.dict(os.environ, PYTHONPATH=os.pathsep.join(str(directory / one) for one in SOURCES))
