@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, Self
@@ -203,18 +203,20 @@ class TheirCluster(TheirBroker):
         self.kafka.start(node_id)
 
 
-class Secured:
-    """Brokers of either side with the same settings: `SECURITY` on every listener."""
+class Shaped:
+    """A cluster of either side with the same settings. With `controllers`, its brokers do not vote."""
 
-    def __init__(self, name: str, count: int) -> None:
+    def __init__(
+        self, name: str, count: int, *, controllers: int = 0, racks: Sequence[str] | None = None, security: Security | None = None
+    ) -> None:
         self.name = name
-        self.replication_factor = count
+        self.replication_factor = min(3, count)
         self.started_at = 0.0
         overrides = REPLICATED if count > 1 else {}
         self.nodes: Cluster | ApacheKafka = (
-            Cluster(count, overrides, security=SECURITY)
+            Cluster(count, overrides, controllers=controllers, racks=racks, security=security)
             if name == OurCluster.name
-            else ApacheKafka(count, overrides=overrides, as_shipped=True, security=SECURITY)
+            else ApacheKafka(count, overrides=overrides, as_shipped=True, controllers=controllers, racks=racks, security=security)
         )
 
     @property
@@ -232,6 +234,13 @@ class Secured:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         self.nodes.__exit__(kind, error, trace)
+
+
+class Secured(Shaped):
+    """Brokers with `SECURITY` on every listener."""
+
+    def __init__(self, name: str, count: int) -> None:
+        super().__init__(name, count, security=SECURITY)
 
 
 def client_settings(broker: Broker) -> dict[str, Any]:

@@ -71,7 +71,7 @@ def wait_for(look: Callable[[], T], good: Callable[[T], bool]) -> T:
 
 def create_led_by(broker: Broker, topic: str, leader: int) -> None:
     """Create a topic of one partition whose preferred leader is a given broker."""
-    replicas = [leader, *(node for node in NODES if node != leader)]
+    replicas = [leader, *(node for node in NODES if node != leader)][: len(NODES)]
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
     for future in admin.create_topics([NewTopic(topic, 1, replica_assignment=[replicas])]).values():
         future.result()
@@ -136,7 +136,8 @@ class Stream:
 
 def count_again(broker: Broker, topic: str, expected: dict[bytes, float]) -> None:
     """Read all acknowledged records. Raises RuntimeError if one is missing."""
-    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "again", "enable.auto.commit": False})
+    settings = {"group.id": "again", "enable.auto.commit": False}
+    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0, **settings})
     try:
         consumer.assign([TopicPartition(topic, 0, 0)])
         lost = set(expected)
@@ -152,9 +153,9 @@ def count_again(broker: Broker, topic: str, expected: dict[bytes, float]) -> Non
 
 
 def break_leader(
-    broker: Broker, topic: str, harm: Callable[[int], None], mend: Callable[[int], None], *, controller: bool = False
+    broker: Broker, topic: str, harm: Callable[[int], None], mend: Callable[[int], None] | None, *, controller: bool = False
 ) -> float:
-    """Seconds without an acknowledgement after `harm` was done to the leader. `mend` repairs it."""
+    """Seconds without an acknowledgement after `harm` was done to the leader. `mend` repairs it, if it is needed again."""
     active = controller_of(broker)
     victim = active if controller else next(node for node in NODES if node != active)
     create_led_by(broker, topic, victim)
@@ -167,10 +168,12 @@ def break_leader(
         time.sleep(QUIET_SECONDS)
     finally:
         stream.end()
-        mend(victim)
+        if mend is not None:
+            mend(victim)
     if stream.failures:
         raise RuntimeError(f"{broker.name}: {len(stream.failures)} records failed: {stream.failures[0]}")
-    wait_for(lambda: state_of(broker, topic), lambda state: len(state[1]) == len(NODES))
+    if mend is not None:
+        wait_for(lambda: state_of(broker, topic), lambda state: len(state[1]) == len(NODES))
     count_again(broker, topic, stream.acknowledged)
     # Acknowledgements sent just before the kill may arrive just after it; silence counts from the last of these.
     times = sorted(at for at in stream.acknowledged.values() if at > moment - 0.1)

@@ -12,6 +12,7 @@ import clients
 import consumer_groups
 import failover
 import flushing
+import growing
 import large_requests
 import maintenance
 import measurements as measure
@@ -21,9 +22,9 @@ import readers
 import secure
 import share_consumers
 import transactions
-from brokers import Breakable, Broker, OurBroker, OurCluster, Secured, TheirBroker, TheirCluster
+from brokers import Breakable, Broker, OurBroker, OurCluster, Secured, Shaped, TheirBroker, TheirCluster
 from memory import settle_disk
-from table import OURS, Figures
+from table import OURS, SHAPES, Figures
 
 MEGABYTE = 1_000_000
 # The topic that warms up both sides. Cold readers later read it from the start.
@@ -32,6 +33,8 @@ LARGE_TOPIC = "warm-up"
 SHORT_SESSION = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "200"}
 # Secured brokers get these shares of --warm-up and --megabytes: TLS makes both sides slower.
 SECURE_WARM_UP, SECURE_ROUND = 0.4, 0.5
+# What moves without a throttle and with one, as multiples of --megabytes.
+MOVED, THROTTLED = 5, 0.5
 KINDS = {1: (OurBroker, TheirBroker), 3: (OurCluster, TheirCluster)}
 Kind = type[OurBroker] | type[OurCluster] | type[TheirBroker]
 
@@ -219,6 +222,35 @@ def growth(side: Side, number: int) -> Figures:
     return failover.growth(side.warm_cluster(), number)
 
 
+def move(side: Side, number: int) -> Figures:
+    return growing.move(side.warm(), f"move-{number}", side.options.megabytes * MEGABYTE * MOVED)
+
+
+def throttle(side: Side, number: int) -> Figures:
+    return growing.throttled_move(side.warm(), f"throttle-{number}", int(side.options.megabytes * MEGABYTE * THROTTLED))
+
+
+def nine_nodes(side: Side, number: int) -> Figures:
+    side.end()
+    with Shaped(side.name, len(growing.RACKS), controllers=3, racks=growing.RACKS) as broker:
+        return growing.idle_memory(broker) | growing.rebalance(broker, "rebalanced")
+
+
+def plan(side: Side, number: int) -> Figures:
+    return growing.planning_time()
+
+
+def kill_in_shapes(side: Side, number: int) -> Figures:
+    """Among combined nodes the victim is also the active controller, which is the harder case."""
+    side.end()
+    figures: Figures = {}
+    for shape, (controllers, count) in SHAPES.items():
+        with Shaped(side.name, count, controllers=controllers) as broker:
+            silence = failover.break_leader(broker, "kill", broker.nodes.kill, None, controller=not controllers)
+        figures |= _silence(f"leader killed, {shape}", silence)
+    return figures
+
+
 def secured(side: Side, number: int) -> Figures:
     broker = side.secured()
     figures = secure.throughput(broker, number, int(side.options.megabytes * MEGABYTE * SECURE_ROUND))
@@ -285,6 +317,8 @@ MEASUREMENTS = {
     "stalled-readers": Measurement(stalled_readers, once),
     "transactions": Measurement(commits, brokers=(3,)),
     "read-committed": Measurement(read_committed, brokers=(3,)),
+    "move": Measurement(move, brokers=(3,)),
+    "throttle": Measurement(throttle, brokers=(3,)),
     "kill-coordinator": Measurement(kill_coordinator, kills, (3,)),
     "transactional-ids": Measurement(transactional_ids, ours_once, (3,)),
     "group-joins": Measurement(group_joins),
@@ -295,6 +329,9 @@ MEASUREMENTS = {
     "stop": Measurement(stop, once, (3,)),
     "growth": Measurement(growth, once, (3,)),
     "kill-short-session": Measurement(kill_short_session, kills, (3,)),
+    "nine-nodes": Measurement(nine_nodes, once, (3,)),
+    "plan": Measurement(plan, ours_alone, (3,)),
+    "kill-in-shapes": Measurement(kill_in_shapes, kills, (3,)),
     "cut-off": Measurement(cut_off, once, (3,)),
     "secure": Measurement(secured),
 }

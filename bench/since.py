@@ -1,7 +1,7 @@
 """`./board bench since COMMIT`: what a Produce and a Fetch on a plain listener cost here, compared with an earlier commit.
 
 Calls of functions are counted, which gives the same on a busy machine; the bound is on them. CPU time is measured too, in short
-turns of both brokers.
+turns of both brokers. With --single-records it compares the latency of single records on three brokers instead.
 """
 
 import argparse
@@ -12,13 +12,15 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from brokers import cpu_seconds
+from brokers import OurCluster, cpu_seconds
+from measurements import single_records
+from peers.earlier import ROOT, SOURCES, Earlier, unpack
 from rich.console import Console
-from table import MISSED
+from table import MISSED, ratios, spread
 from tinykraft.cli.failures import check
 from tinykraft.cli.wire import Connection
 from tinykraft.testing.ports import free_ports
@@ -29,12 +31,11 @@ from tinykraft_wire.protocol.messages.produce import PartitionProduceData, Produ
 from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
-ROOT = Path(__file__).resolve().parents[1]
-SOURCES = ("broker/src", "libs/wire/src")
 TOPIC = "bench"
 # The last version of both APIs that names topics.
 VERSION = 12
 REQUESTS, TURNS = 500, 21
+LATENCY_TURNS, LATENCY_SECONDS = 7, 3.0
 LOSS_PERCENT_MAX = 3.0
 TIMEOUT_SECONDS = 60.0
 # `tinykraft start`, which begins to count at a signal and prints the count at the next.
@@ -131,16 +132,35 @@ def compare(old: Counted, new: Counted, ask: Ask) -> bool:
     return loss <= LOSS_PERCENT_MAX
 
 
+def compare_single_records(commit: str, earlier: Earlier) -> None:
+    """Print the rows of `single-records`, from turns of two clusters that run side by side."""
+    with ExitStack() as stack:
+        with earlier():
+            old = stack.enter_context(OurCluster())
+        new = stack.enter_context(OurCluster())
+        turns = [[single_records(one, f"single-{turn}", LATENCY_SECONDS) for one in (old, new)] for turn in range(LATENCY_TURNS)]
+    console.width = max(console.width, 100)
+    console.print(f"{'':30}{commit[:8]:>22}{'here':>22}{'ratio':>22}")
+    for name in turns[0][0]:
+        before, after = ([figures[name] for figures in side] for side in zip(*turns, strict=True))
+        console.print(f"{name:30}{spread(before):>22}{spread(after):>22}{spread(ratios(after, before)):>22}")
+
+
 def main(argv: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="./board bench since", description=__doc__)
     parser.add_argument("commit", help="of this repository")
-    commit = parser.parse_args(argv).commit
-    archive = subprocess.run(["git", "-C", str(ROOT), "archive", commit, *SOURCES], capture_output=True, check=False)
-    if archive.returncode:
-        parser.error(f"git has no broker at {commit}: {archive.stderr.decode().strip()}")
-    with tempfile.TemporaryDirectory(prefix="board-bench-") as earlier:
-        subprocess.run(["tar", "-x", "-C", earlier], input=archive.stdout, check=True)
-        with broker_of(Path(earlier)) as old, broker_of(ROOT) as new:
+    parser.add_argument("--single-records", action="store_true", help="compare latencies on three brokers; needs a quiet machine")
+    options = parser.parse_args(argv)
+    commit = options.commit
+    with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
+        try:
+            earlier = unpack(commit, Path(directory))
+        except subprocess.CalledProcessError as error:
+            parser.error(f"git has no broker at {commit}: {(error.stderr or b'').decode().strip()}")
+        if options.single_records:
+            compare_single_records(commit, earlier)
+            return 0
+        with broker_of(Path(directory)) as old, broker_of(ROOT) as new:
             console.print(f"{'for a request':16} {commit[:8]:>8} {'here':>8}")
             holds = [compare(old, new, ask) for ask in (produce, fetch)]
     return 0 if all(holds) else 1

@@ -51,6 +51,8 @@ BOUNDS: dict[int, Bounds] = {
         # No more than Kafka's. Both are the client's own time-out of 60 s, and it looks for time-outs once a second.
         "leader stopped (SIGSTOP), s without acknowledgement": ("must", 1.02, False),
         "1,000 partitions created, s": ("must", 1.0, False),
+        "2 GB moved, s": ("must", 1.0, False),
+        "acknowledged p99 while 2 GB move, ms": ("must", 1.0, False),
         "transactions of 100 records, per s": ("must", 1.5, True),
         "commit p50, ms": ("must", 1.0, False),
         "commit p99, ms": ("must", 0.7, False),
@@ -65,6 +67,8 @@ BOUNDS: dict[int, Bounds] = {
         "SASL_SSL, consume 1 kB, MB/s": ("must", 1.0, True),
     },
 }
+# Clusters other than three combined nodes: their numbers of separate controllers and of brokers.
+SHAPES = {"1 controller and 3 brokers": (1, 3), "3 controllers and 4 brokers": (3, 4), "5 combined nodes": (0, 5)}
 # Figures with absolute bounds, not relative to Apache Kafka's.
 ABSOLUTE = {
     1: {
@@ -88,6 +92,12 @@ ABSOLUTE = {
         "a third of 1,000 partitions moved, s": 2.0,
         "coordinator killed, s without a commit": 2.0,
         "memory for 100,000 transactional ids, MB": 64.0,
+        "throttle of 10 MB/s, deviation, %": 10.0,
+        "memory of 9 idle nodes, MB": 400.0,
+        "rebalance, difference of the brokers' replica counts": 1.0,
+        "rebalance, moves above the minimum, %": 10.0,
+        "plan for 10,000 partitions, s": 2.0,
+        **{f"leader killed, {shape}, s without acknowledgement": 1.0 for shape in SHAPES},
     },
 }
 # The figures of `other_client` begin alike, and have one bound.
