@@ -78,6 +78,7 @@ def test_reports(report: str, expected: list[int], monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(topics_describe, "_topics", lambda cluster, names: iter([topic]))
     monkeypatch.setattr(topics_describe, "topic_settings", lambda cluster, names: settings)
     monkeypatch.setattr(Cluster, "node_ids", lambda self: [1, 2])
+    monkeypatch.setattr(topics_describe, "_moves", lambda cluster: {})
     with Cluster("127.0.0.1:1", "tests") as cluster:
         describe(cluster, ["t"], options(report))
     shown = capsys.readouterr().out.splitlines()

@@ -63,6 +63,7 @@ class Balancer:
         brokers = {*usable, *(broker for item in items for broker in (*item.before, *item.brokers, *(item.allowed or ())))}
         self._loads = {broker: _Load(broker, racks.get(broker, broker)) for broker in brokers}
         self._usable = [self._loads[broker] for broker in usable]
+        self._uneven: dict[tuple[_Load, _Load], tuple[int, int]] = {}
         unrestricted = 0
         for index, item in enumerate(items):
             self._add(1 << index, item)
@@ -135,10 +136,21 @@ class Balancer:
     def _shift(self, target: _Load, came_from: Mapping[_Load, tuple[_Load, int]]) -> None:
         while target in came_from:
             source, candidates = came_from[target]
-            # Replicas of this size close the gap in bytes just when they close the gap in counts.
-            size = (source.bytes - target.bytes) // max(2, source.count - target.count)
-            self._move(self._nearest(_most_uneven(source, target, candidates)[1], size), source, target)
+            self._move(self._choose(source, target, candidates), source, target)
             target = source
+
+    def _choose(self, source: _Load, target: _Load, candidates: int) -> int:
+        """A replica of the most uneven topics. Finding these is slow, so they are cached until half of their surplus is gone."""
+        # Replicas of this size close the gap in bytes just when they close the gap in counts.
+        size = (source.bytes - target.bytes) // max(2, source.count - target.count)
+        surplus, uneven = self._uneven.get((source, target), (0, 0))
+        if surplus > 1 and (cached := uneven & candidates):
+            index = self._nearest(cached, size)
+            topic = self._items[index].topic
+            if 2 * (source.topic_counts[topic] - target.topic_counts[topic]) > surplus:
+                return index
+        _, uneven = self._uneven[source, target] = _most_uneven(source, target, candidates)
+        return self._nearest(uneven, size)
 
     # Bytes.
 

@@ -21,6 +21,7 @@ COMMANDS = {
     "migrate": "check whether a cluster can move to Apache Kafka, or back",
     "rebalance": "spread replicas, leaders and bytes over brokers and racks",
     "decommission": "move all replicas off a broker, and unregister it",
+    "reassign-partitions": "move replicas by a JSON plan; list, verify and cancel such moves",
     "leader-election": "elect leaders: preferred replicas, or any",
     "get-offsets": "print the offsets of partitions, the latest or at a time",
     "delete-records": "delete records before an offset",

@@ -1,7 +1,7 @@
 """Waits for reassignments, shows their progress, and says why they stall.
 
-A move is done when the controller no longer lists it and the broker's metadata has its target. That metadata can lag behind, and a
-plan made from it too early would take the old and the new replicas together for the replication factor.
+A move is done when the controller no longer lists it and the broker's metadata has its target. That metadata can lag behind, and
+a plan made from it too early would take the old and the new replicas together for the replication factor.
 """
 
 import contextlib

@@ -16,12 +16,22 @@ def read_partitions(path: str, form: str, numbers: Sequence[str] = ("partition",
 
     Raises UsageError if the file cannot be read, is not of the `form`, or names a partition twice.
     """
+    return partitions_in(read_json(path), path, form, numbers)
+
+
+def read_json(path: str) -> dict[str, Any]:
+    """The object in a file, or an empty one if it holds another value. Raises UsageError if it cannot be read as JSON."""
     try:
         # No name of a topic has a blank, so each is one between tokens.
         found: Any = json.loads(read_text(path).translate(dict.fromkeys(map(ord, BLANKS), " ")))
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise UsageError(f"{path} is not valid JSON: {error}") from error
-    parts = found.get("partitions") if isinstance(found, dict) else None
+    return found if isinstance(found, dict) else {}
+
+
+def partitions_in(found: dict[str, Any], path: str, form: str, numbers: Sequence[str] = ("partition",)) -> list[dict[str, Any]]:
+    """As `read_partitions`, for a file that has been read."""
+    parts = found.get("partitions")
     if not isinstance(parts, list) or not all(_is_partition(part, numbers) for part in parts):
         raise UsageError(f"{path} is not of the form {form}")
     named = Counter((part["topic"], part["partition"]) for part in parts)
@@ -32,8 +42,8 @@ def read_partitions(path: str, form: str, numbers: Sequence[str] = ("partition",
 
 
 def _is_partition(part: Any, numbers: Sequence[str]) -> bool:
-    return (
-        isinstance(part, dict)
-        and isinstance(part.get("topic"), str)
-        and all(isinstance(part.get(name), int) and not isinstance(part[name], bool) for name in numbers)
-    )
+    return isinstance(part, dict) and isinstance(part.get("topic"), str) and all(is_number(part.get(name)) for name in numbers)
+
+
+def is_number(value: object) -> bool:
+    return isinstance(value, int) and not isinstance(value, bool)

@@ -1,11 +1,10 @@
-"""What `tinykraft topics --describe` prints: a line for each topic, a line for each of its partitions.
-
-Not done: replicas that are being added or removed, since reassignment is not built.
-"""
+"""What `tinykraft topics --describe` prints: a line for each topic, a line for each of its partitions."""
 
 import argparse
-from collections.abc import Iterator
+import sys
+from collections.abc import Iterator, Sequence
 
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -23,13 +22,15 @@ from tinykraft_wire.protocol.messages.describe_topic_partitions import (
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft.cli.cluster import NO_LEADER, Cluster
-from tinykraft.cli.failures import check
+from tinykraft.cli.failures import Unavailable, check
+from tinykraft.cli.reassignments import Move, Moves, list_moves
 
 TOPIC_RESOURCE = 2
 # The source of a setting that nobody set.
 DEFAULT_CONFIG = 5
 PARTITIONS_PER_RESPONSE = 2000
 MIN_ISR = "min.insync.replicas"
+CONTROLLER_TIMEOUT_S = 5.0
 
 
 def describe(cluster: Cluster, names: list[str], options: argparse.Namespace) -> None:
@@ -38,6 +39,7 @@ def describe(cluster: Cluster, names: list[str], options: argparse.Namespace) ->
         return
     settings = topic_settings(cluster, names)
     alive = frozenset(cluster.node_ids())
+    moves = _moves(cluster)
     some_only = (
         options.unavailable_partitions
         or options.under_replicated_partitions
@@ -50,13 +52,29 @@ def describe(cluster: Cluster, names: list[str], options: argparse.Namespace) ->
         if options.topics_with_overrides and not own:
             continue
         if not some_only:
-            print(_topic_line(topic, own))
+            print(_topic_line(topic, own, moves.get((name, 0))))
         if options.topics_with_overrides:
             continue
         min_isr = min_isr_of(settings[name])
         for partition in topic.partitions:
-            if not some_only or _is_wanted(partition, options, alive, min_isr):
-                print(_partition_line(name, partition))
+            move = moves.get((name, partition.partition_index))
+            if not some_only or _is_wanted(partition, options, alive, min_isr, move):
+                print(_partition_line(name, partition, move))
+
+
+def _moves(cluster: Cluster) -> Moves:
+    """Only the controller knows them. Topics are also described while it is away, and to users who may not ask it."""
+    try:
+        return list_moves(cluster.any(), CONTROLLER_TIMEOUT_S)
+    except (KafkaError, Unavailable) as error:
+        if not isinstance(error, KafkaError) or error.code != ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
+            print("Warning: the controller does not respond, so reassignments are not shown.", file=sys.stderr)
+        return {}
+
+
+def _replication_factor(partition: DescribeTopicPartitionsResponsePartition, move: Move | None) -> int:
+    """Replicas that are being added do not count. The move may have ended since it was listed."""
+    return len(move.sources if move and list(move.replicas) == partition.replica_nodes else partition.replica_nodes)
 
 
 def _topics(cluster: Cluster, names: list[str]) -> Iterator[DescribeTopicPartitionsResponseTopic]:
@@ -100,20 +118,24 @@ def min_isr_of(settings: list[DescribeConfigsResourceResult]) -> int:
 
 
 def _is_wanted(
-    partition: DescribeTopicPartitionsResponsePartition, options: argparse.Namespace, alive: frozenset[int], min_isr: int
+    partition: DescribeTopicPartitionsResponsePartition,
+    options: argparse.Namespace,
+    alive: frozenset[int],
+    min_isr: int,
+    move: Move | None,
 ) -> bool:
     led = partition.leader_id != NO_LEADER
     in_sync = len(partition.isr_nodes)
     return bool(
         (options.unavailable_partitions and partition.leader_id not in alive)
-        or (options.under_replicated_partitions and in_sync < len(partition.replica_nodes))
+        or (options.under_replicated_partitions and in_sync < _replication_factor(partition, move))
         or (options.under_min_isr_partitions and (not led or in_sync < min_isr))
         or (options.at_min_isr_partitions and in_sync == min_isr)
     )
 
 
-def _topic_line(topic: DescribeTopicPartitionsResponseTopic, own: list[DescribeConfigsResourceResult]) -> str:
-    factor = len(topic.partitions[0].replica_nodes) if topic.partitions else 0
+def _topic_line(topic: DescribeTopicPartitionsResponseTopic, own: list[DescribeConfigsResourceResult], move: Move | None) -> str:
+    factor = _replication_factor(topic.partitions[0], move) if topic.partitions else 0
     configs = ",".join(f"{one.name}={'null' if one.value is None else one.value}" for one in own)
     return (
         f"Topic: {topic.name}\tTopicId: {uuid_to_base64(topic.topic_id)}\tPartitionCount: {len(topic.partitions)}\t"
@@ -121,14 +143,15 @@ def _topic_line(topic: DescribeTopicPartitionsResponseTopic, own: list[DescribeC
     )
 
 
-def _partition_line(topic: str, partition: DescribeTopicPartitionsResponsePartition) -> str:
+def _partition_line(topic: str, partition: DescribeTopicPartitionsResponsePartition, move: Move | None) -> str:
+    moving = f"\tAdding Replicas: {_ids(move.adding)}\tRemoving Replicas: {_ids(move.removing)}" if move else ""
     leader = "none" if partition.leader_id == NO_LEADER else str(partition.leader_id)
     return (
         f"\tTopic: {topic}\tPartition: {partition.partition_index}\tLeader: {leader}"
-        f"\tReplicas: {_ids(partition.replica_nodes)}\tIsr: {_ids(partition.isr_nodes)}"
+        f"\tReplicas: {_ids(partition.replica_nodes)}\tIsr: {_ids(partition.isr_nodes)}{moving}"
         f"\tElr: {_ids(partition.eligible_leader_replicas)}\tLastKnownElr: {_ids(partition.last_known_elr)}"
     )
 
 
-def _ids(nodes: list[int] | None) -> str:
+def _ids(nodes: Sequence[int] | None) -> str:
     return "N/A" if nodes is None else ",".join(map(str, nodes))

@@ -1,0 +1,63 @@
+"""Files and options of the reassignment tools, on one broker. Replicas move in tests/conformance/test_reassignment.py."""
+
+import json
+from pathlib import Path
+
+import pytest
+from tinykraft.cli.reassignment_file import read_assignment, read_topics
+
+from .conftest import MakeTopic, Run
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_files_are_read_as_editors_save_them(tmp_path: Path, encoding: str) -> None:
+    partition = {"topic": "t", "partition": 0, "replicas": [2, 1], "log_dirs": ["any", "/my data"]}
+    path = tmp_path / "plan.json"
+    path.write_text(json.dumps({"topics": [{"topic": "t"}], "partitions": [partition]}, indent=2), encoding, newline="\r\n")
+    assert read_topics(str(path)) == ["t"]
+    assert read_assignment(str(path)) == ({("t", 0): (2, 1)}, {(1, "t", 0): "/my data"})
+
+
+def test_a_bad_plan_is_refused_by_name(run: Run, make_topic: MakeTopic, tmp_path: Path) -> None:
+    good, path = {"topic": make_topic(), "partition": 0, "replicas": [1]}, tmp_path / "plan.json"
+
+    def changed(**fields: object) -> str:
+        return json.dumps({"partitions": [good | fields]})
+
+    for text, said in [
+        ("", "not valid JSON"),
+        ("[" * 100_000, "not valid JSON"),
+        ("[]", "not of the form"),
+        ('{"version": 2}', "has version 2"),
+        ('{"partitions": []}', "list cannot be empty"),
+        (json.dumps({"partitions": [good, good]}), "duplicate partitions"),
+        (changed(replicas=[]), "replica list cannot be empty"),
+        (changed(replicas=[1, 1]), "duplicate entries"),
+        (changed(replicas=["1"]), "not a list of broker ids"),
+        (changed(replicas=[2**40]), f"Unknown broker id {2**40}"),
+        (changed(partition=2**40), "Unable to find partition"),
+        (changed(topic="absent"), "Topic absent not found"),
+        (changed(log_dirs=[]), "for each replica"),
+        (changed(log_dirs=["/other"]), "names the log directory /other"),
+    ]:
+        path.write_text(text)
+        result = run("reassign-partitions", "--execute", "--reassignment-json-file", str(path))
+        assert (result.status, result.out) == (1, "") and said in result.err
+
+
+@pytest.mark.parametrize(
+    ("command", "said"),
+    [
+        ("reassign-partitions", "one of the arguments --generate"),
+        ("reassign-partitions --verify", "--verify needs --reassignment-json-file"),
+        ("reassign-partitions --list --throttle 0", "--throttle cannot be used with --list"),
+        ("reassign-partitions --generate --broker-list 1,1", "duplicate entries"),
+        ("rebalance --throttle 10MB", "10MB is not a whole number"),
+        ("rebalance --replication-factor 0", "0 is not a whole number from 1"),
+        ("rebalance --topic absent", "Topic absent not found"),
+        ("decommission 1", "broker 1 is the only broker"),
+    ],
+)
+def test_bad_options_are_refused_by_name(run: Run, command: str, said: str) -> None:
+    result = run(*command.split())
+    assert (result.status, result.out) == (1, "") and said in result.err
