@@ -50,7 +50,7 @@ def test_a_dead_broker_is_removed_once_another_can_take_its_replicas() -> None:
         dead = cluster.add_node()
         write(cluster)
         cluster.kill(dead)
-        with pytest.raises(RuntimeError, match="replicas"):
+        with pytest.raises(RuntimeError, match="t-0 needs 2 replica"):
             cluster.remove_node(dead)
         new = cluster.add_node()
         cluster.remove_node(dead)

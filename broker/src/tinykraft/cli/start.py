@@ -94,7 +94,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
         check_bootstrap_server(config)
-        _find_host_name(config)
+        find_host_name(config)
         _read_jaas_file(config)
         for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
             log.warning(line)
@@ -110,7 +110,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
     return 0
 
 
-def _find_host_name(config: BrokerConfig) -> None:
+def find_host_name(config: BrokerConfig) -> None:
     """As in Kafka, a listener on every address is advertised under the machine's name, unless the whole quorum is local."""
     if config.is_alone or any(voter.node_id == config.node_id for voter in config.voters):
         return

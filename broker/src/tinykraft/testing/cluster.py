@@ -278,7 +278,7 @@ class Cluster(Access):
         command += [f"--bootstrap-server={self.bootstrap_servers}", f"--command-config={self.client().properties_file}"]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
-            raise RuntimeError(done.stderr.strip())
+            raise RuntimeError(done.stderr.strip().rpartition("\n")[2])
 
     def _forget(self, node_id: int) -> None:
         self.brokers.pop(node_id).kill()
