@@ -70,7 +70,7 @@ function brokerHeading(broker, controller, say) {
     ...broker.apart_from.map((other) => say("wire-cut-to", { other })),
   ].filter(Boolean);
   return make("th", { scope: "col", title: titles.join(", ") },
-    make("span", { class: "wide" }, `${say("broker")} `), String(broker.id), ` ${signs}`, make("span", { class: "hidden" }, titles.join(", ")));
+    make("span", { class: "wide" }, `${say(broker.controller_only ? "controller" : "broker")} `), String(broker.id), ` ${signs}`, make("span", { class: "hidden" }, titles.join(", ")));
 }
 
 function drawMap(table, values, say) {

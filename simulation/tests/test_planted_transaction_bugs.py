@@ -80,6 +80,8 @@ def transactions_never_time_out(patch: pytest.MonkeyPatch) -> None:
 def stale_metadata_is_trusted(patch: pytest.MonkeyPatch) -> None:
     """A replica removes markers because the ISR was complete when it last heard from the quorum."""
     patch.setattr(Freshness, "has_lasted", lambda self, duration_ms, now_ms: True)
+    # A follower that copies the compacted log again would hide the loss.
+    patch.setattr("tinykraft.replication.fetcher.may_have_missed_tombstones", lambda partition, records, wall_ms: False)
 
 
 # The bug, the script of faults that brings it out, and what is said to be broken.

@@ -45,6 +45,13 @@ OCCURRENCES = {
     "leader-dies-with-a-hole-in-its-state": ("record delivered again",),
     "leader-is-replaced-under-a-holder": ("an acknowledgement: NOT_LEADER_OR_FOLLOWER",),
     "records-are-released-until-they-are-archived": ("record used up", "aborted record left out"),
+    "move-waits-for-a-dead-broker": ("move cancelled", "move completed"),
+    "nodes-crash-at-each-step-of-a-move": ("leader moved away",),
+    "all-partitions-move-during-a-transaction": ("__transaction_state moved", "__consumer_offsets moved", "latest moved"),
+    "consumers-are-near-followers-that-lag": ("consumer redirected", "read from a follower"),
+    "only-voter-is-replaced": ("leader of the quorum removed", "snapshot with changed voters"),
+    "change-of-voters-is-truncated": ("metadata truncation",),
+    "voter-returns-with-an-empty-disk": ("disk replaced", "voter removed", "voter added"),
 }
 # Power cuts of all replicas lose what was acknowledged: the run says so, and ends in order all the same.
 BEYOND_BUDGET = "all-lose-power"

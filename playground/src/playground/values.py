@@ -110,7 +110,8 @@ class Cluster:
         apart = [
             one.config.node_id for one in others if not wires.passes(one.name, host.name) or not wires.passes(host.name, one.name)
         ]
-        return {"id": node_id, "state": state, "disk_is_full": host.storage.capacity_bytes is not None, "apart_from": apart}
+        values = {"id": node_id, "state": state, "disk_is_full": host.storage.capacity_bytes is not None, "apart_from": apart}
+        return values if host.config.is_broker else values | {"controller_only": True}
 
     def _partition(self, topic: str, index: int, partition: Any) -> Values:
         leader = self._hosts.get(partition.leader)

@@ -16,7 +16,7 @@ And, as long as the disk budget (`budget`) is kept:
 
 import json
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -27,6 +27,7 @@ from tinykraft.storage.simulated import CrashMode
 from tinykraft.storage.simulated_nodes import Directory
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage
+from tinykraft_wire.record.builder import ControlType
 
 from simulation.budget import Budget
 from simulation.disk_view import Key, checkpoint
@@ -90,6 +91,10 @@ class Audit:
         self._unfenced_deaths: dict[int, tuple[int, bool]] = {}
         self.quorum_epoch = 0
         self._metadata_key: Key | None = None
+        # For further checks: a batch of the metadata is in a node's log, such a batch is committed, and a node has voted.
+        self.on_appended: Callable[[Batch], None] = lambda batch: None
+        self.on_committed: Callable[[Batch], None] = lambda batch: None
+        self.on_voted: Callable[[int], None] = lambda node_id: None
 
     # Reading disks.
 
@@ -118,8 +123,8 @@ class Audit:
             content = (batch.crc, batch.end)
             if known.setdefault((batch.base, batch.epoch), content) != content:
                 raise broken(f"{self._where(key)}: two replicas have different batches at {batch.base} in epoch {batch.epoch}")
-            if is_metadata and batch.is_control:
-                self._led(codec.decode(LeaderChangeMessage, 0, batch.values[0]).leader_id, batch.epoch)
+            if is_metadata:
+                self._appended(batch)
         while log.ended:
             base, epoch, committed = log.ended.pop()
             if self._outcomes.setdefault((key, base, epoch), committed) != committed and not self.budget.exceeded:
@@ -130,6 +135,12 @@ class Audit:
         if is_metadata and log.restarts > self._restarts.get(node_id, 0):
             self._restarts[node_id] = log.restarts
             self.occurred["FetchSnapshot"] += 1
+
+    def _appended(self, batch: Batch) -> None:
+        if ControlType.LEADER_CHANGE in batch.control_types:
+            value = batch.values[0]
+            self._led(codec.decode(LeaderChangeMessage, int.from_bytes(value[:2]), value).leader_id, batch.epoch)
+        self.on_appended(batch)
 
     def _cut(self, node_id: int, change: Change, *, is_metadata: bool) -> None:
         assert change.cut_to is not None
@@ -171,6 +182,7 @@ class Audit:
         self._new_votes.pop(node_id, None)
         if vote != NOBODY and (node_id, epoch) not in self._votes:
             self._new_votes[node_id] = epoch
+            self.on_voted(node_id)
         if vote != NOBODY and self._votes.setdefault((node_id, epoch), vote) != vote:
             raise broken(f"node {node_id} has voted twice in epoch {epoch}: for {self._votes[node_id, epoch]} and {vote}")
         if leader != NOBODY:
@@ -220,8 +232,11 @@ class Audit:
         for node_id, host in self.hosts.items():
             if not host.opened or host.broker is None:
                 continue
-            log = self._metadata_log(node_id)
+            log = self.metadata_log(node_id)
             upto = host.broker.metadata.image.offset + 1
+            if host.broker.driver.voter_set.is_dynamic:
+                # A change of the voters is a control record, which does not advance the image.
+                upto = max(upto, host.broker.driver.core.high_watermark)
             agreed = max(self._agreed.get(node_id, 0), log.start if log is not None else 0)
             if log is None or upto <= agreed:
                 continue
@@ -234,12 +249,12 @@ class Audit:
     def _fill_up_to(self, start: int, behind: LogView) -> None:
         """When a log begins after a snapshot, take the committed metadata before it from a log with the same continuation."""
         for node_id in self.hosts:
-            log = self._metadata_log(node_id)
+            log = self.metadata_log(node_id)
             if log is not None and log.start <= self._history_end < start and log.batches.get(start) == behind.batches.get(start):
                 for batch in log.between(self._history_end, start):
                     self._agree(node_id, batch)
 
-    def _metadata_log(self, node_id: int) -> LogView | None:
+    def metadata_log(self, node_id: int) -> LogView | None:
         if self._metadata_key is None:
             for key, log in self.disks[node_id].logs.items():
                 if log.topic == CLUSTER_METADATA:
@@ -255,8 +270,9 @@ class Audit:
             raise broken(f"node {node_id} goes on at {batch.base} with metadata that was seen up to {self._history_end}")
         self._history[batch.base] = batch
         self._history_end = batch.end
+        self.on_committed(batch)
         if batch.is_control:
-            self.occurred["controller change"] += 1
+            self.occurred["controller change"] += ControlType.LEADER_CHANGE in batch.control_types
             self.quorum_epoch = batch.epoch
             return
         self.view.apply(batch.values, self.simulation.clock.now_ms)

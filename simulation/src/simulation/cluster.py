@@ -15,7 +15,7 @@ from simulation.cluster_oracle import ClusterOracle
 from simulation.disk_view import Key
 from simulation.oracle import InvariantBroken
 from simulation.replicas import COMPACTED
-from simulation.world import PORT, Simulation
+from simulation.world import PORT, Host, Simulation
 
 IDS = (1, 2, 3)
 OFFSETS_PARTITIONS = 2
@@ -109,15 +109,19 @@ class Cluster:
     def __init__(self, simulation: Simulation, kind: str, settings: Mapping[str, str] | None = None) -> None:
         self.simulation = simulation
         self.kind = kind
-        ids, sized = (FIVE_IDS, FIVE_SETTINGS) if kind.endswith(FIVE) else (IDS, {})
+        sized = FIVE_SETTINGS if kind.endswith(FIVE) else {}
         settings = {**SETTINGS, **sized, **FLUSHED.get(kind, {}), **(settings or {})}
-        self.nodes = {one: simulation.add_host(f"broker-{one}", one, settings) for one in ids}
+        self.nodes = self._add_hosts(settings)
         self.hosts = list(self.nodes.values())
-        self.brokers: str | tuple[str, ...] = tuple(host.name for host in self.hosts)
+        self.brokers: str | tuple[str, ...] = tuple(host.name for host in self.hosts if host.config.is_broker)
         self.audit = Audit(simulation, self.nodes)
         self.audit.budget.unlimited = settings.get("log.flush.interval.messages") == "1"
         self.oracle = ClusterOracle(simulation.note, self.audit, OFFSETS_PARTITIONS)
         simulation.watchers.append(self.oracle)
+
+    def _add_hosts(self, settings: Mapping[str, str]) -> dict[int, Host]:
+        ids = FIVE_IDS if self.kind.endswith(FIVE) else IDS
+        return {one: self.simulation.add_host(f"broker-{one}", one, settings) for one in ids}
 
     def plan(self, *, random_faults: bool = True) -> ClusterFaultPlan:
         names = self.kinds[self.kind] if random_faults else ()

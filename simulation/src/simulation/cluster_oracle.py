@@ -227,16 +227,19 @@ class ClusterOracle(Oracle):
                 if any(first.records.get(offset) != log.records.get(offset) for offset in offsets if offset >= start):
                     raise broken(f"{where}: the replicas differ at the end")
             if partition.topic in (OFFSETS_TOPIC, TRANSACTION_STATE) and not self.forgiving:
-                self._compare_states(partition.topic, key[1], partition.replicas)
+                self.compare_states(partition.topic, key[1], partition.replicas)
             if key in self.partitions and key[0] not in self.doomed:
                 self._finish(key, first.records, first.start)
 
-    def _compare_states(self, topic: str, index: int, replicas: tuple[int, ...]) -> None:
-        """Whichever replica became the coordinator, it would load the same committed offsets, groups and transactions."""
+    def compare_states(self, topic: str, index: int, replicas: tuple[int, ...], prefix: bytes = b"") -> None:
+        """Whichever replica became the coordinator, it would load the same committed offsets, groups and transactions.
+
+        Only the keys that begin with `prefix` are compared. Raises InvariantBroken if their values differ.
+        """
         first, *others = [stored_state(self.audit.hosts[node_id], topic, index) for node_id in replicas]
         for node_id, state in zip(replicas[1:], others, strict=True):
-            if state != first:
-                key, _ = min(state.items() ^ first.items())
+            if different := [key for key, _ in state.items() ^ first.items() if key.startswith(prefix)]:
+                key = min(different)
                 raise broken(f"{topic}-{index}: brokers {replicas[0]} and {node_id} would load different values for {key!r}")
 
     def _finish(self, key: Key, records: Mapping[int, bytes], start: int) -> None:

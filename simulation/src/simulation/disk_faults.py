@@ -58,7 +58,9 @@ def strikes(simulation: Simulation, rng: random.Random) -> dict[str, Callable[[H
 
 def _led(host: Host) -> set[str]:
     """The directories of the partitions that a host leads."""
-    partitions = host.broker.services.replicas.partitions if host.broker is not None and host.ready else {}
+    if host.broker is None or not host.ready or not host.config.is_broker:
+        return set()
+    partitions = host.broker.services.replicas.partitions
     return {f"{topic}-{index}" for (topic, index), partition in partitions.items() if partition.is_leader}
 
 

@@ -1,11 +1,11 @@
 """The committed metadata of a cluster, replayed from the records of `__cluster_metadata` without the broker's code.
 
-Only what the checks need: leaders and epochs, ISRs and ELRs, fenced brokers. `occurred` counts events.
+Only what the checks need: leaders and epochs, replicas, ISRs and ELRs, fenced brokers. `occurred` counts events.
 """
 
 from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
 from uuid import UUID
 
 from tinykraft.metadata.records import decode_record
@@ -40,6 +40,13 @@ class PartitionView:
     elr: tuple[int, ...] = ()
     # When this epoch began, by the clock of the simulation.
     since_ms: int = 0
+    # Of a reassignment in progress.
+    adding: tuple[int, ...] = ()
+    removing: tuple[int, ...] = ()
+
+    @property
+    def is_moving(self) -> bool:
+        return bool(self.adding or self.removing)
 
 
 @dataclass
@@ -52,6 +59,7 @@ class BrokerView:
     # The epoch of the quorum in which it was fenced last.
     fenced_in: int = 0
     times_fenced: int = 0
+    cordoned: bool = False
 
 
 @dataclass
@@ -69,6 +77,8 @@ class MetadataView:
     # The latest epoch of the quorum that is known to have a leader, committed or not.
     quorum_epoch: int = 0
     _going: set[int] = field(default_factory=set)
+    # Called with a partition's state before and after each of its records; a new one has no state before.
+    on_partition: Callable[[Key, PartitionView | None, PartitionView], None] = lambda key, before, after: None
 
     def apply(self, values: Sequence[bytes], now_ms: int) -> None:
         """Apply the record values of one batch. A broker that it fences leaves the ISRs in the same batch, before that record."""
@@ -83,13 +93,17 @@ class MetadataView:
 
     def _apply(self, record: Record, now_ms: int) -> None:
         if isinstance(record, PartitionChangeRecord):
+            key = (record.topic_id, record.partition_id)
+            before = replace(self.partitions[key])
             self._change(record, now_ms)
+            self.on_partition(key, before, self.partitions[key])
         elif isinstance(record, PartitionRecord):
             key = (record.topic_id, record.partition_id)
             topic = self.topics[record.topic_id]
             made = PartitionView(topic, record.leader, record.leader_epoch, tuple(record.replicas), tuple(record.isr))
             made.since_ms = now_ms
             self.partitions[key] = made
+            self.on_partition(key, None, made)
         elif isinstance(record, TopicRecord):
             self.topics[record.topic_id] = record.name
         elif isinstance(record, RemoveTopicRecord):
@@ -111,6 +125,8 @@ class MetadataView:
             known.times_fenced += 1
         known.fenced = {FENCED: True, UNFENCED: False}.get(record.fenced, known.fenced)
         known.leaving = known.leaving or record.in_controlled_shutdown == 1
+        if record.cordoned_log_dirs is not None:
+            known.cordoned = bool(record.cordoned_log_dirs)
 
     def _change(self, record: PartitionChangeRecord, now_ms: int) -> None:
         partition = self.partitions[record.topic_id, record.partition_id]
@@ -127,6 +143,12 @@ class MetadataView:
         if set(isr) - set(partition.isr):
             self.joined.add((record.topic_id, record.partition_id))
         partition.isr = isr
+        if record.replicas is not None:
+            partition.replicas = tuple(record.replicas)
+        if record.adding_replicas is not None:
+            partition.adding = tuple(record.adding_replicas)
+        if record.removing_replicas is not None:
+            partition.removing = tuple(record.removing_replicas)
         if record.eligible_leader_replicas is not None:
             partition.elr = tuple(record.eligible_leader_replicas)
         if record.leader != NO_LEADER_CHANGE:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from tinykraft.storage.simulated import SimulatedStorage
@@ -39,13 +40,24 @@ class Batch(NamedTuple):
     crc: int
     values: tuple[bytes, ...]
     is_control: bool
+    # The type of each record of a control batch.
+    control_types: tuple[int, ...] = ()
 
 
 @lru_cache(maxsize=DECODED_MAX)
 def _decoded(header: BatchHeader, data: bytes) -> Batch:
     """The replicas of a partition have the same bytes, which are decoded once."""
-    values = tuple(record.value or b"" for record in iter_records(data, header))
-    return Batch(header.base_offset, header.next_offset, header.partition_leader_epoch, header.crc, values, header.is_control)
+    records = list(iter_records(data, header))
+    values = tuple(record.value or b"" for record in records)
+    types = tuple(int.from_bytes((record.key or b"")[2:]) for record in records if header.is_control)
+    return Batch(
+        header.base_offset, header.next_offset, header.partition_leader_epoch, header.crc, values, header.is_control, types
+    )
+
+
+def batches_in(content: bytes) -> Iterator[Batch]:
+    """The batches of a complete file, such as a snapshot of the metadata."""
+    return (_decoded(header, bytes(data)) for header, data in iter_batches(content))
 
 
 def _is_as_written(header: BatchHeader) -> bool:
@@ -197,6 +209,13 @@ class Change(NamedTuple):
     cut_to: int | None
 
 
+def topic_id_of(directory: Any) -> UUID | None:
+    """The id in a directory's `partition.metadata`, if that file is complete."""
+    file = directory.entries.get("partition.metadata")
+    found = IDENTITY.fullmatch(bytes(file.content).decode(errors="replace").strip()) if file is not None else None
+    return uuid_from_base64(found[1]) if found is not None else None
+
+
 class Disk:
     """All logs on the disk of one host, by topic id and index."""
 
@@ -237,9 +256,7 @@ class Disk:
     def _identify(self, name: str, directory: Any) -> tuple[object, Key] | None:
         if not PARTITION_DIRECTORY.fullmatch(name) or name.startswith(f"{COMPACTED}-"):
             return None
-        file = directory.entries.get("partition.metadata")
-        found = IDENTITY.fullmatch(bytes(file.content).decode(errors="replace").strip()) if file is not None else None
-        if found is None:
+        if (topic_id := topic_id_of(directory)) is None:
             return None
-        known = self._directories[name] = (directory, (uuid_from_base64(found[1]), int(name.rpartition("-")[2])))
+        known = self._directories[name] = (directory, (topic_id, int(name.rpartition("-")[2])))
         return known

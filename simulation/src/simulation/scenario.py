@@ -15,6 +15,8 @@ from simulation.groups import kinds as group_kinds
 from simulation.groups.consumer_team import ConsumerTeam
 from simulation.groups.member_faults import MemberFaults
 from simulation.groups.share_team import ShareTeam
+from simulation.growing import kinds as growing_kinds
+from simulation.growing.readers import ReplicaReader
 from simulation.oracle import InvariantBroken
 from simulation.producer import Pace, Producer
 from simulation.replicas import COMPACTED
@@ -30,7 +32,7 @@ CHECK_EVERY_MS = 200
 # The longest network delay: within a building, between two towns, between countries.
 DELAYS_MS = (2, 20, 60)
 # Faults by the kind of a run.
-KINDS = alone.KINDS | cluster.KINDS | transaction_kinds.KINDS | group_kinds.KINDS
+KINDS = alone.KINDS | cluster.KINDS | transaction_kinds.KINDS | group_kinds.KINDS | growing_kinds.KINDS
 # Kinds whose clients take the place of the usual producers and groups.
 SPECIAL = transaction_kinds.KINDS.keys() | group_kinds.KINDS.keys()
 PIPELINED = frozenset({"pipelined", "cluster-pipelined"})
@@ -74,27 +76,30 @@ class Scenario:
         self.seed = seed
         self.kind = kind
         self.simulation = Simulation(f"{kind} {seed}")
-        self.under_test = cluster_of(self.simulation, kind)
+        self.under_test = cluster_of(self.simulation, kind, random_faults=self.random_faults)
+        # The kind whose clients this run has.
+        self._workload = workload = growing_kinds.WORKLOADS.get(kind, kind)
         self.hosts = self.under_test.hosts
         self.oracle = self.under_test.oracle
         self._rng = self.simulation.rng("scenario")
         self.simulation.wires.delay_ms_max = self._rng.choice(self.delays_ms)
-        if kind in SPECIAL:
+        if kind in SPECIAL or kind in growing_kinds.KINDS:
             self.simulation.wires.delay_ms_max = min(self.simulation.wires.delay_ms_max, transaction_kinds.DELAY_MS_MAX)
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
         self.compacted: CompactedTopic | None = None
         self.topics: dict[str, tuple[UUID, int]] = {}
-        self.groups = {} if kind in SPECIAL else dict(GROUPS)
+        self.groups = {} if workload in SPECIAL else dict(GROUPS)
         self.admin = Admin(self.simulation, self.oracle, "admin", self.under_test.brokers)
         self.observer = Observer(self.simulation, self.oracle, "observer", self.under_test.brokers, list(self.groups))
         self.admin_is_done = False
-        self.plan = self.under_test.plan(random_faults=self.random_faults and kind not in group_kinds.KINDS)
+        self.plan = self.under_test.plan(random_faults=self.random_faults and workload not in group_kinds.KINDS)
         self.under_test.start()
-        self.application = Application(self.admin, self.hosts) if kind in transaction_kinds.KINDS else None
+        brokers = [host for host in self.hosts if host.config.is_broker]
+        self.application = Application(self.admin, brokers) if workload in transaction_kinds.KINDS else None
         self.team: ConsumerTeam | ShareTeam | None = None
-        if kind in group_kinds.KINDS:
-            self.team = (ShareTeam if kind.startswith(group_kinds.SHARE_GROUPS) else ConsumerTeam)(self.admin, self.hosts)
+        if workload in group_kinds.KINDS:
+            self.team = (ShareTeam if workload.startswith(group_kinds.SHARE_GROUPS) else ConsumerTeam)(self.admin, brokers)
             self.admin.spawn(self._set_up_team(self.team))
         else:
             self.admin.spawn(self._set_up() if self.application is None else self._set_up_application(self.application))
@@ -103,6 +108,8 @@ class Scenario:
     # Clients.
 
     def _set_up_application(self, application: Application) -> Script:
+        if self.kind in growing_kinds.KINDS:
+            application.make_reader = ReplicaReader
         if self.random_faults:
             WorkerFaults(application, self.plan)
         self.producers.append((yield from application.set_up()))
@@ -121,7 +128,7 @@ class Scenario:
         for name, count in self.under_test.topics:
             settings = {} if self.kind in PIPELINED else {"segment.ms": str(self._rng.choice(self.segments_ms))}
             self.topics[name] = ((yield from self.admin.create_topic(name, count, settings)), count)
-        if self.kind in compacted.KINDS:
+        if self._workload in compacted.KINDS:
             topic_id = yield from self.admin.create_topic(COMPACTED, 1, compacted.TOPIC_SETTINGS)
             self.compacted = CompactedTopic(
                 self.simulation, self.oracle, self.under_test.brokers, topic_id, deletes=self.random_faults

@@ -1,9 +1,10 @@
-"""Builds the cluster under test for a kind of run: one broker, or three or five, with the settings that the kind needs."""
+"""Builds the cluster under test for a kind of run: one broker or several, with the settings that the kind needs."""
 
 from simulation import cluster, compacted
 from simulation.alone import Alone
 from simulation.cluster import Cluster
 from simulation.groups import kinds as groups
+from simulation.growing.cluster import GrowingCluster
 from simulation.transactions import kinds as transactions
 from simulation.transactions.kinds import FLUSHED
 from simulation.world import Simulation
@@ -51,7 +52,9 @@ class GroupsAlone(_FlushedAlone):
     kinds, faults_until_ms, _settings = groups.ALONE_KINDS, groups.FAULTS_UNTIL_MS, groups.SETTINGS
 
 
-def cluster_of(simulation: Simulation, kind: str) -> Cluster | Alone:
+def cluster_of(simulation: Simulation, kind: str, *, random_faults: bool = True) -> Cluster | Alone:
+    if kind in GrowingCluster.kinds:
+        return GrowingCluster(simulation, kind, random_faults=random_faults)
     for special in (TransactionsCluster, TransactionsAlone, GroupsCluster, GroupsAlone):
         if kind in special.kinds:
             return special(simulation, kind)

@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_wire.record.records import Record
 
 from simulation.admin import SET, Admin
-from simulation.disk_view import read_partitions
+from simulation.disk_view import Contents, Key, read_partitions
 from simulation.groups.deliveries import Deliveries
 from simulation.groups.share_consumer import ShareConsumer
 from simulation.groups.share_session import GROUP, JOBS, Office
@@ -202,10 +202,12 @@ class ShareTeam(Team[ShareConsumer]):
 
     def check_end(self) -> None:
         """When all replicas are in sync. Raises InvariantBroken if an invariant is violated."""
-        host = self.hosts[0]
-        check_disk(host, self.history, (JOBS,))
+        partitions: dict[Key, Contents] = {}
+        for host in self.hosts:
+            check_disk(host, self.history, (JOBS,))
+            partitions = read_partitions(host.storage.files(), DATA) | partitions
         start_ms = self.wall_ms - self.simulation.clock.now_ms
-        for (topic_id, index), contents in read_partitions(host.storage.files(), DATA).items():
+        for (topic_id, index), contents in partitions.items():
             for offset, record in contents.records.items() if topic_id == self.topic_id else ():
                 value = record.value or b""
                 if self.is_read_committed and NAME.match(value) and not self.history.named_in(value).committed:

@@ -12,6 +12,7 @@ from simulation.scripted import (
     cluster_scripts,
     compaction_scripts,
     group_scripts,
+    growing_scripts,
     impostor_scripts,
     quorum_scripts,
     single_broker_scripts,
@@ -19,6 +20,7 @@ from simulation.scripted import (
 )
 from simulation.scripted.cluster_scenario import ScriptedCluster
 from simulation.scripted.group_scenario import ScriptedConsumerGroup, ScriptedShareGroup
+from simulation.scripted.growing_scenario import ScriptedGrowth, ScriptedGrowthWithTransactions
 from simulation.scripted.scenario import ScriptedScenario, name_of
 from simulation.scripted.transaction_scenario import ScriptedTransactions
 
@@ -35,6 +37,12 @@ SCRIPTS: dict[str, Callable[[int | str], Scenario]] = {
     **{name_of(one): partial(ScriptedTransactions, one, "transactions-five") for one in quorum_scripts.FIVE_WITH_TRANSACTIONS},
     **{name_of(one): partial(ScriptedConsumerGroup, one, "consumer-groups") for one in group_scripts.CONSUMER_GROUPS},
     **{name_of(one): partial(ScriptedShareGroup, one, "share-groups") for one in group_scripts.SHARE_GROUPS},
+    **{name_of(one): partial(ScriptedGrowth, one, "growing-1-3") for one in growing_scripts.ONE_CONTROLLER},
+    **{name_of(one): partial(ScriptedGrowth, one, "growing-3-4") for one in growing_scripts.THREE_CONTROLLERS},
+    **{
+        name_of(one): partial(ScriptedGrowthWithTransactions, one, "growing-5-transactions")
+        for one in growing_scripts.FIVE_WITH_TRANSACTIONS
+    },
 }
 
 

@@ -21,7 +21,7 @@ from simulation.oracle import broken
 from simulation.producer import Pace, Producer
 from simulation.replicas import LATEST
 from simulation.script import RETRY_MS, CheckedClient, Script
-from simulation.transactions.history import History
+from simulation.transactions.history import History, Place
 from simulation.transactions.late import LateRequests
 from simulation.transactions.logs import check_disk
 from simulation.transactions.producer import OLDER, VERSION_2, Protocol
@@ -63,6 +63,7 @@ class Application(CheckedClient):
         self.workers: list[Worker] = []
         self.everybody: list[Worker] = []
         self.readers: list[Reader] = []
+        self.make_reader: Callable[[Shop, Place], Reader] = Reader
         # Whether a worker that has ended gets a successor by itself.
         self.is_supervised = True
         self.is_done = False
@@ -71,7 +72,9 @@ class Application(CheckedClient):
         """Create the topics and start the clients; returns the producer of the inputs."""
         for name, (partitions, settings) in TOPICS.items():
             self.topic_ids[name] = yield from self._admin.create_topic(name, partitions, settings)
-        self.readers = [Reader(self.shop, (name, index)) for name in (OUTPUTS, LATEST) for index in range(TOPICS[name][0])]
+        self.readers = [
+            self.make_reader(self.shop, (name, index)) for name in (OUTPUTS, LATEST) for index in range(TOPICS[name][0])
+        ]
         self.workers = [self._start(0, "job-0", OLDER), self._start(1, "job-1", VERSION_2)]
         self._supervise()
         self._source = Producer(

@@ -1,0 +1,70 @@
+"""Checks every committed record of a partition against Kafka's rules for placing and reassigning replicas.
+
+- the leader, the ISR and the ELR are among the replicas
+- a new partition uses as many racks as it can, and no cordoned broker
+- a change that drops a replica raises the leader epoch
+- a reassignment completes only with its new replicas in sync; one that lowers the replication factor, only with all of them
+"""
+
+from tinykraft.metadata.topic_names import INTERNAL
+
+from simulation.audit import Audit
+from simulation.disk_view import Key
+from simulation.metadata_view import NOBODY, PartitionView
+from simulation.oracle import broken
+from simulation.replicas import COMPACTED, LATEST
+
+
+class Assignments:
+    """Follows the partitions in the audit's committed metadata, and raises InvariantBroken from its `scan`."""
+
+    def __init__(self, audit: Audit) -> None:
+        self._view = audit.view
+        self._occurred = audit.occurred
+        self.racks = {node_id: host.settings["broker.rack"] for node_id, host in audit.hosts.items() if host.config.is_broker}
+        # By partition: the ISR of each partition epoch.
+        self.isrs: dict[Key, list[tuple[int, ...]]] = {}
+        self._note = audit.simulation.note
+        audit.view.on_partition = self._check
+
+    def _check(self, key: Key, before: PartitionView | None, after: PartitionView) -> None:
+        where = f"{after.topic}-{key[1]}"
+        self._note(
+            "metadata",
+            f"{where} has leader {after.leader} in epoch {after.leader_epoch}, replicas {list(after.replicas)} "
+            f"+{list(after.adding)} -{list(after.removing)}, ISR {list(after.isr)}, ELR {list(after.elr)}",
+        )
+        self.isrs.setdefault(key, []).append(after.isr)
+        if outside := {after.leader, *after.isr, *after.elr, *after.adding, *after.removing} - {NOBODY, *after.replicas}:
+            raise broken(f"{where}: broker {min(outside)} has a part in it, and is none of the replicas {list(after.replicas)}")
+        if before is None:
+            self._check_placement(where, after)
+        elif dropped := set(before.replicas) - set(after.replicas):
+            self._check_drop(where, before, after, dropped)
+        elif (before.adding, before.removing) != (after.adding, after.removing) and after.is_moving:
+            self._occurred["move given a new target" if before.is_moving else "move begun"] += 1
+
+    def _check_placement(self, where: str, partition: PartitionView) -> None:
+        brokers = self._view.brokers
+        if cordoned := [one for one in partition.replicas if brokers[one].cordoned]:
+            raise broken(f"{where} was placed on broker {cordoned[0]}, which is cordoned")
+        usable = {self.racks[node_id] for node_id, one in brokers.items() if not (one.fenced or one.leaving or one.cordoned)}
+        used = {self.racks[one] for one in partition.replicas}
+        if len(used) < min(len(usable), len(partition.replicas)):
+            raise broken(f"{where} was placed on {list(partition.replicas)}, in {len(used)} of {len(usable)} racks")
+
+    def _check_drop(self, where: str, before: PartitionView, after: PartitionView, dropped: set[int]) -> None:
+        if after.leader_epoch == before.leader_epoch:
+            raise broken(f"{where}: replica {min(dropped)} was dropped within leader epoch {after.leader_epoch}")
+        if before.isr and not after.isr:
+            raise broken(f"{where}: all of the ISR {list(before.isr)} was dropped")
+        if dropped <= set(before.adding):
+            self._occurred["move cancelled"] += 1
+            return
+        original = set(before.replicas) - set(before.adding)
+        needed = set(after.replicas) - (set() if len(after.replicas) < len(original) else original)
+        if lagging := needed - set(after.isr):
+            raise broken(f"{where}: the move to {list(after.replicas)} completed without broker {min(lagging)} in the ISR")
+        self._occurred["move completed"] += 1
+        self._occurred[f"{after.topic} moved"] += after.topic in (*INTERNAL, COMPACTED, LATEST)
+        self._occurred["leader moved away"] += before.leader in dropped

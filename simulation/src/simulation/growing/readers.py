@@ -1,0 +1,109 @@
+"""Consumers that fetch from followers (KIP-392).
+
+- a replica serves only records below the high watermark that it reports, and these are in the log of every member of the ISR
+- only a leader redirects: without records, to a replica in the client's rack that is in sync, and never from within that rack
+- a follower gives a `read_committed` consumer what the leader would
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from uuid import UUID
+
+from tinykraft.metadata.topic_names import INTERNAL
+from tinykraft_wire.client.retriable import RETRIABLE, error_of
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData
+
+from simulation.audit import Audit
+from simulation.cluster_oracle import ClusterOracle
+from simulation.disk_view import Key
+from simulation.growing.assignments import Assignments
+from simulation.oracle import broken
+from simulation.replicas import COMPACTED, LATEST, batches_in
+from simulation.routes import Leader
+from simulation.script import Client, Script
+from simulation.transactions.reader import Reader
+
+PAUSE_MS = (20, 300)
+FETCH_WAIT_MS, REQUEST_TIMEOUT_MS = 200, 1000
+# How long a `ReplicaReader` stays with one replica.
+STAYS_MS = 1500
+
+
+class RackReader(Client):
+    """Fetches the newest records of any partition from any of its replicas, as a client of any rack."""
+
+    def __init__(self, audit: Audit, assignments: Assignments, brokers: str | Sequence[str]) -> None:
+        super().__init__(audit.simulation, "rack-reader", brokers)
+        self.request_timeout_ms = REQUEST_TIMEOUT_MS
+        self._audit = audit
+        self._assignments = assignments
+        self.spawn(self._run())
+
+    def _run(self) -> Script:
+        partitions, racks = self._audit.view.partitions, list(self._assignments.racks.values())
+        while True:
+            yield self.sleep(*PAUSE_MS)
+            if keys := [key for key, one in partitions.items() if one.topic not in (*INTERNAL, COMPACTED, LATEST)]:
+                key = self.rng.choice(keys)
+                offset = max(self._audit.committed.get(key, ()), default=0) + self.rng.randint(-3, 1)
+                yield from self.fetch(key, self.rng.choice(partitions[key].replicas), self.rng.choice(racks), max(offset, 0))
+
+    def fetch(self, key: Key, node_id: int, rack: str, offset: int) -> Script:
+        """Fetch once from a replica, and check its response."""
+        partition = replace(self._audit.view.partitions[key])
+        since = self._known_epoch(node_id, key)
+        wanted = FetchPartition(partition=key[1], fetch_offset=offset, partition_max_bytes=1 << 20)
+        wanted.current_leader_epoch = partition.leader_epoch
+        topics = [FetchTopic(topic_id=key[0], partitions=[wanted])]
+        request = FetchRequest(max_wait_ms=FETCH_WAIT_MS, min_bytes=1, topics=topics, rack_id=rack)
+        response = yield self.asked(request, host=self._audit.hosts[node_id].name)
+        if not isinstance(response, FetchResponse):
+            return
+        data, where = response.responses[0].partitions[0], f"{partition.topic}-{key[1]} on broker {node_id}"
+        if (code := error_of(data.error_code)) not in RETRIABLE | {ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE}:
+            raise broken(f"{where}: a fetch at {offset} ended in {code.name}")
+        self._take(where, key, data)
+        self._audit.scan()
+        self._audit.occurred["read from a follower"] += bool(data.records) and node_id != partition.leader
+        if data.preferred_read_replica >= 0:
+            if data.records or node_id != partition.leader:
+                raise broken(f"{where}: a consumer is redirected by a follower, or together with records")
+            self._check_redirect(where, self._assignments.isrs[key][since:], node_id, rack, data.preferred_read_replica)
+
+    def _known_epoch(self, node_id: int, key: Key) -> int:
+        """The partition epoch in a broker's metadata now. Its response may rest on that one or a later one."""
+        broker = self._audit.hosts[node_id].broker
+        topic = broker.metadata.image.topics.get(self._audit.view.topics[key[0]]) if broker is not None else None
+        known = topic.partitions.get(key[1]) if topic is not None and topic.topic_id == key[0] else None
+        return known.partition_epoch if known is not None else 0
+
+    def _take(self, where: str, key: Key, data: PartitionData) -> None:
+        for batch in batches_in(bytes(data.records or b"")):  # type: ignore[arg-type]
+            if batch.end > data.high_watermark:
+                raise broken(f"{where}: offset {batch.end - 1} was given out, the high watermark is {data.high_watermark}")
+            for offset, value in enumerate(() if batch.is_control else batch.values, batch.base):
+                self._audit.learn(key, offset, value)
+                if (known := self._audit.committed[key][offset]) != value:
+                    raise broken(f"{where}: offset {offset} was {known[:32]!r}, and now is {value[:32]!r}")
+
+    def _check_redirect(self, where: str, isrs: Sequence[tuple[int, ...]], leader: int, rack: str, named: int) -> None:
+        racks = self._assignments.racks
+        if racks[named] != rack or racks[leader] == rack:
+            raise broken(f"{where}: a consumer in {rack} is redirected to broker {named}, which is no nearer")
+        if not any(named in isr for isr in isrs):
+            raise broken(f"{where}: a consumer is redirected to broker {named}, which is not in the ISR")
+        self._audit.occurred["consumer redirected"] += 1
+
+
+class ReplicaReader(Reader):
+    """A `read_committed` reader that takes each replica in turn for the leader."""
+
+    oracle: ClusterOracle
+
+    def leader_of(self, topic_id: UUID, index: int) -> Script:
+        yield from ()
+        audit = self.oracle.audit
+        partition = audit.view.partitions[topic_id, index]
+        turn = self.simulation.clock.now_ms // STAYS_MS
+        return Leader(audit.hosts[partition.replicas[turn % len(partition.replicas)]].name, partition.leader_epoch)

@@ -1,0 +1,121 @@
+"""Checks the voters of a dynamic quorum (KIP-853), as read from the logs and snapshots on the nodes' disks.
+
+- consecutive sets of voters differ by at most one, where a voter is a node id with a directory id
+- what is committed is in the logs of a majority of the voters; observers and removed voters do not count
+- a snapshot has the voters of its offset
+- a disk votes only after its directory id was made a voter
+"""
+
+import math
+import re
+from uuid import UUID
+
+from tinykraft.storage.simulated_nodes import Inode
+from tinykraft_wire.protocol import codec
+from tinykraft_wire.protocol.messages.raft_records import VotersRecord
+from tinykraft_wire.protocol.types import ZERO_UUID, uuid_from_base64
+from tinykraft_wire.record.builder import ControlType
+
+from simulation.audit import METADATA_DIRECTORY, Audit
+from simulation.oracle import broken
+from simulation.replicas import Batch, batches_in
+from simulation.world import DATA, Host
+
+# Directory ids by node id.
+VoterIds = dict[int, UUID]
+
+
+def directory_id(host: Host) -> UUID:
+    """The id in the host's `meta.properties`; zero while its disk is not formatted."""
+    file = host.storage.inside(DATA).get("meta.properties")
+    found = re.search(rb"directory\.id=(\S+)", file.content) if isinstance(file, Inode) else None
+    return uuid_from_base64(found[1].decode()) if found else ZERO_UUID
+
+
+def _voters_in(batch: Batch) -> VoterIds:
+    if ControlType.KRAFT_VOTERS not in batch.control_types:
+        return {}
+    record = codec.decode(VotersRecord, 0, batch.values[batch.control_types.index(ControlType.KRAFT_VOTERS)])
+    return {voter.voter_id: voter.voter_directory_id for voter in record.voters}
+
+
+class Voters:
+    """Follows the voters in the audit's metadata logs. `first`: those that the disks were formatted with; none if static."""
+
+    def __init__(self, audit: Audit, first: VoterIds) -> None:
+        self._audit = audit
+        self._first = first
+        # The committed sets by the end offsets of their batches, and the end of the committed metadata.
+        self._history = {0: first}
+        self._end = 0
+        # The sets that were in any log, committed or not, by end offset and epoch.
+        self.appended: dict[tuple[int, int], VoterIds] = {(0, 0): first}
+        self._voted: set[tuple[int, UUID]] = set()
+        self._checked_snapshots: set[Inode] = set()
+        audit.on_appended, audit.on_committed = self._appended, self._committed
+        audit.on_voted = lambda node_id: self._voted.add((node_id, directory_id(audit.hosts[node_id])))
+
+    @property
+    def committed(self) -> VoterIds:
+        """The latest committed voters; none while the quorum is static."""
+        return self._at(self._end)
+
+    @property
+    def upgraded_at(self) -> float:
+        """The offset after the first committed voters; infinite while the quorum is static."""
+        return next((end for end, voters in self._history.items() if voters), math.inf)
+
+    def has(self, host: Host) -> bool:
+        """Whether a host is a committed voter with the disk that it has now."""
+        return self.committed.get(host.config.node_id) == directory_id(host)
+
+    def _at(self, end_offset: int) -> VoterIds:
+        return self._history[max(end for end in self._history if end <= end_offset)]
+
+    def _appended(self, batch: Batch) -> None:
+        if voters := _voters_in(batch):
+            self.appended[batch.end, batch.epoch] = voters
+
+    def _committed(self, batch: Batch) -> None:
+        before, self._end = self.committed, batch.end
+        if (after := _voters_in(batch)) and after != before:
+            self._history[batch.end] = after
+            self._audit.simulation.note("metadata", f"the voters are {sorted(after)} from offset {batch.base}")
+            if before and len(before.items() ^ after.items()) > 1:
+                raise broken(f"the voters {sorted(before)} and {sorted(after)} at offset {batch.base} differ by more than one")
+            change = "quorum upgraded" if not before else "voter added" if len(after) > len(before) else "voter removed"
+            self._audit.occurred[change] += 1
+            self._audit.occurred["leader of the quorum removed"] += self._audit.controller not in after
+        # A set counts from its append, so a later one may have committed this batch.
+        possible = [self.committed, *(voters for (end, _), voters in self.appended.items() if end > batch.end)]
+        if self.committed and not any(self._has_majority(voters, batch) for voters in possible):
+            raise broken(f"metadata at offset {batch.base} is committed without a majority of voters {sorted(self.committed)}")
+
+    def _has_majority(self, voters: VoterIds, batch: Batch) -> bool:
+        def may_have_stored(node_id: int) -> bool:
+            log = self._audit.metadata_log(node_id)
+            if log is None or log.start >= batch.end or log.batches.get(batch.base) == batch:
+                return True
+            return directory_id(self._audit.hosts[node_id]) != voters[node_id]
+
+        return 2 * sum(map(may_have_stored, voters)) > len(voters)
+
+    def check(self) -> None:
+        """Check new votes and snapshots, after a `scan` of the audit. Raises InvariantBroken if an invariant is violated."""
+        for node_id, directory in sorted(self._voted) if self._first else ():
+            if all(voters.get(node_id) != directory for voters in self.appended.values()):
+                raise broken(f"node {node_id} has voted with a disk that never was a voter's")
+        self._voted.clear()
+        for node_id, host in self._audit.hosts.items():
+            for name, file in host.storage.inside(METADATA_DIRECTORY).items():
+                if name.endswith(".checkpoint") and isinstance(file, Inode) and file not in self._checked_snapshots:
+                    self._check_snapshot(node_id, int(name.partition("-")[0]), file)
+
+    def _check_snapshot(self, node_id: int, end_offset: int, file: Inode) -> None:
+        if end_offset > self._end:
+            return
+        self._checked_snapshots.add(file)
+        found = next(filter(None, map(_voters_in, batches_in(bytes(file.content)))), {})
+        if found != (wanted := self._at(end_offset)):
+            raise broken(f"the snapshot of node {node_id} at {end_offset} has voters {sorted(found)}, the log {sorted(wanted)}")
+        self._audit.occurred["snapshot with changed voters"] += found != self._first

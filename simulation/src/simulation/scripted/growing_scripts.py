@@ -1,0 +1,236 @@
+"""Scripts about separate roles, reassignments, throttles, racks and dynamic voters."""
+
+from functools import partial
+from itertools import product
+
+from tinykraft_wire.protocol.errors import ErrorCode
+
+from simulation.disk_view import Key
+from simulation.growing.operator import SIDES
+from simulation.oracle import broken
+from simulation.scripted.growing_scenario import RECORD_BYTES, ScriptedGrowth, ScriptedGrowthWithTransactions
+from simulation.scripted.scenario import TOPIC
+from simulation.transactions.worker import Moment
+from simulation.world import Host
+
+# Longer than a broker's session, and than several elections.
+AWAY_MS = 3500
+FAILOVER_MS_MAX = 1000
+BULK, BULK_RECORDS = "bulk", 30
+# Bytes per second, and by how much a throttled move may miss its time.
+RATE, TOLERANCE = 50_000, 0.1
+
+# Roles.
+
+
+def only_controller_dies_and_then_a_leader(run: ScriptedGrowth) -> None:
+    """The brokers serve without a quorum. The controller that returns notices a dead one long before its session ends."""
+    controller, key = run.controller, run.partition
+    run.kill(controller)
+    run.let_pass(AWAY_MS)
+    run.wait_for_writes()
+    controller.start()
+    run.let_pass(AWAY_MS)
+    leader, killed_ms = run.leader(key), run.simulation.clock.now_ms
+    run.kill(leader)
+    run.wait_for_new_leader(key, leader)
+    if (took_ms := run.simulation.clock.now_ms - killed_ms) > FAILOVER_MS_MAX:
+        raise broken(f"the failover from {leader.name}, which does not vote, took {took_ms} ms")
+
+
+def controller_is_left_with_observers(run: ScriptedGrowth) -> None:
+    """Four brokers fetch what it appends, and no voter does."""
+    for voter in run.other_voters():
+        run.isolate(voter)
+    run.complete("tried a move", run.operator, run.move_request(run.partition, run.followers(run.partition)))
+
+
+# Reassignment.
+
+
+def move_waits_for_a_dead_broker(run: ScriptedGrowth) -> None:
+    """It is cancelled, begun again, and given a target without that broker."""
+    key = run.partition
+    followers, dead = run.followers(key), run.outsider(key)
+    run.kill(dead)
+    for target in ([dead, *followers], None, [dead, *followers], followers):
+        run.move(key, target)
+        run.wait_for_writes()
+    run.wait_until_moved(key)
+
+
+def replicas_are_removed_while_one_is_down(run: ScriptedGrowth) -> None:
+    """One has to delete its log at once, and the other when it starts."""
+    key = run.partition
+    run.kill(run.followers(key)[0])
+    run.move(key, [run.leader(key), run.outsider(key)])
+    run.wait_until_moved(key)
+
+
+def nodes_crash_at_each_step_of_a_move(run: ScriptedGrowth) -> None:
+    """Each move replaces the leader. It, the new replica and the controller each die at every step."""
+    for step, role in product(("begun", "copied", "completed"), ("leader", "new", "controller")):
+        _crash_in_a_move(run, step, role)
+
+
+def _crash_in_a_move(run: ScriptedGrowth, step: str, role: str) -> None:
+    key = run.partition
+    leader, new, state = run.leader(key), run.outsider(key), run.state(key)
+    target = [new, *run.followers(key)]
+    run.wait_until("its earlier log is gone", lambda: not run.copied(new, key))
+    run.operator.spawn(run.repeated(lambda: run.move_request(key, target)))
+    steps = {
+        "begun": lambda: run.id_of(new) in state.replicas,
+        "copied": lambda: run.copied(new, key),
+        "completed": lambda: run.id_of(leader) not in state.replicas,
+    }
+    run.wait_until(f"the move has {step}", steps[step])
+    run.restart({"leader": leader, "new": new, "controller": run.controller}[role])
+    run.wait_until("the operator has its answer", lambda: not run.unanswered)
+    run.wait_until_moved(key)
+    run.wait_for_writes()
+
+
+def moves_are_throttled(run: ScriptedGrowth) -> None:
+    """First at the leader and then at the follower. At last the rate is far below what the producer writes to its ISR."""
+    keys = run.fill_topic(BULK, BULK_RECORDS)
+    source, target = run.leader(keys[0]), run.followers(keys[0])[0]
+    for side in SIDES:
+        for key in keys:
+            run.move(key, [source])
+            run.wait_until_moved(key)
+        run.insist(partial(run.operator.throttle, [BULK], RATE, [side]))
+        _time_the_copy(run, keys, source, target)
+    run.insist(lambda: run.operator.throttle([TOPIC], 1))
+    run.let_pass(AWAY_MS)
+    if run.audit.view.occurred["ISR shrink"]:
+        raise broken("a throttle has shrunk an ISR")
+
+
+def _time_the_copy(run: ScriptedGrowth, keys: list[Key], source: Host, target: Host) -> None:
+    for key in keys:
+        run.move(key, [source, target])
+    began_ms = run.simulation.clock.now_ms
+    run.wait_until("one partition is copied", lambda: any(run.copied(target, key) == BULK_RECORDS for key in keys))
+    slowest = min(run.copied(target, key) for key in keys)
+    run.wait_until("both are copied", lambda: all(run.copied(target, key) == BULK_RECORDS for key in keys))
+    rate = len(keys) * BULK_RECORDS * RECORD_BYTES * 1000 // (run.simulation.clock.now_ms - began_ms)
+    if abs(rate - RATE) > TOLERANCE * RATE:
+        raise broken(f"a throttle of {RATE} bytes a second let {rate} pass")
+    if slowest < BULK_RECORDS // 2:
+        raise broken(f"a throttle has starved a partition: it had {slowest} of {BULK_RECORDS} records when the other had all")
+
+
+def all_partitions_move_during_a_transaction(run: ScriptedGrowthWithTransactions) -> None:
+    """New replicas, which have copied an aborted and an open transaction, become the leaders and the coordinators."""
+    worker = run.application.workers[1]
+    run.abort(worker)
+    run.stop(worker, Moment.ENDING)
+    run.application.is_supervised = True
+    for key in list(run.audit.view.partitions):
+        run.move(key, [run.outsider(key), *run.followers(key)])
+    run.let_commit(worker)
+
+
+# Racks.
+
+
+def topics_are_created_around_a_cordon(run: ScriptedGrowth) -> None:
+    """Two of the four brokers share a rack."""
+    run.complete("made a topic", run.admin, run.admin.create_topic("before", 4))
+    host = run.hosts[0]
+    run.insist(lambda: run.operator.cordon(host))
+    run.wait_until("the controller knows the cordon", lambda: run.audit.view.brokers[run.id_of(host)].cordoned)
+    run.complete("made a topic", run.admin, run.admin.create_topic("after", 6))
+
+
+def consumers_are_near_followers_that_lag(run: ScriptedGrowth) -> None:
+    """One follower has records that are not committed, because the other is cut off. That one then leaves the ISR."""
+    key = run.partition
+    leader, (ahead, behind) = run.leader(key), run.followers(key)
+    run.read_from(leader, key, near=ahead)
+    run.wires.part(leader.name, behind.name)
+    run.let_pass(10)
+    run.wait_until("one follower is ahead", lambda: run.copied(ahead, key) > run.copied(behind, key))
+    run.read_from(ahead, key, near=behind)
+    run.wait_until("the other has left the ISR", lambda: behind not in run.isr(key))
+    run.let_pass(100)
+    run.read_from(leader, key, near=behind)
+
+
+# Voters.
+
+
+def only_voter_is_replaced(run: ScriptedGrowth) -> None:
+    """The new one then starts alone, from a snapshot."""
+    old = run.controller
+    new = next(host for host in run.others(old) if host.config.is_controller)
+    run.add_voter(new)
+    run.remove_voter(old)
+    run.kill(old)
+    for rate in range(RATE, RATE + 30):
+        run.insist(partial(run.operator.throttle, [], rate))
+    run.restart(new)
+    run.move(run.partition, run.followers(run.partition))
+
+
+def leader_removes_itself_while_a_voter_is_away(run: ScriptedGrowth) -> None:
+    """It and the third voter are a majority of the old voters, and not of the new ones."""
+    run.isolate(run.other_voters()[0])
+    run.append_change(run.removal_request(run.controller))
+    run.let_pass(AWAY_MS)
+
+
+def change_of_voters_is_truncated(run: ScriptedGrowth) -> None:
+    """Only the leader has it. That node has to forget it again, also in its next snapshot."""
+    leader, others = run.controller, run.other_voters()
+    for other in others:
+        run.wires.part(leader.name, other.name)
+    run.append_change(run.removal_request(others[0]))
+    # The broker that has forwarded the request would repeat it at the next leader.
+    run.kill(run.simulation.hosts[run.operator.host])
+    for other in others:
+        run.cut_connections(leader, other)
+    run.wait_until("another leads", lambda: run.controller is not leader)
+    run.wires.heal()
+    for rate in range(RATE, RATE + 30):
+        run.insist(partial(run.operator.throttle, [], rate))
+
+
+def voter_returns_with_an_empty_disk(run: ScriptedGrowth) -> None:
+    """The only other voter that runs asks for its vote. Later it is removed, and added with its new directory id."""
+    leader, wiped = run.controller, run.other_voters()[0]
+    run.kill(wiped)
+    run.replace_disk(wiped)
+    run.kill(leader)
+    wiped.start()
+    run.let_pass(AWAY_MS)
+    leader.start()
+    run.remove_voter(wiped)
+    run.add_voter(wiped)
+
+
+def nodes_crash_at_each_step_of_a_voter_change(run: ScriptedGrowth) -> None:
+    """A voter is removed and added again. It and the leader each die when a change is appended, and when it is committed."""
+    for is_committed, of_leader in product((False, True), repeat=2):
+        host = run.other_voters()[0]
+        for request in (run.removal_request(host), partial(run.operator.add_voter, host)):
+            run.append_change(request, until_committed=is_committed)
+            run.restart(run.controller if of_leader else host)
+            run.insist(request, ErrorCode.VOTER_NOT_FOUND, ErrorCode.DUPLICATE_VOTER)
+
+
+ONE_CONTROLLER = (only_controller_dies_and_then_a_leader, moves_are_throttled, only_voter_is_replaced)
+THREE_CONTROLLERS = (
+    controller_is_left_with_observers,
+    move_waits_for_a_dead_broker,
+    replicas_are_removed_while_one_is_down,
+    nodes_crash_at_each_step_of_a_move,
+    topics_are_created_around_a_cordon,
+    consumers_are_near_followers_that_lag,
+    leader_removes_itself_while_a_voter_is_away,
+    change_of_voters_is_truncated,
+    voter_returns_with_an_empty_disk,
+    nodes_crash_at_each_step_of_a_voter_change,
+)
+FIVE_WITH_TRANSACTIONS = (all_partitions_move_during_a_transaction,)

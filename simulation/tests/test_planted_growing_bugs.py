@@ -1,0 +1,144 @@
+"""Bugs planted in separate roles, reassignments, racks and dynamic voters: a script of faults brings out each."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from tinykraft.controller.assignment import Assignment
+from tinykraft.controller.elections import PartitionChange
+from tinykraft.log.log_manager import LogManager
+from tinykraft.metadata.image import BrokerImage
+from tinykraft.node.failure_detector import FailureDetector
+from tinykraft.raft.core import RaftCore
+from tinykraft.raft.leader_state import QuorumLeader
+from tinykraft.raft.voter_history import VoterHistory
+from tinykraft.raft.voter_set import VoterSet
+from tinykraft.replication.partition import Partition
+from tinykraft.replication.replica_selector import preferred_read_replica
+from tinykraft.replication.throttle import Throttle
+
+from .biting import Plant, assert_found, with_seeds
+
+pytestmark = pytest.mark.usefixtures("as_in_a_worker")
+
+# Roles.
+
+
+def only_voters_are_probed(patch: pytest.MonkeyPatch) -> None:
+    """Any other broker is fenced when its session ends."""
+    patch.setattr(FailureDetector, "has_reached", lambda self, node_id: False)
+
+
+def observers_count_for_the_majority(patch: pytest.MonkeyPatch) -> None:
+    def committed(self: QuorumLeader, high_watermark: int) -> int:
+        ends = sorted(one.end_offset for one in (*self.voters.values(), *self.observers.values()))
+        return max(high_watermark, ends[-self.majority]) if ends[-self.majority] > self.epoch_start_offset else high_watermark
+
+    patch.setattr(QuorumLeader, "committed", committed)
+
+
+# Reassignment.
+
+
+def moves_do_not_wait_for_new_replicas(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(Assignment, "can_complete", lambda self, isr: bool(set(isr) & set(self.target)))
+
+
+def dropping_a_replica_keeps_the_leader_epoch(patch: pytest.MonkeyPatch) -> None:
+    note = PartitionChange._note_assignment
+
+    def quiet(self: PartitionChange, made: Any) -> None:
+        leader = made.leader
+        note(self, made)
+        made.leader = leader
+
+    patch.setattr(PartitionChange, "_note_assignment", quiet)
+
+
+def logs_that_moved_meanwhile_are_kept(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(LogManager, "delete_reassigned", lambda *arguments: None)
+
+
+def throttles_count_half_of_the_bytes(patch: pytest.MonkeyPatch) -> None:
+    record = Throttle.record
+    patch.setattr(Throttle, "record", lambda self, broker_id, size: record(self, broker_id, size // 2))
+
+
+# Racks.
+
+
+def placement_takes_rack_after_rack(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr("tinykraft.controller.placement.zip_longest", lambda *racks: racks)
+
+
+def cordons_are_ignored(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(BrokerImage, "is_cordoned", False)
+
+
+def followers_serve_their_whole_log(patch: pytest.MonkeyPatch) -> None:
+    take = Partition.take_from_leader
+
+    def hasty(self: Partition, *arguments: Any) -> None:
+        take(self, *arguments)
+        self.high_watermark = self.log.log_end_offset
+
+    patch.setattr(Partition, "take_from_leader", hasty)
+
+
+def consumers_are_sent_outside_the_isr(patch: pytest.MonkeyPatch) -> None:
+    def any_replica(leader: Any, *arguments: Any) -> int:
+        return preferred_read_replica(replace(leader, image=replace(leader.image, isr=leader.image.replicas)), *arguments)
+
+    patch.setattr("tinykraft.server.fetch_readers.preferred_read_replica", any_replica)
+
+
+# Voters.
+
+
+def a_removed_leader_counts_itself(patch: pytest.MonkeyPatch) -> None:
+    set_voters = QuorumLeader.set_voters
+    patch.setattr(QuorumLeader, "set_voters", lambda self, voters: self.node_id in voters.ids and set_voters(self, voters))
+
+
+def an_empty_disk_votes(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(RaftCore, "_is_for_this_directory", lambda self, request: True)
+
+
+def a_new_voter_replaces_the_others(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(VoterSet, "with_voter", lambda self, voter: VoterSet.of([voter]))
+
+
+def truncation_keeps_the_voters(patch: pytest.MonkeyPatch) -> None:
+    follow_log = VoterHistory.follow_log
+
+    def keeping(self: VoterHistory, appended: Any = b"") -> None:
+        before = self._sets
+        follow_log(self, appended)
+        self._sets = max(self._sets, before, key=len)
+
+    patch.setattr(VoterHistory, "follow_log", keeping)
+
+
+# The bug, the script of faults that brings it out, and what is said to be broken.
+BUGS = [
+    (only_voters_are_probed, "only-controller-dies-and-then-a-leader", "which does not vote, took"),
+    (observers_count_for_the_majority, "controller-is-left-with-observers", "committed without a majority"),
+    (moves_do_not_wait_for_new_replicas, "move-waits-for-a-dead-broker", r"completed without broker \d in the ISR"),
+    (dropping_a_replica_keeps_the_leader_epoch, "move-waits-for-a-dead-broker", "was dropped within leader epoch"),
+    (logs_that_moved_meanwhile_are_kept, "replicas-are-removed-while-one-is-down", "still has the removed log"),
+    (throttles_count_half_of_the_bytes, "moves-are-throttled", r"bytes a second let \d+ pass"),
+    (placement_takes_rack_after_rack, "topics-are-created-around-a-cordon", "in 2 of 3 racks"),
+    (cordons_are_ignored, "topics-are-created-around-a-cordon", "which is cordoned"),
+    (followers_serve_their_whole_log, "consumers-are-near-followers-that-lag", "of the ISR has b'nothing' there"),
+    (consumers_are_sent_outside_the_isr, "consumers-are-near-followers-that-lag", "which is not in the ISR"),
+    (a_removed_leader_counts_itself, "leader-removes-itself-while-a-voter-is-away", "committed without a majority"),
+    (an_empty_disk_votes, "voter-returns-with-an-empty-disk", "has voted with a disk that never was a voter's"),
+    (a_new_voter_replaces_the_others, "only-voter-is-replaced", "differ by more than one"),
+    (truncation_keeps_the_voters, "change-of-voters-is-truncated", r"the snapshot of node \d at \d+ has voters"),
+]
+
+
+@pytest.mark.parametrize(("plant", "script", "invariant", "seed"), with_seeds(BUGS))
+def test_a_planted_bug_is_found(monkeypatch: pytest.MonkeyPatch, plant: Plant, script: str, invariant: str, seed: int) -> None:
+    plant(monkeypatch)
+    assert_found(script, seed, invariant)
