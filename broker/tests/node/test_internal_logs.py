@@ -29,6 +29,10 @@ def log_of(broker: Broker) -> PartitionLog:
     return broker.logs.logs[CONSUMER_OFFSETS, 0]
 
 
+def is_open_everywhere(three: Three) -> bool:
+    return all((CONSUMER_OFFSETS, 0) in node.logs.logs for node in three.nodes.values())
+
+
 def offsets(broker: Broker) -> dict[int, int]:
     return {index: value.offset for (_, index), value in coordinator(broker).shard.committed_offsets("g").items()}
 
@@ -181,7 +185,9 @@ def test_followers_compact_and_one_that_was_away_finds_its_marker() -> None:
 
     three.wait(coordinating)
     (first,) = coordinating()
-    away, leader = first % 3 + 1, three.nodes[first]
+    leader = three.nodes[first]
+    away = leader.metadata.image.topics[CONSUMER_OFFSETS].partitions[0].replicas[1]
+    three.wait(lambda: is_open_everywhere(three))
     commit(leader, 1, 6, Producer(7, 0))
     three.wait(lambda: all(log_of(node).log_end_offset for node in three.nodes.values()))
     three.kill(away)
@@ -201,6 +207,7 @@ def coordinated_by_three() -> tuple[Three, Broker, int]:
     three = Three(offsets_topic_replication_factor="3", log_cleaner_backoff_ms="100", **SETTINGS)
     three.nodes[1].services.groups.ensure_topic()
     three.wait(lambda: any(node.services.groups.runtime.machines for node in three.nodes.values()))
+    three.wait(lambda: is_open_everywhere(three))
     first, second, _ = three.nodes[1].metadata.image.topics[CONSUMER_OFFSETS].partitions[0].replicas
     return three, three.nodes[first], second
 

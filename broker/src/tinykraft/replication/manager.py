@@ -297,8 +297,9 @@ class ReplicaManager:
         self._purgatory.follower_waits(session)
 
     def follower_left(self, session: FollowerSession) -> None:
-        session.leave()
-        self._purgatory.follower_left(session)
+        if session.is_waiting:
+            session.leave()
+            self._purgatory.follower_left(session)
 
     # ISR changes that no fetch causes.
 

@@ -350,6 +350,8 @@ class Partition:
                 raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, why)
             if epoch < fetch.last_fetched_epoch or end_offset < fetch.offset:
                 return DivergingEpoch(epoch, end_offset)
+        if fetch.offset == self.log.log_end_offset:
+            return None
         self._check_range(fetch.offset)
         return self.log.slice(fetch.offset, max_bytes, self.released_offset, at_least_one=at_least_one)
 

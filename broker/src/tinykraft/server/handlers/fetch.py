@@ -245,7 +245,7 @@ class PendingFetch:
             one = self._read_partition(key, wanted, min(wanted.max_bytes, left), at_least_one=not (size or is_full))
             found.append(one)
             size += one.size
-            if self._is_filled(one) and (filled := filled + 1) == FILLED_PER_TURN:
+            if len(due) >= FILLED_PER_TURN and self._is_filled(one) and (filled := filled + 1) == FILLED_PER_TURN:
                 if not self._reader.is_follower:
                     break
                 is_full = self._asked.session is not None  # only a session puts the others first next time
