@@ -168,6 +168,8 @@ def _of_admins(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]:
         ApiKey.LIST_PARTITION_REASSIGNMENTS: [{"topics": _topics(partition_indexes=[0])}],
         ApiKey.ELECT_LEADERS: [{"topic_partitions": _topics("topic", partitions=[0])}],
         ApiKey.UPDATE_FEATURES: [{"feature_updates": [{"feature": "transaction.version", "max_version_level": 2}]}],
+        ApiKey.ADD_RAFT_VOTER: [{"voter_id": 9}],
+        ApiKey.REMOVE_RAFT_VOTER: [{"voter_id": 9}],
         ApiKey.UNREGISTER_BROKER: [{"broker_id": 9}],
         ApiKey.DESCRIBE_CLUSTER: [{"include_cluster_authorized_operations": True}],
         ApiKey.DESCRIBE_QUORUM: [{"topics": [{"topic_name": "__cluster_metadata", "partitions": [{}]}]}],

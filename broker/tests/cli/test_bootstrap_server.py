@@ -1,13 +1,12 @@
-"""Without voters, `controller.quorum.bootstrap.servers` must name this node."""
+"""Without voters, `controller.quorum.bootstrap.servers` names this node, or a quorum to join."""
 
 from pathlib import Path
 
 import pytest
-from tinykraft.cli import bootstrap_server, start
+from tinykraft.cli import bootstrap_server
 from tinykraft.cli.format import main as format_main
 
 NAMES = {"mine": {"127.0.0.1"}, "other": {"127.0.0.2"}, "127.0.0.1": {"127.0.0.1"}, "127.0.0.2": {"127.0.0.2"}}
-REFUSAL = "is not an address of this node, and joining a dynamic quorum is not supported yet"
 
 
 @pytest.fixture(autouse=True)
@@ -35,18 +34,9 @@ def test_a_name_of_this_node_is_accepted(tmp_path: Path, bound: str, server: str
 
 @pytest.mark.parametrize("bound", ["", "127.0.0.1"])
 @pytest.mark.parametrize("server", ["127.0.0.2", "other", "unknown"])
-def test_another_host_is_refused(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, bound: str, server: str
-) -> None:
-    monkeypatch.setattr(start, "run", lambda *arguments, **options: pytest.fail("the broker was started"))
-    file = properties(tmp_path, bound, server)
-    assert (format_main(["-t", "c", "-c", file]), start.main([file])) == (1, 1)
-    assert capsys.readouterr().err.count(f"controller.quorum.bootstrap.servers={server}:9093 {REFUSAL}") == 2
+def test_another_host_is_a_quorum_to_join(tmp_path: Path, capsys: pytest.CaptureFixture[str], bound: str, server: str) -> None:
+    arguments = ["-t", "c", "-c", properties(tmp_path, bound, server)]
+    assert format_main(arguments) == 1
+    assert "names another node: give one of --standalone" in capsys.readouterr().err
     assert not (tmp_path / "data").exists()
-
-
-def test_a_directory_that_has_run_alone_goes_on_with_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    (tmp_path / "data").mkdir()
-    (tmp_path / "data" / "origin.json").write_text("{}")
-    bootstrap_server.check_bootstrap_server(start.load_config(properties(tmp_path, "", "other"), []))
-    assert REFUSAL in caplog.text
+    assert format_main([*arguments, "--no-initial-controllers"]) == 0

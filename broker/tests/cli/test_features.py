@@ -53,7 +53,8 @@ def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
             "share.version was upgraded to 1.",
             "transaction.version was upgraded to 2.",
         ],
-        "left at 0, since the brokers lack them: kraft.version, streams.version",
+        "left at 0, since the brokers lack them: streams.version\n"
+        "tinykraft features: left at 0, since there is no way back: kraft.version; --feature raises it",
     )
     assert said("downgrade", *one) == (0, ["transaction.version was downgraded to 1."], "")
     assert said("disable", "--feature", ELR) == (0, [f"{ELR} was disabled."], "")

@@ -4,8 +4,11 @@ from pathlib import Path
 
 import pytest
 from tinykraft.cli.format import main
+from tinykraft.raft.kraft_version import voter_sets
 
 CLUSTER = "AAAAAAAAAAAAAAAAAAAAAA"
+FIRST, SECOND = "sPnO3zzhTtm6BXPdjZ1vuQ", "4L6g3nShT-eMCtK--X86sw"
+NO_VOTERS = ("--override", "controller.quorum.voters=")
 
 
 @pytest.fixture
@@ -77,4 +80,38 @@ def test_levels_that_cannot_be_leave_the_directory_alone(
 ) -> None:
     assert main(["-t", CLUSTER, "-c", file, *arguments.split()]) == 1
     assert error in capsys.readouterr().err
+    assert not (tmp_path / "data").exists()
+
+
+def test_the_initial_controllers_give_the_directory_its_id(file: str, tmp_path: Path) -> None:
+    assert main(["-t", CLUSTER, "-c", file, *NO_VOTERS, "-I", f"6@[::1]:9093:{FIRST}, 7@b:9094:{SECOND}"]) == 0
+    assert f"directory.id={SECOND}" in (tmp_path / "data" / "meta.properties").read_text()
+    ((_, voters),) = voter_sets((tmp_path / "data" / "__cluster_metadata-0" / f"{0:020}-{0:010}.checkpoint").read_bytes())
+    assert [one.address("CONTROLLER") for one in voters.voters.values()] == [("::1", 9093), ("b", 9094)]
+
+
+def test_standalone_leaves_configured_voters_static(file: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["-t", CLUSTER, "-c", file, "--standalone"]) == 0
+    assert "--standalone has no effect" in capsys.readouterr().err
+    assert not (tmp_path / "data" / "__cluster_metadata-0").exists()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "words"),
+    [
+        (("-I", f"7@a:1:{FIRST}"), "controller.quorum.voters makes the quorum static"),
+        (("-f", "kraft.version=1"), "leave out controller.quorum.voters"),
+        ((*NO_VOTERS, "-s", "-f", "kraft.version=0"), "kraft.version=0 is a static quorum"),
+        ((*NO_VOTERS, "-N"), "needs a quorum to join"),
+        ((*NO_VOTERS, "-I", "7@a:1"), "is not of the form ID@HOST:PORT:DIRECTORY_ID"),
+        ((*NO_VOTERS, "-I", f"7@a:1:{CLUSTER}"), "is reserved"),
+        ((*NO_VOTERS, "-I", f"6@a:1:{FIRST}"), "does not name node 7"),
+        ((*NO_VOTERS, "-I", f"7@a:1:{FIRST},7@b:1:{SECOND}"), "repeats a node id"),
+    ],
+)
+def test_contradictions_about_the_quorum_write_nothing(
+    file: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], arguments: tuple[str, ...], words: str
+) -> None:
+    assert main(["-t", CLUSTER, "-c", file, *arguments]) == 1
+    assert words in capsys.readouterr().err
     assert not (tmp_path / "data").exists()

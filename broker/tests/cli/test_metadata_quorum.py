@@ -107,11 +107,15 @@ def test_the_leader_moves_meanwhile(run: Run, monkeypatch: pytest.MonkeyPatch) -
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        ((), "the following arguments are required: describe"),
+        ((), "the following arguments are required: command"),
         (("describe",), "One of --status or --replication must be specified"),
         (("describe", "--status", "--replication"), "Only one of --status or --replication"),
         (("describe", "--status", "--human-readable"), "--human-readable is only supported along with --replication"),
-        (("add-controller",), "add-controller is not supported: the voters are static, in controller.quorum.voters"),
+        (("add-controller",), "add-controller needs --command-config"),
+        (("add-controller", "-i", "0"), "--controller-id does not go with add-controller"),
+        (("remove-controller", "-i", "1"), "needs --controller-id and --controller-directory-id"),
+        (("remove-controller", "-i", "1", "-d", "x"), "'x' is not a directory id"),
+        (("remove-controller", "-i", "1", "-d", "sPnO3zzhTtm6BXPdjZ1vuQ"), "the voters are static at kraft.version=0"),
         (("describe", "--status", "--bootstrap-controller", "a:1"), "not allowed with argument --bootstrap-server"),
     ],
 )

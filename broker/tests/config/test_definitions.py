@@ -17,7 +17,6 @@ from tinykraft.config.definitions import (
 )
 from tinykraft.config.group_definitions import BOUNDED, bound_names
 from tinykraft.config.setting import ConfigError
-from tinykraft.config.sources import BOOTSTRAP_SERVERS
 
 # Built-in defaults of Apache Kafka 4.3 (KafkaConfig and what it is made of), as they are written.
 KAFKA_DEFAULTS = {
@@ -217,7 +216,7 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     elsewhere = [path for root in (SOURCES, wire / "tls", wire / "client") for path in root.rglob("*.py") if path not in tables]
     text = "\n".join(path.read_text(encoding="utf-8") for path in elsewhere)
     # What Kafka's shipped file says is not read by being written down.
-    text = re.sub(r"SHIPPED = \{.*?\n\}", "", text, flags=re.DOTALL).replace(f'BOOTSTRAP_SERVERS = "{BOOTSTRAP_SERVERS}"', "")
+    text = re.sub(r"SHIPPED = \{.*?\n\}", "", text, flags=re.DOTALL)
     readme = (SOURCES.parents[1] / "README.md").read_text(encoding="utf-8")
     table = readme.partition("### Settings without effect")[2].partition("###")[0]
     listed = dict(re.findall(r"^\| `(.+?)` \| (.+?) \|$", table, flags=re.MULTILINE))

@@ -169,7 +169,7 @@ def test_a_cluster_that_may_have_used_a_feature_makes_no_room(name: str) -> None
         (DOWN, METADATA, 0, "Local controller 1 only supports versions 7-30"),
         (UP, "group.version", 2, "Local controller 1 only supports versions 0-1"),
         (UP, "streams.version", 1, "Local controller 1 does not support this feature."),
-        (UP, "kraft.version", 1, "Local controller 1 does not support this feature."),
+        (UP, "kraft.version", 2, "Local controller 1 only supports versions 0-1"),
         (UP, "other", 1, "Local controller 1 does not support this feature."),
         (DOWN, "other", 0, "Feature other not found."),
         (DOWN, TRANSACTIONS, 2, "Can't downgrade to a newer version."),

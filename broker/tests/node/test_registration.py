@@ -157,12 +157,14 @@ def test_a_controller_that_is_refused_asks_again_until_it_stops() -> None:
     assert world.asked == []
 
 
-def test_a_controller_with_other_voters_says_so_and_asks_no_more(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_controller_with_other_voters_says_so_once_and_asks_slowly(caplog: pytest.LogCaptureFixture) -> None:
     world = Asking()
     world.registration.follow(MetadataImage(), MetadataImage())
     world.answer(ErrorCode.INCONSISTENT_VOTER_SET, "node 1 is not among the voters")
-    world.clock.run_until(60_000)
+    world.clock.run_until(4000)
     assert world.asked == []
+    world.clock.run_until(60_000)
+    world.answer(ErrorCode.INCONSISTENT_VOTER_SET, "node 1 is not among the voters")
     assert caplog.messages == ["the registration of this node's controller was rejected: node 1 is not among the voters"]
 
 

@@ -247,6 +247,19 @@ def test_voters_record_their_new_addresses(moved: tuple[int, ...]) -> None:
     nodes.until(lambda: all(nodes[1].broker.driver.voter_set.voters[one].endpoints[0].port == 9099 for one in moved))
 
 
+def test_a_copy_at_another_address_does_not_contact_the_recorded_voters() -> None:
+    nodes = Nodes(1, 2)
+    nodes[2].kill()
+    nodes[2].storage.rename("/data", "/copy")
+    nodes[2].settings |= {
+        "log.dirs": "/copy",
+        "listeners": "PLAINTEXT://b2:9092,CONTROLLER://b2:9099",
+        "controller.quorum.bootstrap.servers": "b1:9099,b2:9099",
+    }
+    with pytest.raises(DirectoryError, match="name the copies of all voters"):
+        nodes[2].start()
+
+
 def test_a_static_quorum_becomes_dynamic_on_request_and_stays_so() -> None:
     nodes = Nodes()
     nodes.start(4)

@@ -15,6 +15,7 @@ from tinykraft.cli.failures import Failure, UsageError, check
 from tinykraft.cli.features import abilities
 from tinykraft.cli.options import client_settings, connect, read_properties
 from tinykraft.cli.retrying import with_retries
+from tinykraft.cli.start import find_host_name
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.definitions import BY_NAME
 from tinykraft.controller.brokers import RESERVED_DIRECTORIES
@@ -68,6 +69,7 @@ def _identity(settings: Mapping[str, str], file: str) -> tuple[BrokerConfig, Met
         config = BrokerConfig(own)
         if not config.is_controller:
             raise ConfigError("process.roles does not include controller")
+        find_host_name(config)
         return config, MetaProperties.parse(Path(config.log_directory, MetaProperties.FILE).read_bytes(), config.log_directory)
     except (ConfigError, DirectoryError) as error:
         raise UsageError(f"{file}: {error}") from None

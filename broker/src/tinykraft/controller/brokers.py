@@ -179,6 +179,9 @@ def _refusal_to_register(request: BrokerRegistrationRequest, levels: Mapping[str
 def _registration(
     request: BrokerRegistrationRequest, amended: BrokerImage | None, epoch: int, context: DecisionContext
 ) -> RegisterBrokerRecord:
+    # A cordon holds through a restart, until the broker knows its settings and reports them.
+    known = context.image.brokers.get(request.broker_id)
+    before = known.cordoned_directories if known is not None else None
     return RegisterBrokerRecord(
         broker_id=request.broker_id,
         incarnation_id=request.incarnation_id,
@@ -197,6 +200,7 @@ def _registration(
         fenced=amended.fenced if amended is not None else True,
         in_controlled_shutdown=amended.in_controlled_shutdown if amended is not None else False,
         log_dirs=list(request.log_dirs) if metadata_version(context.image) >= DIRECTORY_RECORDS_SINCE else [],
+        cordoned_log_dirs=[one for one in before or () if one in request.log_dirs] or None,
     )
 
 

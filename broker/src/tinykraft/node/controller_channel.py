@@ -90,7 +90,8 @@ class ControllerChannel:
         if isinstance(request, OWN_REQUESTS):
             self._ask(request, version, on_done)
             return
-        timeout_ms = getattr(request, "timeout_ms", FORWARD_TIMEOUT_MS)
+        # Some clients leave the timeout at 0. That is no reason to give up on a controller that responds.
+        timeout_ms = max(getattr(request, "timeout_ms", FORWARD_TIMEOUT_MS), 0) or OWN_TIMEOUT_MS
         _Forwarding(self, self._clock, request, version, timeout_ms=timeout_ms, on_done=on_done, caller=caller).attempt()
 
     def follow(self, leader_id: int) -> None:

@@ -14,6 +14,8 @@ from dataclasses import asdict, dataclass
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import ANY_HOST, BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.log.properties import DirectoryError, MetaProperties
+from tinykraft.node.voters import metadata_directory
+from tinykraft.raft.election_store import ElectionStore
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
@@ -55,11 +57,21 @@ def check_location(config: BrokerConfig, storage: Storage) -> None:
                 f"{setting} still names {', '.join(shared)} of that cluster, which would have this node twice. "
                 f"To run a copy, name only copies in {setting}. If the node has moved here for good, remove {path}"
             )
+        if is_copy and before.others and before.own != now.own and not config.voters and _may_be_dynamic(config, storage):
+            raise DirectoryError(
+                f"{config.log_directory} is a copy of the directory of node {config.node_id} at {', '.join(before.own)}, and "
+                f"would contact the voters that its metadata names. To run a copy, name the copies of all voters in {VOTERS} "
+                f"for its first start. If the node has moved here for good, remove {path}"
+            )
     try:
         storage.write_atomically(path, json.dumps(asdict(now)).encode())
     except OSError as error:
         # A broker starts on a full disk, too.
         log.warning("failed to write %s: %s", path, error)
+
+
+def _may_be_dynamic(config: BrokerConfig, storage: Storage) -> bool:
+    return not ElectionStore(storage, metadata_directory(config.log_directory), ()).stored_voters()
 
 
 def _present(config: BrokerConfig, storage: Storage) -> Location:

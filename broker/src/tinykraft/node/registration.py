@@ -1,7 +1,7 @@
 """The registrations of a node, as a broker and as a controller: its advertised endpoints and features.
 
 A controller registers so that clients of a controller can find the others (KIP-919); the quorum itself uses only
-`controller.quorum.voters`. Source: ``ListenerInfo``, ``ControllerRegistrationManager``.
+its set of voters. Source: ``ListenerInfo``, ``ControllerRegistrationManager``.
 """
 
 import logging
@@ -24,6 +24,8 @@ log = logging.getLogger("tinykraft.node")
 CONTROLLER_REGISTRATION_VERSION = 0
 # After a refusal: nobody but tools needs the registration of a controller.
 RETRY_MS = 500
+# A static quorum rejects a controller that is not among its voters, until it is made dynamic.
+REJECTED_RETRY_MS = 5000
 # Where a listener is advertised that is bound to every address.
 EVERY_ADDRESS = frozenset({"", "0.0.0.0", "::"})
 LOCAL_HOST = "localhost"
@@ -100,7 +102,7 @@ class ControllerRegistration:
         self._clock = clock
         self._controller = controller
         self._request = request
-        self._asked = False
+        self._asked = self._was_rejected = False
         self._timer: Timer | None = None
         self._stopped = False
 
@@ -115,10 +117,13 @@ class ControllerRegistration:
             self._controller.submit(request, CONTROLLER_REGISTRATION_VERSION, self._on_response)
 
     def _on_response(self, response: controllers.ControllerRegistrationResponse) -> None:
-        if response.error_code == ErrorCode.INCONSISTENT_VOTER_SET:
+        is_rejected = response.error_code == ErrorCode.INCONSISTENT_VOTER_SET
+        if is_rejected and not self._was_rejected:
+            self._was_rejected = True
             log.error("the registration of this node's controller was rejected: %s", response.error_message)
-        elif response.error_code != ErrorCode.NONE and not self._stopped:
-            self._timer = self._clock.call_at(self._clock.monotonic_ms() + RETRY_MS, self._again)
+        if response.error_code != ErrorCode.NONE and not self._stopped:
+            delay_ms = REJECTED_RETRY_MS if is_rejected else RETRY_MS
+            self._timer = self._clock.call_at(self._clock.monotonic_ms() + delay_ms, self._again)
 
     def _again(self) -> None:
         self._timer = None

@@ -18,7 +18,11 @@ def own_endpoints(config: BrokerConfig, ports: Mapping[str, int], known_as: str 
     name of the machine.
     """
     advertised = config.advertised
-    hosts = [known_as, *(voter.host for voter in config.voters if voter.node_id == config.node_id)]
+    # Kafka's tools record localhost for want of a better name, so that name gives way to any other.
+    hosts = [
+        known_as if known_as != "localhost" else "",
+        *(voter.host for voter in config.voters if voter.node_id == config.node_id),
+    ]
     if not config.voters and not config.joins_quorum:
         hosts += [host for host, _ in config.quorum_bootstrap_servers]
     if config.is_broker and config.inter_broker_listener_name in advertised:

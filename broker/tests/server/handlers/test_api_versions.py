@@ -30,7 +30,7 @@ def test_features(node: Node) -> None:
     switches = ("eligible.leader.replicas.version", "group.version", "share.version")
     assert supported == {
         "metadata.version": (7, 30),
-        "kraft.version": (0, 0),
+        "kraft.version": (0, 1),
         "transaction.version": (0, 2),
         **dict.fromkeys(switches, (0, 1)),
     }
