@@ -159,6 +159,7 @@ def test_a_cordoned_broker_gets_no_replicas_until_it_reports_otherwise():
     assert cluster.move([1, 2, 4]) == "INVALID_REPLICA_ASSIGNMENT"
     assert "cordoned" in cluster.decide(topics.create_topics, create(topic("u", 1, 6))).topics[0].error_message
     cluster.heartbeat(4, cordoned_log_dirs=[])
+    cluster.heartbeat(1, cordoned_log_dirs=[UUID(int=101)])  # It keeps the replica that it has.
     assert cluster.move([1, 2, 4]) == "NONE"
 
 

@@ -1,6 +1,6 @@
-"""Records in which log directory an Apache Kafka broker has each of its replicas (AssignReplicasToDirs, KIP-858).
+"""Records in which log directory a broker has each of its replicas (AssignReplicasToDirs, KIP-858).
 
-A tinykraft broker never sends this request: it has one directory, which is recorded when the partition is created. This
+A tinykraft broker has one directory, which is recorded with each new replica, so it sends this only for a new disk. This
 corresponds to Kafka's ``ReplicationControlManager.handleAssignReplicasToDirs``.
 """
 

@@ -6,7 +6,7 @@ A partition uses as many racks as it can, even if that gives the brokers of a sm
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from itertools import count, zip_longest
 from typing import TypeVar
 
@@ -85,8 +85,11 @@ def _shuffle(items: list[T], random: Randomness) -> None:
         items[last], items[other] = items[other], items[last]
 
 
-def check_assignment(context: DecisionContext, replicas: list[int]) -> None:
-    """Raise KafkaError if a manual assignment is empty, names a broker twice, or names one that is unregistered or cordoned."""
+def check_assignment(context: DecisionContext, replicas: list[int], existing: Container[int] = ()) -> None:
+    """Raise KafkaError if a manual assignment is empty, names a broker twice, or names one that is unregistered or cordoned.
+
+    A cordon only keeps new replicas away (KAFKA-20832), so the brokers of the `existing` ones may stay.
+    """
     if not replicas:
         raise KafkaError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, "The manual partition assignment includes an empty replica list.")
     if len(set(replicas)) != len(replicas):
@@ -100,7 +103,7 @@ def check_assignment(context: DecisionContext, replicas: list[int]) -> None:
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
                 f"The manual partition assignment includes broker {broker_id}, but no such broker is registered.",
             )
-        if context.image.brokers[broker_id].is_cordoned:
+        if context.image.brokers[broker_id].is_cordoned and broker_id not in existing:
             raise KafkaError(
                 ErrorCode.INVALID_REPLICA_ASSIGNMENT,
                 f"The manual partition assignment includes broker {broker_id}, but all its log directories are cordoned.",

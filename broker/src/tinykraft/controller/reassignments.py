@@ -70,7 +70,7 @@ def _alter(name: str, asked: ReassignablePartition, context: DecisionContext, *,
         _check_cancel(topic, index, current, context)
         wanted = Assignment(current.original)
     else:
-        check_assignment(context, asked.replicas)
+        check_assignment(context, asked.replicas, current.replicas)
         if not may_resize and len(asked.replicas) != len(current.target):
             problem = f"The replication factor is changed from {len(current.target)} to {len(asked.replicas)}"
             raise KafkaError(ErrorCode.INVALID_REPLICATION_FACTOR, problem)
@@ -81,7 +81,7 @@ def _alter(name: str, asked: ReassignablePartition, context: DecisionContext, *,
 def _check_cancel(topic: TopicImage, index: int, current: Assignment, context: DecisionContext) -> None:
     """Raise KafkaError if there is nothing to cancel, or if cancelling could lose records that only new replicas have."""
     if not current.is_reassigning:
-        raise KafkaError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, "No partition reassignment is in progress.")
+        raise KafkaError(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
     is_unclean = set(topic.partitions[index].isr).isdisjoint(current.original)
     if is_unclean and not topic_config(context, topic.name).unclean_leader_election_enable:
         raise KafkaError(
