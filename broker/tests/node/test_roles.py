@@ -223,3 +223,12 @@ def test_a_single_node_on_localhost_says_that_a_new_broker_cannot_reach_it(caplo
     machines[1].settings["advertised.listeners"] = "PLAINTEXT://:9092"
     machines.start(1, 2)
     assert "broker 2 at b2 may not reach this broker at localhost" in caplog.text
+
+
+def test_a_broker_without_replicas_names_no_dead_leader() -> None:
+    machines = running(shaped("bbbbc", connections_max_idle_ms="1000"))
+    machines.run(3000)
+    # Without the controller, only its own connection can tell it.
+    machines[5].kill()
+    machines[1].kill()
+    assert machines.ask(4, MetadataRequest(topics=None)).topics[0].partitions[0].leader_id == -1

@@ -227,6 +227,7 @@ class Broker:
                 self.security,
                 directory_id=meta.directory_id,
                 registration=lambda: self._registration(meta),
+                suspect=self.failure_detector.suspect,
                 on_serving=self._serve,
                 on_fatal=self.on_fatal,
             )

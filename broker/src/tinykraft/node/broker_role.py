@@ -22,6 +22,7 @@ from tinykraft.metadata.image import BrokerImage, MetadataImage
 from tinykraft.metadata.records import CORDON_RECORDS_SINCE
 from tinykraft.metadata.topic_names import CLUSTER_METADATA, CONSUMER_OFFSETS, INTERNAL, SHARE_GROUP_STATE
 from tinykraft.network.port import Network
+from tinykraft.node.broker_watch import BrokerWatch
 from tinykraft.node.coordinator_log import NodeCoordinatorLog, offsets_topic, transaction_topic
 from tinykraft.node.directory_assignment import DirectoryAssignment
 from tinykraft.node.internal_logs import InternalLogs
@@ -47,7 +48,10 @@ log = logging.getLogger("tinykraft.node")
 
 
 class BrokerRole:
-    """Adds a broker to the parts that every `node` has. `on_serving` is called once, when clients may come."""
+    """Adds a broker to the parts that every `node` has.
+
+    `suspect(node id)` has a node probed. `on_serving` is called once, when clients may come.
+    """
 
     def __init__(
         self,
@@ -57,6 +61,7 @@ class BrokerRole:
         *,
         directory_id: UUID,
         registration: Callable[[], BrokerRegistrationRequest],
+        suspect: Callable[[int], None],
         on_serving: Callable[[], None],
         on_fatal: Callable[[str], None],
     ) -> None:
@@ -97,6 +102,8 @@ class BrokerRole:
             security=security.to_brokers,
         )
         node.metadata.subscribe(self.peers.follow)
+        self._watch = BrokerWatch(node, network, security.to_brokers, suspect)
+        node.metadata.subscribe(self._watch.follow)
         self.services: BrokerServices = self._make_services(node)
         self._make_transactions(self.services.replicas)
         self._make_upkeep(self.services.replicas)
@@ -285,6 +292,7 @@ class BrokerRole:
         self.lifecycle.leave(timeout_ms, on_left)
 
     def close(self) -> None:
+        self._watch.stop()
         self.peers.stop()
         self.upkeep.stop()
         self.services.groups.close()
@@ -306,6 +314,7 @@ class BrokerRole:
         """End all work that would write or send something."""
         self._stopping = True
         self._assignment.stop()
+        self._watch.stop()
         self.peers.stop()
         self.upkeep.stop()
         if persister := self.services.persister_in_use:
