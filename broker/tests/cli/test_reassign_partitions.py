@@ -7,6 +7,7 @@ import pytest
 from tinykraft.cli.reassignment_file import read_assignment, read_topics
 
 from .conftest import MakeTopic, Run
+from .fake_broker import listening
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
@@ -61,3 +62,9 @@ def test_a_bad_plan_is_refused_by_name(run: Run, make_topic: MakeTopic, tmp_path
 def test_bad_options_are_refused_by_name(run: Run, command: str, said: str) -> None:
     result = run(*command.split())
     assert (result.status, result.out) == (1, "") and said in result.err
+
+
+def test_a_bootstrap_server_that_accepts_and_does_not_respond_is_skipped(run: Run, bootstrap: str) -> None:
+    with listening(lambda connection: None) as broken:
+        assert run("rebalance", "--dry-run", server=broken).status == 1
+        assert "Nothing to move." in run("rebalance", "--dry-run", server=f"{broken},{bootstrap}").lines

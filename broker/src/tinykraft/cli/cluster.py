@@ -83,7 +83,9 @@ class Cluster:
         """Any reachable broker; the bootstrap servers first, then those of the metadata."""
         failures = []
         addresses = [*self._bootstrap, *((node.host, node.port) for node in self._nodes.values())]
-        for address in dict.fromkeys(addresses):
+        # A frozen broker still accepts connections, so one whose connection has failed comes last.
+        failed = {address for address, held in self._connections.items() if not held.usable}
+        for address in sorted(dict.fromkeys(addresses), key=lambda address: address in failed):
             try:
                 return self._connection(address)
             except Unavailable as error:

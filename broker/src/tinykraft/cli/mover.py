@@ -58,8 +58,11 @@ class Mover:
     def __init__(self, cluster: Cluster, options: argparse.Namespace, topics: Collection[str] | None = None) -> None:
         self._cluster, self._options, self._topics = cluster, options, topics
         self._has_throttled = False
-        # A wrong address fails here at once. Later requests outlast the restart of a broker.
-        cluster.node_ids()
+        # Later requests outlast the restart of a broker, but a wrong address should fail soon.
+        try:
+            cluster.node_ids()
+        except Unavailable:
+            cluster.node_ids()  # This asks the next bootstrap server.
 
     def layout(self) -> Layout:
         return through_failover(lambda: read_layout(self._cluster, self._topics))

@@ -11,7 +11,7 @@ The goals, each only as far as those before it allow:
 
 This file meets the first two goals, `balancer` the others.
 
-A fenced or cordoned broker keeps its replicas and gets no new ones. The controller refuses every target that names a cordoned
+A fenced or cordoned broker keeps its replicas and gets no new ones. A controller may refuse every target that names a cordoned
 broker, even one that has the replica already. So such a partition changes only for the first goal, and then leaves that broker.
 """
 
