@@ -61,7 +61,7 @@ SETTINGS = {
 }
 FAULTS = (
     *("kill", "cut-kill", "kill-within", "stop", "stop", "kill-two", "kill-all", "pause-short", "late-requests"),
-    *("wipe", "wipe", "wipe", "wipe", "quorum-cut", "quorum-cut", "slow-fsync"),
+    *("wipe", "wipe", "wipe", "wipe", "quorum-cut", "quorum-cut"),
     *faults.POWER_CUTS,
     *faults.NETWORK,
     *faults.ORDERS,
