@@ -304,6 +304,15 @@ def test_until_the_end_was_seen_the_owner_lists(owners: FakeOwners, feed: Feed, 
     assert [item | {"event": None} for item in page().body["items"]] == [item | {"event": None} for item in answer.body["items"]]
 
 
+def test_a_page_of_the_owner_past_the_end_counts_no_earlier_pages(owners: FakeOwners, feed: Feed) -> None:
+    old, new = written(100), written(101)
+    owners.know(old, new)
+    feed.deliver(*old.events)
+    assert page(number=2, page_size=1).body["total"] == 2
+    past = page(number=9, page_size=1)
+    assert (listed(past), past.provenance.source, past.body["total"]) == ([], "origin", 1)
+
+
 def test_a_page_of_the_owner_leads_on_to_one_of_the_projection(owners: FakeOwners, feed: Feed, store) -> None:
     """Both have the same cursors."""
     old, new = written(100), written(101)

@@ -310,15 +310,16 @@ def _page_result(read: ReadResult, page: Page, sort: str, *, with_pinned: bool =
 def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Result:
     """Build a page from the article service's list.
 
-    That service does not count, so `total` is an estimate that takes all earlier pages to be full. It is usually too low, but too
-    high for a page number past the end.
+    That service does not count, so `total` is an estimate that takes all earlier pages to be full. An empty page proves nothing
+    about the earlier ones, so it has the count of the projection.
     """
     if page.behind is not None and page.behind.sort != NEW:
         raise Unavailable(f"the next page of the order {page.behind.sort} is not known yet; try again soon")
     cursor = page.behind.cursor() if page.behind is not None else None
     listed = _owners().page(board_id, number=page.number, size=page.size, cursor=cursor, whole=page.whole)
     items = _listed_items(listed.items, board_id, whole=page.whole)
-    total = max(read.total, (page.number - 1) * page.size + len(items) + (listed.next_cursor is not None))
+    earlier = (page.number - 1) * page.size if listed.items else 0
+    total = max(read.total, earlier + len(items) + (listed.next_cursor is not None))
     body = {"items": items, "next_cursor": listed.next_cursor, "sort": NEW, "total": total}
     if board_id is not None and page.is_first:
         body["pinned"] = [item for item in _listed_items(listed.pinned, board_id, whole=page.whole) if item["pinned"]]
