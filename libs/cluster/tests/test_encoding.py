@@ -10,9 +10,12 @@ from tinykraft_cluster.values import Broker, Cluster, Group, Member, Partition, 
 MEMBER = Member("reader-1", "reader", "/127.0.0.1", (("orders", 0), ("orders", 1)))
 CLUSTER = Cluster(
     "id",
-    {1: Broker(1, "localhost", 9092, fenced=False, answers=True), 2: Broker(2, "localhost", 9093, fenced=True, hangs=True)},
-    Quorum(1, 3, (Voter(1, 70, 0), Voter(2, 60, 10))),
-    {("orders", 0): Partition("orders", 0, None, 5, (1, 2), (1,), (2,), 0, 12, "id", 9)},
+    {
+        1: Broker(1, "localhost", 9092, fenced=False, answers=True, rack="a"),
+        2: Broker(2, "localhost", 9093, fenced=True, hangs=True),
+    },
+    Quorum(1, 3, (Voter(1, 70, 0), Voter(2, 60, 10, "directory"))),
+    {("orders", 0): Partition("orders", 0, None, 5, (1, 2), (1,), (2,), 0, 12, "id", 9, (2,), (1,))},
     {"readers": Group("readers", "Stable", 1, (MEMBER,), (Position("readers", "orders", 0, 3, 12, "reader-1", None, 1.5, 1),))},
     groups_complete=True,
     transactions={"writer": Transaction("writer", "Ongoing", 1, 7, 2, 1000, 60_000, (("orders", 0),))},

@@ -6,15 +6,22 @@ from typing import Any
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, NewTopic
 from tinykraft.testing import BrokerProcess
 from tinykraft.testing import Cluster as Brokers
 from tinykraft_cluster import queries, snapshots
 from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.changes import BrokerStopped, changes
 from tinykraft_cluster.connection import Connection
+from tinykraft_cluster.conversation import ask_once
 from tinykraft_cluster.snapshots import NoResponse, Watch
 from tinykraft_cluster.values import Cluster
+from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse,
+    ReassignablePartition,
+    ReassignableTopic,
+)
 from waiting import TIMEOUT_SECONDS
 
 
@@ -147,3 +154,28 @@ def test_the_cache_keeps_what_was_used_last() -> None:
     assert cache.of(double, one) is first
     cache.of(double, two)
     assert made == [one, two, three, two]
+
+
+@pytest.mark.full
+def test_racks_a_separate_controller_and_a_reassignment_are_seen() -> None:
+    """The new replica is on a stopped broker, so the reassignment lasts until that is started."""
+
+    async def scenario(watch: Watch) -> None:
+        found = await poll_until(watch, lambda found: ("orders", 0) in found.partitions and found.quorum)
+        assert {one.rack for one in found.brokers.values()} == {"a", "b"} and found.controller not in found.brokers
+        topic = ReassignableTopic(name="orders", partitions=[ReassignablePartition(partition_index=0, replicas=[new])])
+        request = AlterPartitionReassignmentsRequest(topics=[topic])
+        address = found.brokers[old].host, found.brokers[old].port
+        await ask_once(address, lambda connection: connection.ask(request, AlterPartitionReassignmentsResponse), TIMEOUT_SECONDS)
+        moving = (await poll_until(watch, lambda found: found.partitions["orders", 0].is_moving)).partitions["orders", 0]
+        assert (moving.adding, moving.removing) == ((new,), (old,))
+        cluster.start(new)
+        found = await poll_until(watch, lambda found: found.partitions["orders", 0].replicas == (new,))
+        assert not found.partitions["orders", 0].is_moving
+
+    with Brokers(2, controllers=1, racks=["a", "b"]) as cluster:
+        old, new = cluster.broker_ids
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
+        admin.create_topics([NewTopic("orders", 1, replica_assignment=[[old]])])["orders"].result(TIMEOUT_SECONDS)
+        cluster.kill(new)
+        watching(cluster.bootstrap_servers, scenario, TIMEOUT_SECONDS)

@@ -42,7 +42,7 @@ def cluster_of(found: Json) -> Cluster:
             {one[0]: Broker(*one) for one in brokers},
             None if quorum is None else Quorum(quorum[0], quorum[1], tuple(Voter(*one) for one in quorum[2])),
             {
-                (topic, index): _partition(topic, index, leader, epoch, tuple(replicas), tuple(isr), tuple(elr), *rest)
+                (topic, index): _partition(topic, index, leader, epoch, tuple(replicas), tuple(isr), tuple(elr), *_frozen(rest))
                 for topic, index, leader, epoch, replicas, isr, elr, *rest in partitions
             },
             {one[0]: _group(*one) for one in groups},

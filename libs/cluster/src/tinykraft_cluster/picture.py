@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 
-from tinykraft_cluster.queries import Coordinated, Names, Overview
+from tinykraft_cluster.queries import Coordinated, Names, Overview, Reassignments
 from tinykraft_cluster.record_times import Place
 from tinykraft_cluster.transactions import NONE_OPEN, Opened
 from tinykraft_cluster.values import SHARE, Group, Partition, Position, TopicPartition, Transaction
@@ -34,6 +34,21 @@ def knows_transactions(seen: Overview) -> bool:
 
 def led_by(node_id: int, seen: Overview) -> tuple[TopicPartition, ...]:
     return tuple(key for key, partition in seen.partitions.items() if partition.leader == node_id)
+
+
+def may_be_moving(seen: Overview) -> bool:
+    """Whether a reassignment can be in progress: it completes at the latest when all replicas are in the ISR."""
+    return not all(one.in_sync for one in seen.partitions.values())
+
+
+def with_reassignments(seen: Overview, reassignments: Reassignments) -> Overview:
+    """The list may be older or newer than the overview, so entries that do not fit their partition are left out."""
+    moving = {
+        key: replace(one, adding=adding, removing=removing)
+        for key, (adding, removing) in reassignments.items()
+        if (one := seen.partitions.get(key)) is not None and not one.in_sync and {*adding, *removing} <= {*one.replicas}
+    }
+    return replace(seen, partitions=seen.partitions | moving)
 
 
 def with_offsets(seen: Overview, *reports: Report) -> dict[TopicPartition, Partition]:

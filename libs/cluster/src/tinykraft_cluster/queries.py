@@ -43,9 +43,14 @@ from tinykraft_wire.protocol.messages.list_offsets import (
     ListOffsetsResponse,
     ListOffsetsTopic,
 )
+from tinykraft_wire.protocol.messages.list_partition_reassignments import (
+    ListPartitionReassignmentsRequest,
+    ListPartitionReassignmentsResponse,
+)
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse
 from tinykraft_wire.protocol.messages.share_group_describe import ShareGroupDescribeRequest, ShareGroupDescribeResponse
+from tinykraft_wire.protocol.types import uuid_to_base64
 
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.values import CLASSIC, SHARE, Broker, Member, Partition, Quorum, TopicPartition, Voter
@@ -66,6 +71,9 @@ DESCRIBE_QUORUM = DescribeQuorumRequest(
     topics=[TopicData(topic_name=METADATA_TOPIC, partitions=[PartitionData(partition_index=0)])]
 )
 LIST_GROUPS = ListGroupsRequest()
+LIST_REASSIGNMENTS = ListPartitionReassignmentsRequest()
+# For each partition, the replicas that are being added and those that are being removed.
+Reassignments = dict[TopicPartition, tuple[tuple[int, ...], tuple[int, ...]]]
 # A group that was deleted or converted since it was listed, that reads a topic which this client may not see, or whose type the
 # cluster has turned off. It is shown as it was listed.
 NOT_DESCRIBED = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.UNSUPPORTED_VERSION)
@@ -129,7 +137,7 @@ async def _described(connection: Connection) -> Overview:
 
 
 def _from_descriptions(found: DescribeClusterResponse, *pages: DescribeTopicPartitionsResponse) -> Overview:
-    brokers = {one.broker_id: Broker(one.broker_id, one.host, one.port, one.is_fenced) for one in found.brokers}
+    brokers = {one.broker_id: Broker(one.broker_id, one.host, one.port, one.is_fenced, rack=one.rack) for one in found.brokers}
     partitions = [
         _partition(topic.name or "", str(topic.topic_id), one)
         for page in pages
@@ -140,7 +148,7 @@ def _from_descriptions(found: DescribeClusterResponse, *pages: DescribeTopicPart
 
 
 def _from_metadata(found: MetadataResponse) -> Overview:
-    brokers = {one.node_id: Broker(one.node_id, one.host, one.port, fenced=False) for one in found.brokers}
+    brokers = {one.node_id: Broker(one.node_id, one.host, one.port, fenced=False, rack=one.rack) for one in found.brokers}
     partitions = {
         (topic.name or "", one.partition_index): Partition(
             topic.name or "",
@@ -177,8 +185,31 @@ async def quorum(connection: Connection) -> Quorum:
     found = response.topics[0].partitions[0]
     _check(found.error_code)
     end = max((voter.log_end_offset for voter in found.current_voters if voter.replica_id == found.leader_id), default=0)
-    voters = [Voter(one.replica_id, one.log_end_offset, max(0, end - one.log_end_offset)) for one in found.current_voters]
+    voters = [
+        Voter(
+            one.replica_id,
+            one.log_end_offset,
+            max(0, end - one.log_end_offset),
+            uuid_to_base64(one.replica_directory_id) if one.replica_directory_id.int else "",
+        )
+        for one in found.current_voters
+    ]
     return Quorum(found.leader_id, found.leader_epoch, tuple(sorted(voters, key=lambda voter: voter.node_id)))
+
+
+async def reassignments(connection: Connection) -> Reassignments:
+    """The reassignments in progress. Brokers pass this on to the active controller, too."""
+    response = await connection.ask(LIST_REASSIGNMENTS, ListPartitionReassignmentsResponse)
+    _check(response.error_code)
+    return connection.cache.of(_reassignments, response)
+
+
+def _reassignments(response: ListPartitionReassignmentsResponse) -> Reassignments:
+    return {
+        (topic.name, one.partition_index): (tuple(one.adding_replicas), tuple(one.removing_replicas))
+        for topic in response.topics
+        for one in topic.partitions
+    }
 
 
 async def offsets(

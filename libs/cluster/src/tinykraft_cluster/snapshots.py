@@ -31,7 +31,7 @@ from tinykraft_cluster.cache import IdentityCache
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.conversation import Address, Conversation, Newest, NoResponse, Query
 from tinykraft_cluster.picture import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, Report
-from tinykraft_cluster.queries import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview
+from tinykraft_cluster.queries import EARLIEST, LATEST, NO_NAMES, READ_COMMITTED, Coordinated, Names, Overview, Reassignments
 from tinykraft_cluster.record_times import Place, record_times
 from tinykraft_cluster.skips import Skips
 from tinykraft_cluster.transactions import NONE_OPEN, Opened, open_transactions
@@ -113,7 +113,8 @@ class Watch:
         self._guide: Conversation | None = None
         self._reports: dict[int, Newest[Report]] = defaultdict(Newest)
         self._quorum: Newest[Quorum] = Newest()
-        # The guide passes this query on to the active controller, and answers nothing else on the same connection meanwhile.
+        self._reassignments: Newest[Reassignments] = Newest()
+        # The guide passes these queries on to the active controller, and answers nothing else on the same connection meanwhile.
         self._quorum_guide: Conversation | None = None
         # When records were written, in ms; None for those that cannot be read.
         self._times: dict[int, Newest[dict[Place, int | None]]] = defaultdict(Newest)
@@ -130,7 +131,7 @@ class Watch:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        running: tuple[Newest[Any], ...] = (self._quorum, *self._reports.values(), *self._times.values())
+        running: tuple[Newest[Any], ...] = (self._quorum, self._reassignments, *self._reports.values(), *self._times.values())
         for one in running:
             one.close()
         self._skips.close()
@@ -150,6 +151,8 @@ class Watch:
         self._soft_timeout = SOFT_TIMEOUT_SECONDS if is_recent else None
         seen = await self.overview()
         reports = await self._ask_each(seen)
+        if self._reassignments.result:
+            seen = self._cache.of(picture.with_reassignments, seen, self._reassignments.result)
         partitions = self._cache.of(picture.with_offsets, seen, *reports)
         behind = self._cache.of(picture.next_records, partitions, *reports)
         if picture.knows_transactions(seen):
@@ -239,6 +242,10 @@ class Watch:
         asked = []
         if asks_all or not self._is_healthy():
             asked = self._quorum.ask(partial(self._about_quorum().ask, queries.quorum))
+        if self._cache.of(picture.may_be_moving, seen):
+            asked += self._reassignments.ask(partial(self._about_quorum().ask, queries.reassignments))
+        else:
+            self._reassignments.result = None
         if self._soft_timeout is not None:
             # It comes with the others, or for the next snapshot: nobody answers while there is no controller.
             asked = []

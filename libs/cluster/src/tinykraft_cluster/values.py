@@ -22,6 +22,7 @@ class Broker:
     - `fenced`: the controller has taken it out of service, usually because its heartbeats have stopped.
     - `answers`: it responded in time for this snapshot.
     - `hangs`: its request timed out. A broker whose process is dead refuses connections instead.
+    - `rack`: its `broker.rack`, or None if it has none.
     """
 
     node_id: int
@@ -30,6 +31,7 @@ class Broker:
     fenced: bool
     answers: bool = False
     hangs: bool = False
+    rack: str | None = None
 
     @property
     def alive(self) -> bool:
@@ -39,11 +41,15 @@ class Broker:
 
 @dataclass(frozen=True)
 class Voter:
-    """A controller in the metadata quorum. `lag` is the number of metadata records by which it is behind the leader."""
+    """A controller in the metadata quorum. `lag` is the number of metadata records by which it is behind the leader.
+
+    `directory_id` is in the form that Kafka's tools take. It is empty in a static quorum.
+    """
 
     node_id: int
     log_end: int
     lag: int
+    directory_id: str = ""
 
 
 @dataclass(frozen=True)
@@ -64,6 +70,7 @@ class Partition:
     - `log_end`: the high watermark, which is the end of what consumers can read.
     - `last_stable`: the last stable offset, which is the end for consumers with `read_committed`.
     - `topic_id`: changes when the topic is deleted and created again.
+    - `adding`, `removing`: those of `replicas` that a reassignment in progress adds and removes.
     """
 
     topic: str
@@ -77,6 +84,13 @@ class Partition:
     log_end: int | None = None
     topic_id: str = ""
     last_stable: int | None = None
+    adding: tuple[int, ...] = ()
+    removing: tuple[int, ...] = ()
+
+    @property
+    def is_moving(self) -> bool:
+        """Whether a reassignment is in progress."""
+        return bool(self.adding or self.removing)
 
     @property
     def held_back(self) -> int:
