@@ -32,6 +32,7 @@ EXACT = {
     "three-copies": {"copies": 3, "brokers": "1, 2, 3"},
     "no-majority": {"minimum_2": "OK", "minimum_3": "NOT_ENOUGH_REPLICAS"},
     "task-is-interrupted": {"steps_after": "1 2 3 4 5 6", "deliveries": 2, "tasks_left": 0},
+    "new-broker": {"replicas_before": 0},
     "worker-dies": {
         "uncommitted_while_open": "A B C x",
         "committed_while_open": "–",

@@ -75,6 +75,13 @@ def positive(text: str) -> float:
     return value
 
 
+def bytes_per_second(text: str) -> int:
+    """argparse type: a whole number above zero."""
+    if not (text.isascii() and text.isdigit() and 0 < int(text) < 2**63):
+        raise argparse.ArgumentTypeError(f"{text!r} is not allowed; a whole number of bytes above 0 is, such as 10000000")
+    return int(text)
+
+
 def build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog=PROGRAM, description="Runs a message board of Django services on its own Kafka brokers."
@@ -93,7 +100,9 @@ def build_parser() -> argparse.ArgumentParser:
     up = add("up", "Start the brokers, Valkey and all services; Ctrl-C ends all of them.")
     up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
     up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
-    up.add_argument("--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers of its own (default {BROKERS})")
+    up.add_argument(
+        "--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers to begin with (default {BROKERS})"
+    )
     up.add_argument(
         "--secure",
         action=argparse.BooleanOptionalAction,
@@ -106,6 +115,7 @@ def build_parser() -> argparse.ArgumentParser:
         "Show per group, topic and partition: committed offset, log end offset, lag in records and in seconds, member, host.",
     )
     add("jobs", "Run the periodic jobs now: compare the projections with the owning services, and repair what differs.")
+    _add_brokers_command(add)
     _add_account_commands(add)
     _add_sample_and_verify_commands(add)
     _add_upkeep_commands(add)
@@ -124,6 +134,23 @@ def build_parser() -> argparse.ArgumentParser:
         commands.add_parser(name, help=help_text + needs, description=help_text, add_help=name == "check")
     commands.add_parser("broker", help=f"The broker's own command line ({PROGRAM} broker --help).")
     return parser
+
+
+def _add_brokers_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
+    brokers = add("brokers", "List the brokers of the running board, add one, or remove one.")
+    actions = brokers.add_subparsers(dest="action", metavar="[ACTION]")
+
+    def action(name: str, help_text: str) -> argparse.ArgumentParser:
+        made = actions.add_parser(name, help=help_text, description=f"{help_text} After an interruption, run it again.")
+        # A default here would replace a --data that stands before the action.
+        made.add_argument("--data", type=directory, default=argparse.SUPPRESS, metavar="DIR", help="where the data is")
+        made.add_argument("--throttle", type=bytes_per_second, metavar="BYTES", help="copy at most this much per second")
+        return made
+
+    adding = action("add", "Start another broker, and move its share of the replicas to it.")
+    adding.add_argument("--empty", action="store_true", help="move nothing to it")
+    removing = action("remove", "Move a broker's replicas to the others, stop it, and delete its directory.")
+    removing.add_argument("id", type=int, metavar="ID", help="which broker")
 
 
 def _add_account_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> None:

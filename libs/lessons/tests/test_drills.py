@@ -41,8 +41,8 @@ def test_an_explanation_is_short(drill: Drill, language: str) -> None:
     assert 1 <= len(sentences) <= SENTENCES_MAX
 
 
-def test_eighteen_sentences_have_a_drill_each() -> None:
-    assert [lesson.number for lesson in LESSONS] == list(range(1, 19))
+def test_nineteen_sentences_have_a_drill_each() -> None:
+    assert [lesson.number for lesson in LESSONS] == list(range(1, 20))
     assert len({lesson.drill for lesson in LESSONS}) == len(LESSONS)
     assert {lesson.drill for lesson in LESSONS} <= DRILLS.keys()
     assert all(lesson.sentence.ko.endswith("다.") and lesson.sentence.en.endswith(".") for lesson in LESSONS)
@@ -53,7 +53,8 @@ def test_commands_can_be_copied_into_a_shell(drill: Drill) -> None:
     for where in (tools.place("localhost:19092,localhost:19093,localhost:19094"), tools.in_compose(tools.USUAL)):
         for line in tools.commands(drill, where):
             assert shlex.split(line)
-            assert "{" not in line and "broker-1:" not in line
+            # A brace before a quote begins a JSON object; any other is a gap that was not filled.
+            assert not re.search(r'{(?!")', line) and "broker-1:" not in line
 
 
 def test_a_broker_is_broken_where_it_runs() -> None:
@@ -61,6 +62,11 @@ def test_a_broker_is_broken_where_it_runs() -> None:
     here = tools.commands(drill, tools.place("localhost:19092,localhost:19093"))
     assert "id=1; kill -TERM $(lsof -t -i :$((19091 + id)) -s TCP:LISTEN)" in here
     assert "id=1; docker compose restart broker-$id" in tools.commands(drill, tools.in_compose(tools.USUAL))
+
+
+def test_an_added_broker_is_found_on_its_own_port() -> None:
+    where = tools.place(tools.USUAL, {2: 9093, 3: 9094, 4: 9118})
+    assert where.kill == "kill -KILL $(lsof -t -i :$((id == 4 ? 9118 : 9091 + id)) -s TCP:LISTEN)"
 
 
 def test_a_killed_broker_is_started_again() -> None:

@@ -62,6 +62,8 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
     drill = drill_lock.latest(layout)
     if drill is not None and drill.state == "running":
         raise CliError(f"the drill {drill.name} is running; purge when it has ended")
+    if lock.holder(layout.drill_lock_file) is not None:
+        raise CliError("a broker is being added or removed; purge when that has ended")
     record = Record(data)
     try:
         held = lock.take(record.lock_file)

@@ -11,7 +11,7 @@ import requests
 
 from board_cli.clients.broker_metrics import find_problems
 from board_cli.clients.groups import BrokerSilent, group_positions
-from board_cli.deployment import containers
+from board_cli.deployment import containers, lock
 from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.deployment.loopback import probe
 from board_cli.deployment.purge_record import Record
@@ -34,6 +34,8 @@ OF_TASKS, NOTED = ("tasks", "errands"), "ok, but "
 def run(arguments: argparse.Namespace) -> int:
     layout, state = require_running(arguments.data)
     specs = {spec.name: spec for spec in layout.processes()}
+    # A broker that was just removed is in the state until it has stopped.
+    state.processes = [process for process in state.processes if process.name in specs]
     terminal = Terminal()
     healthy = _show_containers(terminal, layout) if containers.is_inside() else _show_processes(terminal, state, specs)
     run = drill_lock.latest(layout)
@@ -52,6 +54,10 @@ def run(arguments: argparse.Namespace) -> int:
     if layout.unfinished_republish_marker.exists():
         terminal.say(f"republish: it has not ended; unless it is still running, run {PROGRAM} republish again")
         healthy = False
+    if unfinished := layout.membership.unfinished:
+        is_running = lock.holder(layout.drill_lock_file) is not None
+        terminal.say(f"brokers: {'one is being added or removed' if is_running else unfinished}")
+        healthy &= is_running
     purge, is_fault = Record(layout.data).finding()
     if purge:
         terminal.say(purge)

@@ -13,7 +13,7 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from board_cli.deployment import address, kafka_clients, lock
+from board_cli.deployment import address, kafka_clients, lock, membership
 from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
 from board_cli.errors import CliError
@@ -40,7 +40,9 @@ def run(arguments: argparse.Namespace) -> int:
         raise CliError("no service is installed; install the whole board: pip install PATH/OF/THE/CHECKOUT")
     servers, config = _cluster()
     public_url = address.chosen(arguments.data, arguments.port_base)
-    layout = Layout(arguments.data, arguments.port_base, servers, arguments.brokers, valkey_maxmemory(), public_url, config)
+    changed = membership.stored(arguments.data)
+    brokers = arguments.brokers if changed is None else changed.initial_count
+    layout = Layout(arguments.data, arguments.port_base, servers, brokers, valkey_maxmemory(), public_url, config)
     wish, is_new = choice.wished(arguments.secure), not os.path.exists(layout.data / CLUSTER_FILE)
     is_secure = choice.decide(layout.public_key_file.parent, wish, is_new_and_public=is_new and bool(layout.public_url))
     layout = replace(layout, secure=is_secure)
@@ -109,6 +111,8 @@ def _announce(terminal: Terminal, layout: Layout) -> None:
     table.add_row("valkey", f"{HOST}:{layout.valkey_port}", "any Redis client")
     terminal.show(table)
     terminal.say(f"data {layout.data}   logs {layout.log_directory}")
+    if layout.membership.unfinished:
+        terminal.say(layout.membership.unfinished)
     if layout.has_secured_brokers:
         terminal.say(f"secured: Kafka's tools need --command-config {layout.client_file()}")
     if layout.secure:

@@ -65,6 +65,11 @@ def database_env(service: Service) -> dict[str, str]:
 
 def require_offered(command: str) -> None:
     """Raises CliError if this process runs under Docker Compose, and the command cannot work there."""
+    if is_inside() and command == "brokers":
+        raise CliError(
+            "brokers does not work under Docker Compose, where docker-compose.yml fixes the three brokers; "
+            "`docker compose ps` shows them. A board of ./board up can add and remove brokers"
+        )
     if is_inside() and command not in COMMANDS:
         raise CliError(
             f"{command} does not work under Docker Compose; these do: {', '.join(COMMANDS)}. "

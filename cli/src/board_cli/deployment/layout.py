@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 from board_cli.deployment import apache_kafka, first_location
 from board_cli.deployment.inherited import inherited
+from board_cli.deployment.membership import Membership, stored
 from board_cli.deployment.preloaded import BROKER_MODULES
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, DIRECTORY, PROTOCOL, VALKEY_PASSWORD_FILE, Secrets
 from board_cli.installation import PROGRAM, tinykraft
@@ -23,7 +24,10 @@ PORT_BASE = 8000
 BROKER_PORT_OFFSET = 1092
 # From 9404 on, as is usual for Kafka: 9100 belongs to Prometheus's own exporter.
 METRICS_PORT_OFFSET = 1404
+# An added broker listens at this offset plus twice its id, and its controller on the next port: 9118 and 9119 for broker 4.
+ADDED_PORT_OFFSET = 1110
 BROKERS = 3
+MIN_ISR = 2
 VALKEY_PORT_OFFSET = 6
 # The memory limit of the projections, enough for about 300,000 posts.
 VALKEY_MAXMEMORY = "1gb"
@@ -74,6 +78,8 @@ class ProcessSpec:
     forked: bool = False
     # What it has in common with other processes beyond the libraries: the arguments of a fork server for them.
     shares: tuple[str, ...] = ()
+    # Whether it connects to the bootstrap servers of its environment.
+    is_kafka_client: bool = False
 
 
 @dataclass(frozen=True)
@@ -84,7 +90,7 @@ class Layout:
     port_base: int = PORT_BASE
     # host:port of a broker that runs elsewhere (BOARD_BOOTSTRAP_SERVERS); empty: the board starts its own.
     external_broker: str = ""
-    # How many brokers of its own the board has: 1 or 3.
+    # How many brokers of its own the board begins with: 1 or 3. `broker_ids` are those that it has now.
     brokers: int = BROKERS
     valkey_maxmemory: str = VALKEY_MAXMEMORY
     # Under which people reach it (BOARD_PUBLIC_URL); empty: it is for this machine.
@@ -107,14 +113,23 @@ class Layout:
         return str(self.secrets.of(user) / CLIENT_FILE) if self.has_secured_brokers else self.kafka_config
 
     @property
-    def broker_ids(self) -> range:
-        return range(1, 1 if self.external_broker else self.brokers + 1)
+    def membership(self) -> Membership:
+        """Read each time, because it changes while the board runs. Raises CliError if its file is damaged."""
+        if self.external_broker:
+            return Membership.initial(0)
+        return stored(self.data) or Membership.initial(self.brokers)
+
+    @property
+    def broker_ids(self) -> tuple[int, ...]:
+        return self.membership.brokers
 
     def broker_port(self, broker_id: int) -> int:
+        if broker_id > self.brokers:
+            return self.port_base + ADDED_PORT_OFFSET + 2 * broker_id
         return self.port_base + BROKER_PORT_OFFSET + broker_id - 1
 
     def controller_port(self, broker_id: int) -> int:
-        return self.broker_port(broker_id) + self.brokers
+        return self.broker_port(broker_id) + (1 if broker_id > self.brokers else self.brokers)
 
     def metrics_port(self, broker_id: int) -> int:
         return self.port_base + METRICS_PORT_OFFSET + broker_id - 1
@@ -125,7 +140,7 @@ class Layout:
 
     def broker_name(self, broker_id: int) -> str:
         """The name of a broker's process, log, and directory."""
-        return f"broker-{broker_id}" if self.brokers > 1 else "broker"
+        return f"broker-{broker_id}" if self.brokers > 1 or broker_id > 1 else "broker"
 
     @property
     def valkey_port(self) -> int:
@@ -283,7 +298,10 @@ class Layout:
         """A process that runs the service's manage.py. With a port, it is ready when /readyz answers there."""
         directory, env = self.service_directory(service), self.service_env(service)
         url, shares = f"http://{HOST}:{port}/readyz" if port else None, ("--settings", f"{service.package}.settings")
-        return ProcessSpec(name, self.manage(*arguments), directory, env, stage, port, url, forked=True, shares=shares)
+        # The web processes of the services leave Kafka to their workers, except the one with the console.
+        is_client = name != service.name or service.keys
+        command = self.manage(*arguments)
+        return ProcessSpec(name, command, directory, env, stage, port, url, forked=True, shares=shares, is_kafka_client=is_client)
 
     def service_directory(self, service: Service) -> Path:
         return service.directory
@@ -303,17 +321,19 @@ class Layout:
     def _broker_settings(self, broker_id: int) -> dict[str, str]:
         """Those that Apache Kafka gets too."""
         name, port = self.broker_name(broker_id), self.broker_port(broker_id)
-        listeners = (
-            f"{PROTOCOL if self.secure else 'PLAINTEXT'}://{HOST}:{port},CONTROLLER://{HOST}:{self.controller_port(broker_id)}"
-        )
+        membership = self.membership
+        is_controller = broker_id in membership.controllers
+        listeners = f"{PROTOCOL if self.secure else 'PLAINTEXT'}://{HOST}:{port}"
+        if is_controller:
+            listeners += f",CONTROLLER://{HOST}:{self.controller_port(broker_id)}"
         overrides = {
             "node.id": str(broker_id),
-            "process.roles": "broker,controller",
+            "process.roles": "broker,controller" if is_controller else "broker",
             "listeners": listeners,
             "advertised.listeners": listeners,
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
-            "controller.quorum.voters": ",".join(f"{one}@{HOST}:{self.controller_port(one)}" for one in self.broker_ids),
+            **self._quorum_settings(membership, broker_id),
             "log.dir": str(self.data / name),
             "group.initial.rebalance.delay.ms": "0",
             **CONSUMER_GROUP_SETTINGS,
@@ -321,13 +341,23 @@ class Layout:
             # Apache Kafka deletes the segments before a cut only at this check, and a purge waits for that.
             "log.retention.check.interval.ms": "10000",
         }
-        if self.brokers > 1:
-            replicas = str(self.brokers)
+        if len(membership.controllers) >= BROKERS:
+            replicas = str(BROKERS)
             overrides |= {"default.replication.factor": replicas, "offsets.topic.replication.factor": replicas}
-            overrides["min.insync.replicas"] = str(self.brokers - 1)
+            overrides["min.insync.replicas"] = str(MIN_ISR)
         if self.secure:
             overrides |= {"inter.broker.listener.name": PROTOCOL, **self.secrets.broker_settings((PROTOCOL, "CONTROLLER"))}
         return overrides
+
+    def _quorum_settings(self, membership: Membership, broker_id: int) -> dict[str, str]:
+        addresses = {one: f"{HOST}:{self.controller_port(one)}" for one in membership.controllers}
+        if not membership.is_dynamic:
+            return {"controller.quorum.voters": ",".join(f"{one}@{address}" for one, address in addresses.items())}
+        settings = {"controller.quorum.bootstrap.servers": ",".join(addresses.values())}
+        # Auto-join also gives a controller its vote back after it has lost its directory.
+        if broker_id in addresses and broker_id != membership.removing:
+            settings["controller.quorum.auto.join.enable"] = "true"
+        return settings
 
     def _broker(self, broker_id: int) -> ProcessSpec:
         name, port, overrides = self.broker_name(broker_id), self.broker_port(broker_id), self._broker_settings(broker_id)

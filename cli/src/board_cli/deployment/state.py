@@ -22,6 +22,9 @@ class ProcessState:
     status: str = "waiting"  # waiting | starting | ready | held | restarting | stopped
     pid: int | None = None
     restarts: int = 0
+    # The ids in the board's `Membership` when the process was last started.
+    known_brokers: list[int] = field(default_factory=list)
+    known_controllers: list[int] = field(default_factory=list)
 
 
 @dataclass

@@ -31,6 +31,7 @@ def check(layout: Layout, name: str, replicas: int) -> None:
     if layout.external_broker:
         why = f"{name} needs three brokers, and those of this board are not its own"
     else:
-        why = f"{name} needs three brokers, and this board has one"
+        count = "one" if len(layout.broker_ids) == 1 else "two"
+        why = f"{name} needs three brokers, and this board has {count}"
     others = f"on every board run {', '.join(sorted(ON_ANY_BOARD))}"
     raise CliError("\n    ".join([f"{why}; {others}. A second board can run it:", *tools.on_second_board(DRILLS[name])]))

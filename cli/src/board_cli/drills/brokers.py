@@ -122,7 +122,7 @@ def no_majority(drill: Drill) -> Outcome:
     minimum_decides, by_minimum = _try_minimum(drill)
     drill.in_sync()
     drill.tell(texts.TWO_HANG)
-    first, second, *_ = drill.layout.broker_ids
+    first, second, *_ = drill.layout.membership.controllers
     with drill.posting() as posting:
         with drill.suspended(first, second):
             # Posts from before may still arrive.

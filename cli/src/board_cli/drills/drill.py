@@ -187,15 +187,16 @@ class Drill:
 
     def leader(self, topic: str = TOPIC, partition: int = 0) -> int:
         """Return the id of the broker that leads the partition. Raises CliError if it has no leader."""
-        return self._leader_and_controller(topic, partition)[0]
+        return self._roles(topic, partition)[0]
 
     def follower(self, topic: str = TOPIC, partition: int = 0) -> int:
-        """Another broker, and not the active controller: when that hangs, nobody expires sessions for a while."""
-        taken = self._leader_and_controller(topic, partition)
-        return next(one for one in self.layout.broker_ids if one not in taken)
+        """Another replica, and not the active controller: when that hangs, nobody expires sessions for a while."""
+        leader, controller, replicas = self._roles(topic, partition)
+        # A partition with one replica has no follower, and any other broker stands in for it.
+        return next(one for one in (*sorted(replicas), *self.layout.broker_ids) if one not in (leader, controller))
 
-    def _leader_and_controller(self, topic: str, partition: int) -> tuple[int, int]:
-        """Both come from one snapshot. This waits, because a busy broker may not respond in time for a snapshot."""
+    def _roles(self, topic: str, partition: int) -> tuple[int, int, tuple[int, ...]]:
+        """Return leader, controller and replicas from one snapshot. This waits, because a busy broker may not respond in time."""
 
         def found(snapshot: Cluster) -> tuple[int | None, int | None]:
             place = snapshot.partitions.get((topic, partition))
@@ -206,7 +207,7 @@ class Drill:
         )
         leader, controller = found(snapshot)
         assert leader is not None and controller is not None
-        return leader, controller
+        return leader, controller, snapshot.partitions[topic, partition].replicas
 
     def settle(self, writing: Posting | DirectWriting) -> Facts:
         """Wait until everything that was accepted has arrived, and return the measurements."""

@@ -3,6 +3,7 @@
 The lock comes with the journal of the drill's changes and the report of its run. When a drill has died, its lock is free and its
 journal still exists: the supervisor restores everything (`restore_dead`), within a tenth of a second once it has seen the lock.
 It ends a drill that is suspended, which would keep the lock and leave the board broken.
+`./board brokers` holds the same lock while it adds or removes a broker.
 """
 
 import contextlib
@@ -29,7 +30,8 @@ class Busy(CliError):
 
     def __init__(self, run: Run | None) -> None:
         self.run = run
-        what = f"the drill {run.name} (began {run.began}, started by {run.by or 'a shell'})" if run else "another drill"
+        other = "another drill, or a change of the brokers,"
+        what = f"the drill {run.name} (began {run.began}, started by {run.by or 'a shell'})" if run else other
         super().__init__(f"{what} is running, and one runs at a time: wait until it has ended")
 
 
@@ -47,19 +49,31 @@ def take(layout: Layout, name: str, *, by: str = "", replicas: int = 3) -> Drill
 
     Raises Busy if another drill is running, and CliError if a purge is running or the files cannot be written.
     """
+    held = take_bare(layout)
+    try:
+        report.begin(layout.drill_report, name, by=by, replicas=replicas)
+    except OSError as error:
+        held.release()
+        raise CliError(f"{layout.drill_directory} cannot be written: {error.strerror}") from error
+    return _with_files(layout, held)
+
+
+def take_bare(layout: Layout) -> lock.Lock:
+    """Take the drill lock without beginning a run. Raises what `take` does."""
     if Record(layout.data).is_running():
-        raise CliError("a purge is running, and its events would disturb the drill: wait until it has ended")
+        raise CliError("a purge is running, and needs the cluster to itself: wait until it has ended")
     if lock.holder(layout.drill_lock_file) is None:  # asked first: to take a lock that is held needs half a second
         try:
             held = lock.take(layout.drill_lock_file)
             journal.restore(layout.drill_journal)
-            report.begin(layout.drill_report, name, by=by, replicas=replicas)
-            return _with_files(layout, held)
         except lock.Held:
             pass  # another drill has taken it since the check above
         except OSError as error:
             raise CliError(f"{layout.drill_directory} cannot be written: {error.strerror}") from error
-    raise Busy(latest(layout))
+        else:
+            return held
+    run = latest(layout)
+    raise Busy(run if run is not None and run.state == "running" else None)
 
 
 def inherited(layout: Layout, descriptor: int) -> DrillLock:

@@ -29,9 +29,9 @@ CANNOT_WRITE, NEEDS_ALL_ADDRESSES, CAN_WRITE = range(3)
 
 
 def one_address(drill: Drill) -> Outcome:
-    first, *_, last = drill.layout.broker_ids
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
-    partition = _led_by(drill, topic, last)
+    partition = _led_by(drill, topic, _last_preferred_leader(drill, topic))
+    first = next(one for one in drill.layout.broker_ids if one != partition.leader)
     address = f"{HOST}:{drill.layout.broker_port(first)}"
     drill.tell(texts.ONE_ADDRESS, address=address, partition=f"{topic}-{partition.index}", leader=partition.leader)
     writer = Writer(address, topic, partition.index)
@@ -50,6 +50,12 @@ def reach(with_one: float | None, with_all: float | None) -> int:
     if with_one is not None:
         return CAN_WRITE
     return CANNOT_WRITE if with_all is None else NEEDS_ALL_ADDRESSES
+
+
+def _last_preferred_leader(drill: Drill, topic: str) -> int:
+    """This is broker 3, as in the question, unless brokers were added or removed."""
+    snapshot = drill.view.watch(lambda snapshot: (topic, 0) in snapshot.partitions, SHORT_SECONDS, f"{topic} exists")
+    return max(one.replicas[0] for one in snapshot.partitions.values() if one.topic == topic)
 
 
 def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from confluent_kafka import KafkaException
 
 from board_cli.clients.api import NoResponse, Refused
-from board_cli.drills import brokers, consumers, members, migration, producers, records, tasks, texts, transactions
+from board_cli.drills import brokers, consumers, growing, members, migration, producers, records, tasks, texts, transactions
 from board_cli.drills.drill import BACK_SECONDS, Drill, Outcome
 from board_cli.errors import CliError
 
@@ -30,6 +30,7 @@ SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
     "busy-and-broken": brokers.busy_and_broken,
     "worker-dies": transactions.worker_dies,
     "task-is-interrupted": tasks.task_is_interrupted,
+    "new-broker": growing.new_broker,
     "follower-falls-behind": brokers.follower_falls_behind,
     "coordinator-dies": brokers.coordinator_dies,
     "rolling-restart": brokers.rolling_restart,
@@ -40,6 +41,8 @@ SCRIPTS: dict[str, Callable[[Drill], Outcome]] = {
 
 def measure(name: str, drill: Drill) -> Outcome:
     """Run a drill, with a healthy cluster before and after. Raises CliError if it cannot measure or restore something."""
+    if unfinished := drill.layout.membership.unfinished:
+        raise CliError(unfinished)
     drill.in_sync()
     try:
         outcome = SCRIPTS[name](drill)

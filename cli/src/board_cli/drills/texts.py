@@ -30,6 +30,15 @@ START = Text("{name}: 다시 켭니다", "{name} starts again")
 TO_KAFKA = Text("{name}: Apache Kafka로 다시 켭니다", "{name} restarts as Apache Kafka")
 BACK_FROM_KAFKA = Text("{name}: 이 프로젝트의 브로커로 다시 켭니다", "{name} restarts as a broker of this project")
 
+# A broker that is added.
+ADD_BROKER = Text("브로커 {broker}: 새로 켭니다", "starting a new broker, {broker}")
+BROKER_SHARE = Text(
+    "브로커 {broker}: 게시판 토픽의 복제본 {replicas}개, 그중 리더 {leaders}개",
+    "broker {broker} has {replicas} replicas of the board's topics, and leads {leaders}",
+)
+REBALANCE = Text("tinykraft rebalance로 복제본을 재할당합니다", "tinykraft rebalance reassigns replicas")
+REMOVE_BROKER = Text("브로커 {broker}: 다시 비우고 클러스터에서 뺍니다", "emptying broker {broker} again, and removing it")
+
 # People who post meanwhile.
 POSTS_MEANWHILE = Text(
     "그동안 쓴 글: {taken}개 받음, {refused}개 거절, {lost}개 잃음",

@@ -76,6 +76,10 @@ class ClusterView:
             self._last = known
         return now
 
+    def skip_changes(self) -> None:
+        """Do not report what has changed since the last snapshot: a new broker would read like one that is back."""
+        self._last = None
+
     def _tell_all(self, found: Sequence[Change]) -> None:
         leaders: dict[tuple[int | None, int | None], list[str]] = defaultdict(list)
         left: Counter[int] = Counter()

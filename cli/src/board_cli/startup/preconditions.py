@@ -4,12 +4,12 @@ import shutil
 import socket
 import tempfile
 
-from board_cli.deployment import apache_kafka, first_location
+from board_cli.deployment import apache_kafka, first_location, membership
 from board_cli.deployment.layout import BROKERS, HOST, PORT_BASE, Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
-from board_cli.startup.prepare import CLUSTER_FILE
+from board_cli.startup.prepare import CLUSTER_FILE, has_broker_data
 
 FREE_BYTES_MIN = 64 * 1024 * 1024
 # A new file system has this directory before the board uses it.
@@ -56,7 +56,9 @@ def _check_owner(layout: Layout) -> None:
         made = Layout(layout.data, brokers=brokers)
         own |= {layout.data / made.broker_name(one) for one in made.broker_ids}
     for path in sorted(layout.data.iterdir()):
-        if path not in (layout.cluster_id_file, layout.republish_marker) and not (path in own and path.is_dir()):
+        if path not in (layout.cluster_id_file, layout.republish_marker, layout.data / membership.FILE) and not (
+            path in own and path.is_dir()
+        ):
             raise CliError(
                 f"the directory {layout.data} is not empty and not a board's: it holds {path.name}; nothing was changed there. "
                 "Choose an empty or a new one with --data DIR"
@@ -68,6 +70,11 @@ def check_brokers(layout: Layout) -> None:
     if layout.external_broker:
         _check_no_copy(layout)
         return
+    if (fixed := layout.membership.quorum_port_base) not in (None, layout.port_base) and has_broker_data(layout):
+        raise CliError(
+            f"the controllers of {layout.data} have changed, so their addresses are in the metadata log; start it with "
+            f"{PROGRAM} up --port-base {fixed}. For other ports or a copy, use {PROGRAM} backup and {PROGRAM} restore"
+        )
     for made_with in (1, BROKERS):
         first = layout.data / Layout(layout.data, brokers=made_with).broker_name(1)
         if made_with != layout.brokers and first.is_dir():
@@ -97,13 +104,22 @@ def check_apache_kafka(layout: Layout) -> None:
 def check_ports(layout: Layout) -> None:
     """All ports of the board are free."""
     for port, owner in sorted(layout.ports().items()):
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind((HOST, port))
-            except OSError as error:
-                other = PORT_BASE + 10000 if layout.port_base == PORT_BASE else PORT_BASE
-                raise CliError(
-                    f"{owner} needs port {port}, which is not available: {error.strerror}; "
-                    f"stop the process that uses it, or choose other ports: {PROGRAM} up --port-base {other}"
-                ) from error
+        if problem := port_problem(port):
+            other = PORT_BASE + 10000 if layout.port_base == PORT_BASE else PORT_BASE
+            raise CliError(
+                f"{owner} needs port {port}, which is not available: {problem}; "
+                f"stop the process that uses it, or choose other ports: {PROGRAM} up --port-base {other}"
+            )
+
+
+def port_problem(port: int) -> str:
+    """Return why nothing can listen on this port, or an empty string if it is free."""
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((HOST, port))
+        except OSError as error:
+            return str(error.strerror)
+        except OverflowError:
+            return "it is above 65535"
+    return ""

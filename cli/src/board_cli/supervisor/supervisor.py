@@ -16,7 +16,8 @@ from collections.abc import Callable, Iterator
 
 from board_cli.clients import queues
 from board_cli.deployment import address, first_location, lock
-from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout
+from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
+from board_cli.deployment.membership import Membership
 from board_cli.deployment.purge_record import interval_seconds
 from board_cli.deployment.state import State
 from board_cli.drills import drill_lock, journal
@@ -29,6 +30,7 @@ from board_cli.services import SERVICES
 from board_cli.startup import feature_levels, prepare
 from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
 from board_cli.supervisor.control import Control
+from board_cli.supervisor.drill_broker import DrillBrokerRemover
 from board_cli.supervisor.purge_timer import Timer
 from board_cli.upkeep import republishing
 
@@ -69,6 +71,7 @@ class Supervisor:
         )
         self._security = Security(layout, say)
         self._forks = Forks(layout, self.raise_if_stopped, say)
+        self._membership = Membership.initial(layout.brokers)
         self._stop_requested = False
         self._state_is_written = True
 
@@ -89,6 +92,7 @@ class Supervisor:
             with (
                 contextlib.closing(Control(self.layout)) as control,
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
+                contextlib.closing(DrillBrokerRemover(self.layout, self.say)) as remover,
                 _signal_wakeup() as wakeup,
             ):
                 control.interrupt_by(wakeup)
@@ -97,6 +101,7 @@ class Supervisor:
                 on_ready()
                 while True:
                     self._tick()
+                    remover.tick(self._membership)
                     purges.tick()
                     self._security.tick()
                     control.serve(IDLE_SECONDS if self._is_idle() else POLL_SECONDS * 2)
@@ -118,10 +123,11 @@ class Supervisor:
         check_ports(self.layout)
         self._security.prepare()
         prepare.name_cluster(self.layout)
+        prepare.reset_lost_quorum(self.layout)
+        self._membership = self.layout.membership
         first_location.note(self.layout.data, self.layout.port_base)
         address.store(self.layout.data, self.layout.port_base, self.layout.public_url)
-        for spec in self.layout.processes():
-            self.children.append(Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks.fork))
+        self.children = [self._child(spec) for spec in self.layout.processes()]
         if any(child.spec.forked for child in self.children):
             self._forks.begin()
         self._forks.prepare([child.spec for child in self.children if child.spec.stage == 0])
@@ -131,7 +137,7 @@ class Supervisor:
             for child in self.children:
                 if child.spec.stage == stage:
                     self.say(f"starting {child.spec.name}")
-                    child.start()
+                    self._start_child(child)
             if stage == 0:
                 prepare.make_keys(self.layout, self.raise_if_stopped, self._forks.fork)
                 # Not before: settings read the keys.
@@ -152,6 +158,36 @@ class Supervisor:
             # With `_tick`, a worker that dies meanwhile is started again.
             republishing.repair(self.layout, self.say, check=self._tick)
             self.layout.republish_marker.unlink(missing_ok=True)
+
+    def _child(self, spec: ProcessSpec) -> Child:
+        return Child(spec, self.layout.log_directory / f"{spec.name.replace(' ', '-')}.log", self._forks.fork)
+
+    def _start_child(self, child: Child) -> None:
+        child.state.known_brokers = list(self._membership.brokers)
+        child.state.known_controllers = list(self._membership.controllers)
+        child.start()
+
+    def _follow_membership(self) -> None:
+        """Stop the brokers that `./board brokers` has removed, and have `_reap` start those that it has added."""
+        try:
+            if (membership := self.layout.membership) == self._membership:
+                return
+            specs = self.layout.processes()
+        except CliError:
+            return  # the processes stay as they are while the file is damaged, which every command reports
+        self._membership = membership
+        known = {child.spec.name: child for child in self.children}
+        self.children = [known.pop(spec.name, None) or self._child(spec) for spec in specs]
+        for child in self.children:
+            if child.state.status == "waiting":
+                self.say(f"starting {child.spec.name}")
+                child.restart_at = time.monotonic()
+        for child in known.values():
+            self.say(f"stopping {child.spec.name}")
+            child.signal(signal.SIGTERM)
+            self._wait_ended(child, time.monotonic() + STOP_TIMEOUT_SECONDS)
+        self.state.processes = [child.state for child in self.children]
+        self._save()
 
     def _create_topics(self) -> None:
         """The board's own brokers have share groups once their levels are raised."""
@@ -177,6 +213,7 @@ class Supervisor:
 
     def _tick(self) -> None:
         self.raise_if_stopped()
+        self._follow_membership()
         self._reap(starting=False)
         if not self._state_is_written or self.state.fork_server_pid != self._forks.pid:
             self._save()
@@ -214,10 +251,11 @@ class Supervisor:
                 else:
                     self._died(child, how, now, starting=starting)
             elif now >= child.restart_at and not self._is_held(child):
-                # Its command may have changed: a broker can migrate to Apache Kafka.
-                child.spec = next(spec for spec in self.layout.processes() if spec.name == child.spec.name)
+                # Its command may have changed: a broker can migrate to Apache Kafka, and brokers come and go.
+                with contextlib.suppress(CliError):  # with a damaged file it keeps the command that it had
+                    child.spec = next((spec for spec in self.layout.processes() if spec.name == child.spec.name), child.spec)
                 try:
-                    child.start()
+                    self._start_child(child)
                 except OSError as error:  # no room for its log, for instance
                     self._died(child, _explain(error), now, starting=starting)
                 self._save()

@@ -10,12 +10,12 @@ from board_lessons.text import LANGUAGES, Text
 
 # File names as in the rest of the repository: English without a suffix.
 FILES = {"ko": "README.ko.md", "en": "README.md"}
-TITLE = Text("열여덟 문장으로 배우는 Kafka", "Kafka in eighteen sentences")
+TITLE = Text("열아홉 문장으로 배우는 Kafka", "Kafka in nineteen sentences")
 OTHER_LANGUAGE = Text("[English](README.md)", "[한국어](README.ko.md)")
 INTRODUCTION = Text(
-    "Kafka를 공부하며 적은 문장 열여덟 개입니다. 문장마다 먼저 답을 예상하고, 진짜 클러스터에서 눌러 보고, 왜 그런지 읽습니다. "
+    "Kafka를 공부하며 적은 문장 열아홉 개입니다. 문장마다 먼저 답을 예상하고, 진짜 클러스터에서 눌러 보고, 왜 그런지 읽습니다. "
     "`./board up`으로 보드를 켠 다음 <http://127.0.0.1:8000/learn>을 여세요. 여기 적힌 훈련은 터미널에서도 할 수 있습니다.",
-    "These are eighteen sentences from somebody's notes on Kafka. For each, predict an answer, press a button that does it to "
+    "These are nineteen sentences from somebody's notes on Kafka. For each, predict an answer, press a button that does it to "
     "the real cluster, and read why. Start the board with `./board up` and open <http://127.0.0.1:8000/learn>. A shell can run "
     "the same drills.",
 )

@@ -87,6 +87,9 @@ FACTS = {
     "takeover_ms": Text("죽인 뒤 다시 시작하기까지 {value} ms", "begun again {value} ms after the kill"),
     "deliveries": Text("전달 횟수 {value}", "delivery count {value}"),
     "tasks_left": Text("큐에 남은 태스크 {value}개", "tasks left in the queue: {value}"),
+    "replicas_before": Text("재할당 전 새 브로커의 복제본 {value}개", "replicas on the new broker before the rebalance: {value}"),
+    "replicas_after": Text("재할당 후 {value}개", "after it: {value}"),
+    "leaders_after": Text("그중 리더 {value}개", "leaders among them: {value}"),
     "deleted_posts": Text(
         "뒷정리로 지운 실습용 글 {value}개 (쓸 때와 지울 때마다 article-topic의 끝 오프셋이 늘어납니다)",
         "practice posts deleted to clean up: {value} (both writing and deleting one add a record to article-topic)",

@@ -1,4 +1,4 @@
-"""The eighteen sentences: notes on Kafka as somebody took them, each with the drill that shows it on the running cluster."""
+"""The nineteen sentences: notes on Kafka as somebody took them, each with the drill that shows it on the running cluster."""
 
 from board_lessons.drill import Lesson
 from board_lessons.text import Text
@@ -75,6 +75,10 @@ _SENTENCES = {
     "task-is-interrupted": Text(
         "공유 그룹(Share Group)에서는 컨슈머가 확인하지 못하고 죽은 레코드가 다른 컨슈머에게 다시 전달된다.",
         "In a share group, a record whose consumer dies before it acknowledges is delivered to another one.",
+    ),
+    "new-broker": Text(
+        "새 브로커는 파티션을 재할당(Reassignment)해야 기존 토픽의 부하를 나누어 맡는다.",
+        "A new broker takes its share of the existing topics only when partitions are reassigned.",
     ),
 }
 

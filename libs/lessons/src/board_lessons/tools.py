@@ -6,6 +6,7 @@ Where a board cannot run a drill, a second one can, without any of these tools.
 """
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from board_lessons.drill import Drill
@@ -47,10 +48,11 @@ class Place:
         return self.brokers.partition(",")[0]
 
 
-def place(bootstrap_servers: str = USUAL) -> Place:
-    """Brokers of one machine listen on successive ports, in the order of their ids."""
+def place(bootstrap_servers: str = USUAL, ports: Mapping[int, int] | None = None) -> Place:
+    """Brokers of one machine listen on successive ports, in the order of their ids, unless `ports` (by id) differ."""
     first = int(bootstrap_servers.partition(",")[0].rpartition(":")[2]) - 1
-    tool = f"kill -{{}} $(lsof -t -i :$(({first} + id)) -s TCP:LISTEN)"
+    others = "".join(f"id == {one} ? {port} : " for one, port in (ports or {}).items() if port != first + one)
+    tool = f"kill -{{}} $(lsof -t -i :$(({others}{first} + id)) -s TCP:LISTEN)"
     kill, hang, resume, restart = (tool.format(signal) for signal in ("KILL", "STOP", "CONT", "TERM"))
     return Place(bootstrap_servers, kill, hang, resume, restart)
 

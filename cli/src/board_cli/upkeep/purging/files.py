@@ -18,7 +18,9 @@ def broker_directories(layout: Layout) -> list[Path]:
     """Empty when the brokers run elsewhere."""
     if containers.is_inside():
         return sorted(Path(containers.BROKERS_DIRECTORY).glob("*"))
-    return [layout.data / layout.broker_name(one) for one in layout.broker_ids]
+    # The directory of a removed broker is deleted only after the broker has stopped.
+    ids = dict.fromkeys((*layout.broker_ids, layout.membership.removing))
+    return [layout.data / layout.broker_name(one) for one in ids if one is not None]
 
 
 def old_segments(directories: Sequence[Path], ends: Offsets) -> Left:

@@ -1,0 +1,77 @@
+"""`./board brokers`: list the brokers of the running board; with `add` or `remove ID`, change them first."""
+
+import argparse
+import signal
+
+from board_cli.deployment.layout import BROKERS, HOST
+from board_cli.deployment.state import require_running
+from board_cli.drills import drill_lock
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
+from board_cli.scaling import brokers
+from board_cli.scaling.running import RunningCluster
+from board_cli.terminal import Terminal, plain_table
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, state = require_running(arguments.data)
+    if state.phase != "ready":
+        raise CliError(f"the board is {state.phase}; try again when it is ready")
+    terminal = Terminal()
+    cluster = RunningCluster(layout, terminal.say, getattr(arguments, "throttle", None))
+    if arguments.action is not None:
+        _change(cluster, arguments)
+    _list(cluster, terminal)
+    return 0
+
+
+def _change(cluster: RunningCluster, arguments: argparse.Namespace) -> None:
+    layout = cluster.layout
+    if layout.external_broker:
+        raise CliError(
+            f"the brokers at {layout.external_broker} are not the board's own, so it cannot start or stop one; "
+            f"{PROGRAM} broker rebalance and {PROGRAM} broker decommission move the replicas of any cluster"
+        )
+    # The supervisor sends this signal when the board stops.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    held = drill_lock.take_bare(layout)
+    try:
+        if arguments.action == "add":
+            cluster.say(f"broker {brokers.add(cluster, stays_empty=arguments.empty)} is added")
+        else:
+            brokers.remove(cluster, arguments.id)
+            cluster.say(f"broker {arguments.id} is removed")
+    except CliError as error:
+        raise CliError(f"{error}\n    {layout.membership.unfinished}".strip()) from error
+    except KeyboardInterrupt:
+        cluster.say(layout.membership.unfinished)
+        raise
+    finally:
+        held.release()
+
+
+def _list(cluster: RunningCluster, terminal: Terminal) -> None:
+    layout, snapshot = cluster.layout, cluster.snapshot()
+    if not snapshot.brokers:
+        raise CliError(f"no broker answers at {layout.bootstrap_servers}; see {PROGRAM} status")
+    addresses = {one: f"{HOST}:{layout.broker_port(one)}" for one in layout.broker_ids}
+    addresses |= {one.node_id: f"{one.host}:{one.port}" for one in snapshot.brokers.values()}
+    roles = {one.node_id: "voter" for one in snapshot.quorum.voters} if snapshot.quorum else dict.fromkeys(addresses, "unknown")
+    partitions = snapshot.partitions.values()
+    table = plain_table("broker", "address", "state", "controller", "replicas", "leaders")
+    for one, address in sorted(addresses.items()):
+        table.add_row(
+            str(one),
+            address,
+            "up" if one in snapshot.alive else "down",
+            "active" if one == snapshot.controller else roles.get(one, "-"),
+            str(sum(one in partition.replicas for partition in partitions)),
+            str(sum(one == partition.leader for partition in partitions)),
+        )
+    terminal.show(table)
+    if moving := sum(one.is_moving for one in partitions):
+        terminal.say(f"partitions whose replicas are being moved: {moving}")
+    if layout.membership.unfinished:
+        terminal.say(layout.membership.unfinished)
+    elif 0 < len(layout.broker_ids) < BROKERS:
+        terminal.say("the board's topics have one replica; with the third broker they get three")

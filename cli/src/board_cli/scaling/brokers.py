@@ -1,0 +1,162 @@
+"""The steps that add a broker and that remove one. The caller holds the drill lock.
+
+A board of one or two brokers has one replica of each partition and one controller. A larger one has three of both, and does not
+go back. Every function raises CliError if it refuses or fails, and continues where it was when it is called again.
+"""
+
+import shutil
+
+from confluent_kafka import KafkaException
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
+
+from board_cli.clients.queues import NAMESPACE
+from board_cli.deployment import apache_kafka, kafka_clients
+from board_cli.deployment.layout import BROKERS, HOST, MIN_ISR, Layout
+from board_cli.deployment.membership import BROKER_IDS
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
+from board_cli.scaling import controllers
+from board_cli.scaling.running import WAIT_SECONDS, RunningCluster
+from board_cli.startup.preconditions import port_problem
+from board_cli.startup.prepare import spread_leaders
+
+
+def add(cluster: RunningCluster, *, stays_empty: bool = False) -> int:
+    """Add a broker, give it its share of the replicas, and return its id."""
+    layout, membership = cluster.layout, cluster.layout.membership
+    if membership.removing is not None:
+        raise CliError("no broker can be added now")
+    broker_id = membership.adding or free_id(layout)
+    is_third = len({*membership.brokers, broker_id}) == BROKERS
+    if is_third and stays_empty:
+        raise CliError("the third broker cannot stay empty, because every topic gets three replicas with it; leave out --empty")
+    start(cluster, broker_id, adding=broker_id)
+    if is_third:
+        _replicate(cluster)
+    elif not stays_empty:
+        cluster.move_replicas("rebalance")
+    _update_services(cluster)
+    cluster.record(adding=None)
+    return broker_id
+
+
+def free_id(layout: Layout) -> int:
+    """Return the next id whose ports are free. Ids of removed brokers are used again after the highest one."""
+    _check_not_migrated(layout)
+    taken = layout.broker_ids
+    problem = f"a board has at most {len(BROKER_IDS)}"
+    for one in sorted({*BROKER_IDS} - {*taken}, key=lambda one: (one < max(taken), one)):
+        ports = (layout.broker_port(one), layout.controller_port(one), layout.metrics_port(one))
+        if (directory := layout.data / layout.broker_name(one)).exists():
+            problem = f"{directory} is not of a broker of this board; move it away"
+        elif busy := [port for port in ports if port_problem(port)]:
+            problem = f"broker {one} needs port {busy[0]}, which is not available; stop the process that uses it"
+        else:
+            return one
+    raise CliError(f"no further broker can be added: {problem}")
+
+
+def start(cluster: RunningCluster, broker_id: int, **unfinished: int) -> None:
+    """Start a broker, and wait until it is unfenced. `unfinished`: fields of `Membership` to store in the same write."""
+    layout, name = cluster.layout, cluster.layout.broker_name(broker_id)
+    verb = "continuing with" if broker_id in layout.broker_ids else "starting"
+    cluster.say(f"{verb} {name} at {HOST}:{layout.broker_port(broker_id)}")
+    cluster.record(brokers=tuple(sorted({*layout.broker_ids, broker_id})), **unfinished)
+    cluster.wait(lambda: name in (found := cluster.processes()) and found[name].status == "ready", f"{name} to start")
+    cluster.snapshot_with(lambda snapshot: broker_id in snapshot.alive, f"{name} to join the cluster")
+
+
+def _replicate(cluster: RunningCluster) -> None:
+    """Make a board that has reached three brokers survive the loss of any one."""
+    cluster.say(f"giving every topic {BROKERS} replicas")
+    cluster.move_replicas("rebalance", "--replication-factor", str(BROKERS))
+    controllers.promote(cluster, cluster.layout.broker_ids)
+    # The restarts have moved the leaders, and a topic that was created before them still got one replica.
+    cluster.move_replicas("rebalance", "--replication-factor", str(BROKERS), is_quiet=True)
+    # This comes last, because a partition with the higher minimum refuses writes while its second replica catches up.
+    cluster.say(f"setting min.insync.replicas to {MIN_ISR}")
+    cluster.administer(
+        "configs", "--alter", "--entity-type=brokers", "--entity-default", f"--add-config=min.insync.replicas={MIN_ISR}"
+    )
+    _raise_min_isr_of_topics(cluster)
+
+
+def _raise_min_isr_of_topics(cluster: RunningCluster) -> None:
+    """Internal topics and task queues are created with a minimum of their own, which overrides that of the cluster."""
+    admin = AdminClient(kafka_clients.for_producer(cluster.layout.bootstrap_servers))
+    entry = ConfigEntry("min.insync.replicas", str(MIN_ISR), incremental_operation=AlterConfigOpType.SET)
+    try:
+        topics = [one for one in admin.list_topics(timeout=WAIT_SECONDS).topics if one.startswith(("__", f"{NAMESPACE}."))]
+        resources = [ConfigResource(ResourceType.TOPIC, one, incremental_configs=[entry]) for one in topics]
+        for future in admin.incremental_alter_configs(resources, request_timeout=WAIT_SECONDS).values():
+            future.result()
+    except KafkaException as error:
+        raise CliError(f"min.insync.replicas could not be set: {error.args[0].str()}") from error
+
+
+def remove(cluster: RunningCluster, broker_id: int) -> None:
+    """Move a broker's replicas and its vote to others, stop it, unregister it, and delete its directory."""
+    layout, name = cluster.layout, cluster.layout.broker_name(broker_id)
+    check_removal(layout, broker_id)
+    found = cluster.snapshot_with(lambda snapshot: True, "an active controller")
+    has_replicas = any(broker_id in one.replicas for one in found.partitions.values())
+    if has_replicas and layout.membership.removing is None:
+        # A refusal, as for a topic that has a replica on every broker, must leave nothing unfinished.
+        cluster.move_replicas("decommission", str(broker_id), "--dry-run", is_quiet=True)
+    cluster.record(adding=None, removing=broker_id)
+    if has_replicas:
+        if broker_id not in layout.broker_ids:  # it got a new partition just before an earlier run stopped it
+            start(cluster, broker_id)
+        cluster.move_replicas("decommission", str(broker_id))
+    was_controller = broker_id in layout.membership.controllers
+    if was_controller:
+        controllers.replace_voter(cluster, broker_id)
+    cluster.say(f"stopping {name}")
+    cluster.record(
+        brokers=tuple(one for one in layout.broker_ids if one != broker_id),
+        controllers=tuple(one for one in layout.membership.controllers if one != broker_id),
+    )
+    cluster.wait(lambda: name not in cluster.processes(), f"{name} to stop")
+    _update_services(cluster)
+    if broker_id in cluster.snapshot_with(lambda snapshot: broker_id not in snapshot.unfenced, f"{name} to be fenced").brokers:
+        cluster.move_replicas("decommission", str(broker_id), is_quiet=True)
+    cluster.snapshot_with(lambda snapshot: broker_id not in snapshot.brokers, f"{name} to be unregistered")
+    if was_controller:
+        spread_leaders(layout, lambda: None)
+    try:
+        if (layout.data / name).exists():
+            shutil.rmtree(layout.data / name)
+    except OSError as error:
+        raise CliError(f"{layout.data / name} cannot be deleted ({error}); delete it yourself") from error
+    cluster.record(removing=None, is_of_drill=False)
+
+
+def check_removal(layout: Layout, broker_id: int) -> None:
+    membership = layout.membership
+    if membership.removing == broker_id:
+        return
+    _check_not_migrated(layout)
+    if broker_id not in membership.brokers:
+        raise CliError(f"this board has no broker {broker_id}; it has {', '.join(map(str, membership.brokers))}")
+    if membership.removing is not None:
+        raise CliError(f"broker {broker_id} cannot be removed now")
+    if len(membership.brokers) == len(membership.controllers):
+        why = "it is the only one" if len(membership.brokers) == 1 else "three replicas do not fit on two brokers"
+        raise CliError(f"broker {broker_id} cannot be removed: {why}; first add another with {PROGRAM} brokers add")
+
+
+def _check_not_migrated(layout: Layout) -> None:
+    kafka = apache_kafka.chosen(layout.data)
+    if kafka is not None and kafka.brokers:
+        raise CliError(f"brokers of this board are Apache Kafka; first move them back with {PROGRAM} drill move-back")
+
+
+def _update_services(cluster: RunningCluster) -> None:
+    """Restart the processes whose bootstrap servers are gone, or would be after a loss that the cluster itself survives."""
+    layout = cluster.layout
+    brokers = {*layout.broker_ids}
+    needed = 2 if len(brokers) >= BROKERS else 1
+    for spec in layout.processes():
+        if spec.is_kafka_client and len(brokers & {*cluster.processes()[spec.name].known_brokers}) < needed:
+            cluster.say(f"restarting {spec.name} with the addresses of the present brokers")
+            cluster.restart(spec.name)

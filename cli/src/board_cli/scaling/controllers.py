@@ -1,0 +1,70 @@
+"""Changes which brokers of the board are voters of the metadata quorum (KIP-853).
+
+A broker becomes a voter by restarting with the controller role and auto-join. The quorum stays static until its first change.
+"""
+
+from collections.abc import Iterable
+from functools import partial
+
+from tinykraft_cluster.values import METADATA_LAG_MAX, Cluster, Voter
+
+from board_cli.deployment.layout import BROKERS
+from board_cli.scaling.running import RunningCluster
+
+
+def promote(cluster: RunningCluster, broker_ids: Iterable[int]) -> None:
+    """Give these brokers the controller role, and wait until every broker that has the role and stays is a voter."""
+    layout = cluster.layout
+    if not layout.membership.is_dynamic:
+        cluster.say(
+            "raising kraft.version to 1, so that the controllers can change; from now on, releases without dynamic quorums "
+            f"cannot run these brokers, and the board needs --port-base {layout.port_base}"
+        )
+        cluster.administer("features", "upgrade", "--feature", "kraft.version=1")
+    controllers = {*layout.membership.controllers, *broker_ids}
+    cluster.record(controllers=tuple(sorted(controllers)), quorum_port_base=layout.port_base)
+    _restart_outdated(cluster)
+    staying = controllers - {layout.membership.removing}
+    cluster.snapshot_with(lambda snapshot: staying <= _voters(snapshot).keys(), "the new controllers to join the quorum")
+
+
+def replace_voter(cluster: RunningCluster, broker_id: int) -> None:
+    """Take a broker out of the quorum, after another one has joined in its place."""
+    membership = cluster.layout.membership
+    # With any other number of controllers, an interrupted run has chosen the successor already.
+    needs_successor = len(membership.controllers) in (1, BROKERS)
+    candidates = [one for one in membership.brokers if one not in membership.controllers]
+    promote(cluster, candidates[:1] if needs_successor else [])
+
+    def voter() -> Voter | None:
+        return _voters(cluster.snapshot_with(lambda snapshot: True, "an active controller")).get(broker_id)
+
+    if (found := voter()) is not None:
+        cluster.say(f"removing controller {broker_id} from the quorum")
+        options = (f"--controller-id={broker_id}", f"--controller-directory-id={found.directory_id}")
+        cluster.administer("metadata-quorum", "remove-controller", *options, is_done=lambda: voter() is None)
+    cluster.snapshot_with(lambda snapshot: snapshot.controller != broker_id, "another controller to become active")
+
+
+def _restart_outdated(cluster: RunningCluster) -> None:
+    """Restart, one at a time, the brokers that were started with other controllers: roles and defaults are static settings."""
+    membership = cluster.layout.membership
+    staying = {one for one in membership.brokers if one != membership.removing}
+    # The brokers that are to join come first, so that the quorum has its new voters before an old one is away.
+    voters = _voters(cluster.snapshot_with(partial(_are_in_sync, staying), "all replicas to be in sync"))
+    for one in sorted(membership.brokers, key=lambda one: one in voters):
+        process = cluster.processes()[cluster.layout.broker_name(one)]
+        # A broker may be removed because it no longer starts.
+        if tuple(process.known_controllers) != membership.controllers and (one in staying or process.status == "ready"):
+            cluster.say(f"restarting {process.name} with the controllers {', '.join(map(str, membership.controllers))}")
+            cluster.restart(process.name)
+            cluster.snapshot_with(partial(_are_in_sync, staying), f"{process.name} to be in sync again")
+
+
+def _are_in_sync(broker_ids: set[int], snapshot: Cluster) -> bool:
+    lags = [voter.lag for one, voter in _voters(snapshot).items() if one in broker_ids]
+    return snapshot.in_sync and broker_ids <= {*snapshot.alive} and max(lags, default=0) <= METADATA_LAG_MAX
+
+
+def _voters(snapshot: Cluster) -> dict[int, Voter]:
+    return {one.node_id: one for one in snapshot.quorum.voters} if snapshot.quorum is not None else {}

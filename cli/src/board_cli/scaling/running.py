@@ -1,0 +1,127 @@
+"""The cluster and the processes of a running board, as the steps of `scaling` observe and change them.
+
+The supervisor starts and stops every process. This module tells it which brokers there are, and waits for the result.
+"""
+
+import asyncio
+import contextlib
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from tinykraft_cluster.snapshots import NoResponse, take_snapshot
+from tinykraft_cluster.values import Cluster
+
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.state import ProcessState, State, running_state
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM, tinykraft
+from board_cli.processes.parenthood import die_with_parent
+
+WAIT_SECONDS = 120.0
+RESPONSE_SECONDS = 5.0
+POLL_SECONDS = 0.2
+# The controller refuses a change of the quorum until the previous one is committed, and until all nodes have registered.
+ATTEMPTS, RETRY_SECONDS = 10, 1.0
+
+
+class RunningCluster:
+    """Every method raises CliError if the board has stopped, or if what it waits for does not happen in time."""
+
+    def __init__(self, layout: Layout, say: Callable[[str], None] | None = None, throttle: int | None = None) -> None:
+        """Without `say`, nothing is printed. `throttle` limits the copying of replicas, in bytes per second."""
+        self.layout = layout
+        self.say = say or (lambda text: None)
+        self._is_quiet = say is None
+        self._throttle = () if throttle is None else ("--throttle", str(throttle))
+
+    def record(self, **changes: Any) -> None:
+        """Change fields of the stored `Membership`."""
+        replace(self.layout.membership, **changes).save(self.layout.data)
+        kafka_clients.use(self.layout)
+        # An idle supervisor sleeps for seconds, and this signal makes it look at its children at once.
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(self._state().pid, signal.SIGCHLD)
+
+    def processes(self) -> dict[str, ProcessState]:
+        return {one.name: one for one in self._state().processes}
+
+    def _state(self) -> State:
+        state = running_state(self.layout)
+        if state is None or state.phase != "ready":
+            raise CliError(f"the board has stopped; start it with {PROGRAM} up")
+        return state
+
+    def restart(self, name: str) -> None:
+        """End a process in order, and wait until the supervisor has started it with the present settings."""
+        pid = self.processes()[name].pid
+        if pid is not None:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGTERM)
+        self.wait(lambda: (now := self.processes()[name]).pid != pid and now.status == "ready", f"{name} to restart")
+
+    def wait(self, condition: Callable[[], bool], what: str) -> None:
+        deadline = time.monotonic() + WAIT_SECONDS
+        while not condition():
+            self._state()
+            if time.monotonic() > deadline:
+                raise CliError(f"waited {WAIT_SECONDS:.0f} s for {what}; see {PROGRAM} status and {self.layout.log_directory}")
+            time.sleep(POLL_SECONDS)
+
+    def snapshot(self) -> Cluster:
+        """Return an empty snapshot if no broker responds."""
+        servers = self.layout.bootstrap_servers
+        try:
+            return asyncio.run(
+                take_snapshot(servers, RESPONSE_SECONDS, with_seconds=False, security=kafka_clients.security(servers))
+            )
+        except NoResponse:
+            return Cluster()
+
+    def snapshot_with(self, condition: Callable[[Cluster], bool], what: str) -> Cluster:
+        """Wait for a snapshot that has an active controller and satisfies the condition."""
+        found = Cluster()
+
+        def is_found() -> bool:
+            nonlocal found
+            found = self.snapshot()
+            return found.quorum is not None and condition(found)
+
+        self.wait(is_found, what)
+        return found
+
+    def move_replicas(self, command: str, *arguments: str, is_quiet: bool = False) -> None:
+        """Run `tinykraft rebalance` or `decommission`, which takes as long as there are bytes to copy."""
+        self._run(command, *arguments, *self._throttle, is_quiet=is_quiet or self._is_quiet)
+
+    def administer(self, command: str, *arguments: str, is_done: Callable[[], bool] = lambda: False) -> None:
+        """Run a command of `tinykraft`, with retries. `is_done` recognises an attempt that took effect although it failed."""
+        for left in reversed(range(ATTEMPTS)):
+            try:
+                if not is_done():
+                    self._run(command, *arguments, is_quiet=True)
+            except CliError:
+                if not left:
+                    raise
+                time.sleep(RETRY_SECONDS)
+            else:
+                return
+
+    def _run(self, command: str, *arguments: str, is_quiet: bool) -> None:
+        done = subprocess.run(
+            (tinykraft(), command, *kafka_clients.options(self.layout), *arguments),
+            stdin=subprocess.DEVNULL,
+            capture_output=is_quiet,
+            text=True,
+            check=False,
+            # It must not go on moving replicas after this process has lost the drill lock.
+            preexec_fn=die_with_parent(),
+        )
+        if done.returncode != 0:
+            reason = f": {(done.stderr or done.stdout).strip()}" if is_quiet else ""
+            raise CliError(f"tinykraft {command} has failed{reason}")

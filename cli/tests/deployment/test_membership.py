@@ -1,0 +1,73 @@
+"""A board's processes, ports and settings follow the stored list of its brokers."""
+
+from pathlib import Path
+
+import pytest
+from board_cli.deployment.layout import Layout
+from board_cli.deployment.membership import BROKER_IDS, FILE, Membership, stored
+from board_cli.errors import CliError
+from board_cli.startup import preconditions, prepare
+
+
+def settings(layout: Layout, name: str) -> dict[str, str]:
+    (command,) = (spec.command for spec in layout.processes() if spec.name == name)
+    return dict(word.split("=", 1) for word in command if "=" in word)
+
+
+def test_a_board_with_its_first_brokers_has_no_file(tmp_path: Path) -> None:
+    grown = Membership(3, (1, 2, 3, 4), (1, 2, 3), adding=4)
+    grown.save(tmp_path)
+    assert stored(tmp_path) == grown
+    Membership.initial(3).save(tmp_path)
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("text", ["", "[]", "{}", '{"initial_count": 3, "brokers": [1, 2], "controllers": [3]}'])
+def test_a_damaged_file_is_named(tmp_path: Path, text: str) -> None:
+    (tmp_path / FILE).write_text(text)
+    with pytest.raises(CliError, match=f"{FILE}, the list of this board's brokers, cannot be read"):
+        stored(tmp_path)
+
+
+@pytest.mark.parametrize("count", [1, 3])
+def test_added_brokers_take_no_port_of_another_process(tmp_path: Path, count: int) -> None:
+    layout = Layout(tmp_path, brokers=count)
+    before = layout.ports()
+    Membership(count, tuple(BROKER_IDS), (1, 2, 3)).save(tmp_path)
+    added = layout.ports().keys() - before.keys()
+    assert layout.ports().items() >= before.items()
+    assert len(added) == 3 * (len(BROKER_IDS) - count)
+    # The ports of services, including those that users add, are just above the base.
+    assert min(added) > layout.port_base + 1000
+
+
+def test_a_fourth_broker_leaves_the_others_as_they_are(tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    first = settings(layout, "broker-1")
+    Membership(3, (1, 2, 3, 4), (1, 2, 3)).save(tmp_path)
+    fourth = settings(layout, "broker-4")
+    assert settings(layout, "broker-1") == first
+    assert (fourth["process.roles"], fourth["listeners"]) == ("broker", "PLAINTEXT://127.0.0.1:9118")
+    assert fourth["controller.quorum.voters"] == first["controller.quorum.voters"]
+
+
+def test_a_controller_that_is_being_removed_does_not_join_again(tmp_path: Path) -> None:
+    Membership(3, (1, 2, 3, 4), (1, 2, 3, 4), 8000, removing=1).save(tmp_path)
+    leaving, joining = (settings(Layout(tmp_path), name) for name in ("broker-1", "broker-4"))
+    assert joining.keys() - leaving.keys() == {"controller.quorum.auto.join.enable"}
+    assert "controller.quorum.voters" not in joining
+
+
+def test_a_dynamic_quorum_keeps_its_ports_until_all_its_directories_are_lost(tmp_path: Path) -> None:
+    Membership(3, (2, 3, 4), (2, 3, 4), 8000).save(tmp_path)
+    formatted, elsewhere = tmp_path / "broker-4" / "meta.properties", Layout(tmp_path, 18000)
+    formatted.parent.mkdir()
+    formatted.touch()
+    preconditions.check_brokers(Layout(tmp_path))
+    prepare.reset_lost_quorum(Layout(tmp_path))
+    with pytest.raises(CliError, match="up --port-base 8000"):
+        preconditions.check_brokers(elsewhere)
+    formatted.unlink()
+    preconditions.check_brokers(elsewhere)
+    prepare.reset_lost_quorum(elsewhere)
+    assert stored(tmp_path) == Membership(3, (2, 3, 4), (2, 3, 4))

@@ -1,0 +1,115 @@
+"""`./board brokers add` and `remove` on real boards. The drill `new-broker` adds and removes a fourth broker under load."""
+
+import shutil
+import signal
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.membership import Membership
+from board_cli.deployment.state import require_running
+from board_cli.drills import drill_lock
+from board_cli.scaling.running import RunningCluster
+from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
+from running_board import EmbeddedBoard, embedded_board, given_board
+from tinykraft_cluster.values import Cluster
+from waiting import wait_until
+
+pytestmark = [
+    pytest.mark.skipif(given_board() is not None, reason="changes the brokers of a board of its own"),
+    pytest.mark.timeout(900),
+]
+
+
+def see(board: EmbeddedBoard, condition: Callable[[Cluster], bool] = lambda snapshot: snapshot.in_sync) -> Cluster:
+    return RunningCluster(require_running(board.layout.data)[0]).snapshot_with(condition, "the expected cluster")
+
+
+def voters(snapshot: Cluster) -> dict[int, str]:
+    assert snapshot.quorum is not None
+    return {one.node_id: one.directory_id for one in snapshot.quorum.voters}
+
+
+def post_arrives(board: EmbeddedBoard) -> None:
+    article_id = board.post()["id"]
+
+    def is_listed() -> bool:
+        answer = board.call("read-view", "GET", "articles", board_id="1")
+        return answer.headers.get("X-Source") == "projection" and article_id in [one["id"] for one in answer.json()["items"]]
+
+    wait_until(is_listed, "the post in the projection")
+
+
+def kill_when(board: EmbeddedBoard, condition: Callable[[Membership], object], *words: str) -> None:
+    with subprocess.Popen(board.command(*words), env=board.environment, stdout=subprocess.DEVNULL) as process:
+        try:
+            wait_until(lambda: condition(board.layout.membership), f"the moment to kill {words}")
+        finally:
+            process.kill()
+    assert process.returncode == -signal.SIGKILL
+
+
+def test_a_secured_board_of_one_broker_grows_to_three_and_survives_the_first(tmp_path: Path) -> None:
+    with embedded_board(tmp_path, brokers=1, environment={"BOARD_SECURE": "on"}) as board:
+        post_arrives(board)
+        assert "kraft.version" not in board.must("brokers", "add", "--empty")
+        assert "raising kraft.version to 1" in board.must("brokers", "add")
+        grown, layout = see(board), require_running(tmp_path)[0]
+        assert layout.has_secured_brokers and len(voters(grown)) == 3
+        assert {len(one.replicas) for one in grown.partitions.values()} == {3}
+        admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
+        topics = [ConfigResource(ResourceType.TOPIC, name) for name, index in grown.partitions if index == 0]
+        assert {one.result()["min.insync.replicas"].value for one in admin.describe_configs(topics).values()} == {"2"}
+        drill = drill_lock.take(layout, "leader-dies")
+        try:
+            drill.journal.hold("broker")
+            board.kill("broker")
+            post_arrives(board)
+        finally:
+            drill.lock.release()
+
+
+@pytest.mark.soak
+def test_every_first_broker_is_replaced_by_commands_that_are_killed(tmp_path: Path) -> None:
+    moments: dict[int, Callable[[Membership], object]] = {
+        1: lambda now: now.is_dynamic,
+        2: lambda now: now.removing,
+        3: lambda now: 3 not in now.brokers,
+    }
+    with embedded_board(tmp_path / "data") as board:
+        for old, moment in moments.items():
+            post_arrives(board)
+            kill_when(board, lambda now: now.adding, "brokers", "add")
+            board.must("brokers", "add")
+            kill_when(board, moment, "brokers", "remove", str(old))
+            assert f"brokers remove {old} resumes it" in board.run("status").stdout
+            if old == 1:
+                board.down()
+                board.up()
+            board.must("brokers", "remove", str(old))
+            assert not (board.layout.data / f"broker-{old}").exists()
+        before, ids = see(board), board.layout.broker_ids
+        assert tuple(before.brokers) == tuple(voters(before)) == ids and len(ids) == 3 and min(ids) > 3
+        board.must("purge")
+        board.must("backup", str(tmp_path / "board.zip"))
+        board.down()
+        # A controller that has lost its directory gets its vote back.
+        shutil.rmtree(board.layout.data / f"broker-{ids[0]}")
+        board.up()
+        see(board, lambda now: now.in_sync and tuple(voters(now)) == ids and voters(now) != voters(before))
+        post_arrives(board)
+        assert board.must("verify").endswith("no difference\n")
+
+
+@pytest.mark.soak
+def test_the_broker_of_a_killed_drill_is_removed(tmp_path: Path) -> None:
+    with embedded_board(tmp_path) as board:
+
+        def has_replicas(now: Membership) -> bool:
+            return any(tmp_path.glob(f"broker-{now.removing}/*-topic-*"))
+
+        kill_when(board, has_replicas, "drill", "new-broker")
+        wait_until(lambda: board.layout.membership == Membership.initial(3), "the first three brokers")
+        see(board, lambda now: now.in_sync and tuple(now.brokers) == (1, 2, 3))
