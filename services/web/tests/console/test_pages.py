@@ -319,7 +319,7 @@ def test_an_old_picture_says_its_time(path: str, seen: See, guest: Visitor) -> N
 
 def test_a_voter_that_the_new_leader_has_not_heard_of(seen: See, guest: Visitor) -> None:
     seen(quorum=Quorum(1, 2, (Voter(1, 50, 0), Voter(2, -1, 51))))
-    assert "2 팔로워 – –" in guest.get("/console/quorum").text
+    assert "2 팔로워 (컨트롤러 전용) – –" in guest.get("/console/quorum").text
 
 
 # Dead letters.
@@ -466,3 +466,16 @@ def test_a_broker_that_hung_in_the_last_look_is_not_asked() -> None:
         silent.setblocking(False)
         with pytest.raises(BlockingIOError):
             silent.accept()
+
+
+def test_controllers_racks_and_moving_replicas_are_shown(seen: See, guest: Visitor) -> None:
+    seen(
+        brokers={one: Broker(one, "host", 9092, fenced=False, answers=True, rack=f"<zone-{one}>") for one in (1, 2, 3)},
+        quorum=Quorum(100, 1, (Voter(1, 70, 0), Voter(100, 70, 0), Voter(101, 20, 50))),
+        partitions={("article-topic", 0): Partition("article-topic", 0, 1, 0, (3, 1, 2), (1, 2), adding=(3,), removing=(1, 2))},
+    )
+    page = guest.get("/console")
+    assert "컨트롤러: 1, 100 ★ (컨트롤러 전용), 101 ✕ (컨트롤러 전용)" in page.text
+    assert "&lt;zone-2&gt;" in page.html and "파티션 1개를 재할당하고 있습니다." in page.text
+    assert re.findall(r'class="tile [^"]*"><b>([^<]*)', page.html) == ["리더 →", "가는 중 →", "오는 중"]
+    assert guest.get("/console/quorum").text.count("컨트롤러 전용") == 2

@@ -27,14 +27,14 @@ def at_the_machine(visitor: Any) -> Any:
 
 
 @pytest.mark.full
-def test_eighteen_sentences_lead_to_their_lessons(guest: Any, control: ControlPort) -> None:
+def test_nineteen_sentences_lead_to_their_lessons(guest: Any, control: ControlPort) -> None:
     page = guest.get("/learn")
-    assert "0/18" in page.text and page.text.count("아직") == 18
+    assert "0/19" in page.text and page.text.count("아직") == 19
     for lesson in LESSONS:
         assert f'href="/learn/{lesson.number}"' in page.html and lesson.sentence.ko in page.text
         found = guest.get(f"/learn/{lesson.number}")
         assert found.status == 200 and DRILLS[lesson.drill].question.ko in found.text
-    assert guest.get("/learn/19").status == guest.get("/learn/0").status == guest.get("/console/drills/nothing").status == 404
+    assert guest.get("/learn/20").status == guest.get("/learn/0").status == guest.get("/console/drills/nothing").status == 404
 
 
 @pytest.mark.full
@@ -61,7 +61,7 @@ def test_the_first_person_predicts_signs_up_presses_and_understands(guest: Any, 
     seen = guest.get("/learn/12")
     assert "예상과 같았습니다" in seen.text and "저장 128개" in seen.text and "최대 전달 지연 0.3초" in seen.text
     assert LEADER_DIES.why.ko in seen.text and "changes_without" in seen.text and "data-follow" not in seen.html
-    assert "예상과 같음" in guest.get("/learn").text and "1/18" in guest.get("/learn").text
+    assert "예상과 같음" in guest.get("/learn").text and "1/19" in guest.get("/learn").text
 
 
 @pytest.mark.full
@@ -119,10 +119,10 @@ def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join:
         assert "이번에는 문장대로 되지 않았습니다" in page.text and "복제본이 하나일 때는?" in page.text
         assert LEADER_DIES.single is not None and LEADER_DIES.single.ko in page.text
         assert LEADER_DIES.otherwise.ko not in page.text
-        assert "✓ 예상과 같음" in staff.get("/learn").text and "1/18" in staff.get("/learn").text
+        assert "✓ 예상과 같음" in staff.get("/learn").text and "1/19" in staff.get("/learn").text
     press(staff, STOPS)
     control.end(1, holds=True)
-    assert "예상과 달랐습니다" in staff.get("/learn/12").text and "1/18" in staff.get("/learn").text
+    assert "예상과 달랐습니다" in staff.get("/learn/12").text and "1/19" in staff.get("/learn").text
 
 
 def test_a_result_belongs_to_the_prediction_before_it(join: Any, control: ControlPort) -> None:

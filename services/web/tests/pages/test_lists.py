@@ -26,7 +26,7 @@ def test_home_shows_popular_and_new_posts_of_all_boards(guest: Any, services: Bo
 
 
 def test_home_leads_to_the_lessons(guest: Any) -> None:
-    assert re.search('<a href="/learn">[^<]*열여덟 문장으로', guest.get("/").html)
+    assert re.search('<a href="/learn">[^<]*열아홉 문장으로', guest.get("/").html)
 
 
 def test_boards_of_machines_are_in_no_menu(join: Callable[..., Any], services: BoardServices) -> None:

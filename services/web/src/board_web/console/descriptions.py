@@ -151,6 +151,13 @@ def trouble(look: Snapshot) -> str:
         return " ".join([*found, *_leaderless(cluster), *_moved(look, down[-1].node_id)])
     if leaderless := _leaderless(cluster):
         return leaderless[0]
+    return _catching_up(cluster)
+
+
+def _catching_up(cluster: Cluster) -> str:
+    if moving := sum(one.is_moving for one in cluster.partitions.values()):
+        text = ngettext("%(count)s partition is being reassigned.", "%(count)s partitions are being reassigned.", moving)
+        return text % {"count": moving}
     short = sum(not one.in_sync for one in cluster.partitions.values())
     if short:
         return ngettext("%(count)s partition is catching up.", "%(count)s partitions are catching up.", short) % {"count": short}

@@ -44,7 +44,7 @@ def has_changed(before: Snapshot, after: Snapshot) -> bool:
 
 def _compared(cluster: Cluster) -> tuple[object, ...]:
     quorum = cluster.quorum
-    voters = None if quorum is None else (quorum.leader, quorum.epoch, following(quorum, cluster))
+    voters = None if quorum is None else (quorum.leader, quorum.epoch, len(quorum.voters), following(quorum, cluster))
     transactions = cluster.transactions, cluster.transactions_complete
     return voters, cluster.brokers, cluster.partitions, cluster.groups_complete, transactions, cluster.share_groups
 

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from board_events.topics import TOPICS
 from tinykraft_cluster.values import Broker, Cluster, Partition, Position
 
+from board_web.console.history import following
+
 # More are folded: a map is read at a glance.
 PARTITIONS_MAX = 30
 FOUND_PARTITIONS_MAX = 200
@@ -25,18 +27,31 @@ class Column:
     node_id: int
     is_controller: bool
     state: str
+    rack: str | None = None
+
+
+@dataclass(frozen=True)
+class Controller:
+    """A voter of the metadata quorum."""
+
+    node_id: int
+    is_active: bool
+    is_broker: bool
+    is_following: bool
 
 
 @dataclass(frozen=True)
 class Tile:
-    """A replica: leader, in sync, behind, or on a broker that is silent or off. `end` is None where nobody knows it.
+    """A replica: leader, in sync, behind, adding or removing in a reassignment, or on a broker that is silent or off.
 
-    `place` is that of its broker among all, which gives its colour.
+    `end` is None where nobody knows it. `place` is that of its broker among all, which gives its colour.
     """
 
     place: int
     state: str
     end: int | None
+    # This marks a leader too, whose state stays `leader` until the reassignment completes.
+    is_removing: bool = False
 
 
 @dataclass(frozen=True)
@@ -112,6 +127,15 @@ def draw(cluster: Cluster, names: Collection[str] = (), about: Collection[str] =
     )
 
 
+def controllers(cluster: Cluster) -> tuple[Controller, ...]:
+    """The voters, including those that are no brokers and therefore have no column. Empty during an election."""
+    if cluster.quorum is None:
+        return ()
+    followers = following(cluster.quorum, cluster)
+    ids = [voter.node_id for voter in cluster.quorum.voters]
+    return tuple(Controller(one, one == cluster.controller, one in cluster.brokers, one in followers) for one in ids)
+
+
 def matching(cluster: Cluster, text: str) -> frozenset[str]:
     """Topics whose names contain a text; one that does not exist when there are none."""
     return frozenset(topic for topic, _ in cluster.partitions if text.lower() in topic.lower()) or frozenset({text})
@@ -149,7 +173,7 @@ def _state(broker: Broker) -> str:
 
 
 def _column(cluster: Cluster, broker: Broker) -> Column:
-    return Column(broker.node_id, broker.node_id == cluster.controller, _state(broker))
+    return Column(broker.node_id, broker.node_id == cluster.controller, _state(broker), broker.rack)
 
 
 def _row(
@@ -175,8 +199,12 @@ def _tile(broker: Broker, place: int, partition: Partition) -> Tile | None:
         return None
     if not broker.alive:
         return Tile(place, _state(broker), None)
+    is_removing = broker.node_id in partition.removing
     if broker.node_id == partition.leader:
-        return Tile(place, "leader", partition.log_end)
+        return Tile(place, "leader", partition.log_end, is_removing)
     # A replica in the ISR has all that consumers can read. How far another one is, no API of Kafka says.
     is_in_sync = broker.node_id in partition.isr
-    return Tile(place, "in-sync" if is_in_sync else "behind", partition.log_end if is_in_sync else None)
+    end = partition.log_end if is_in_sync else None
+    if is_removing or broker.node_id in partition.adding:
+        return Tile(place, "removing" if is_removing else "adding", end, is_removing)
+    return Tile(place, "in-sync" if is_in_sync else "behind", end)

@@ -20,6 +20,7 @@ def show_map(request: HttpRequest) -> HttpResponse:
         "is_missing": bool(wanted) and not any(topic in topics for topic, _ in snapshot.cluster.partitions),
         "past_ms": snapshot.at_ms if "at" in request.GET else None,
         "summary": descriptions.summary(snapshot.cluster),
+        "controllers": maps.controllers(snapshot.cluster),
         "trouble": descriptions.trouble(snapshot),
         # Called only when something new has happened.
         "lines": lambda: descriptions.lines(snapshot),

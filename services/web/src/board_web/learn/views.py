@@ -140,10 +140,11 @@ def _topics(shown: Drill, run: Run | None) -> tuple[str, ...]:
     return (SINGLE,) if run is not None and run.name == shown.name and run.replicas == 1 else shown.topics
 
 
-def _place() -> tools.Place:
+def _place(found: state.State) -> tools.Place:
     if settings.COMPOSE_BROKERS:
         return tools.in_compose(settings.COMPOSE_BROKERS)
-    return tools.place(settings.KAFKA_BOOTSTRAP_SERVERS)
+    brokers = found.look.cluster.brokers.values() if found.look is not None else ()
+    return tools.place(settings.KAFKA_BOOTSTRAP_SERVERS, {one.node_id: one.port for one in brokers})
 
 
 def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: str = "") -> HttpResponse:
@@ -166,7 +167,7 @@ def _show(request: HttpRequest, shown: Drill, context: dict[str, Any], problem: 
         "run": run if run is not None and (run.is_running or run.name == shown.name) else None,
         "run_drill": DRILLS.get(run.name) if run is not None else None,
         "source": source.function(shown),
-        "commands": tools.commands(shown, _place()),
+        "commands": tools.commands(shown, _place(found)),
         "needed": tools.NEEDED,
         "has_supervisor": settings.CONTROL is not None,
         "why_second_board": tools.WITHOUT_TOOLS if settings.CONTROL is None else tools.NOT_OFFERED,

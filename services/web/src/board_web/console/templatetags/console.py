@@ -32,6 +32,8 @@ STATES = {
     "leader": gettext_lazy("Leader"),
     "in-sync": gettext_lazy("In sync"),
     "behind": gettext_lazy("Behind"),
+    "adding": gettext_lazy("Arriving"),
+    "removing": gettext_lazy("Leaving"),
     "silent": gettext_lazy("Silent"),
     "off": gettext_lazy("Down"),
 }
@@ -144,7 +146,8 @@ def _tile(tile: maps.Tile | None, words: dict[str, str]) -> str:
     if tile is None:
         return "<td></td>"
     end = "" if tile.end is None else f" <span>{number(tile.end)}</span>"
-    return f'<td><span class="tile b{tile.place} {tile.state}"><b>{words[tile.state]}</b>{end}</span></td>'
+    arrow = " →" if tile.is_removing else ""
+    return f'<td><span class="tile b{tile.place} {tile.state}"><b>{words[tile.state]}{arrow}</b>{end}</span></td>'
 
 
 def _reader(reader: maps.Reader | None) -> str:
