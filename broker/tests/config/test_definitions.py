@@ -213,6 +213,7 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     ]
     wire = Path(tinykraft_wire.__file__).parent
     tables.append(wire / "client/client_file.py")  # librdkafka has settings of the same names
+    tables.append(SOURCES / "cli/throttles.py")  # it sets them, also on Apache Kafka
     elsewhere = [path for root in (SOURCES, wire / "tls", wire / "client") for path in root.rglob("*.py") if path not in tables]
     text = "\n".join(path.read_text(encoding="utf-8") for path in elsewhere)
     # What Kafka's shipped file says is not read by being written down.

@@ -1,0 +1,22 @@
+"""The address that a controller reports to the quorum."""
+
+import pytest
+from tinykraft.config.broker import BrokerConfig, Endpoint
+from tinykraft.config.sources import SHIPPED
+from tinykraft.raft.endpoints import own_endpoints
+
+JOINING = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers": "a:1,b:2"}
+
+
+@pytest.mark.parametrize(
+    ("settings", "known_as", "address"),
+    [
+        ({"advertised.listeners": "CONTROLLER://told:1"}, "known", ("told", 1)),
+        ({"controller.quorum.voters": "1@mapped:19093"}, "known", ("mapped", 19093)),
+        ({"listeners": "PLAINTEXT://:0,CONTROLLER://:0"}, "", ("localhost", 777)),
+        (JOINING, "known", ("known", 9093)),
+        (JOINING | {"advertised.listeners": "PLAINTEXT://broker:1"}, "localhost", ("broker", 9093)),
+    ],
+)
+def test_a_listener_on_every_interface(settings: dict[str, str], known_as: str, address: tuple[str, int]) -> None:
+    assert own_endpoints(BrokerConfig(SHIPPED | settings), {"CONTROLLER": 777}, known_as) == (Endpoint("CONTROLLER", *address),)
