@@ -129,3 +129,15 @@ def test_committed_offsets_follow_their_partition_through_new_epochs_and_leaders
         groups = {one: cluster.ask(one, fetch).groups[0] for one in cluster.machines}
         assert groups.pop(cluster.partition(CONSUMER_OFFSETS).leader).topics[0].partitions[0].committed_offset == offset
         assert {group.error_code for group in groups.values()} == {ErrorCode.NOT_COORDINATOR}
+
+
+def test_a_write_does_not_wait_long_for_a_follower_that_learns_late_of_its_new_leader(cluster: Moving) -> None:
+    # Because of this topic, the follower has a fetch waiting at the new leader.
+    cluster.create("idle", (2, 3))
+    cluster.move(t=[1, 2, 3])
+    publisher = cluster[3].broker.metadata
+    known = publisher.image
+    publisher._subscribers.remove(cluster.replicas(3).apply)
+    cluster.reassign(t=[2, 3])
+    cluster.time.call_at(cluster.time.now_ms + 50, lambda: cluster.replicas(3).apply(known, publisher.image))
+    assert cluster.produce(timeout_ms=200) is ErrorCode.NONE

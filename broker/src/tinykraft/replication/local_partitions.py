@@ -191,6 +191,8 @@ class LocalPartitions:
             partition.lead(state, self._clock.monotonic_ms())
             if before is not None:
                 self._metrics.led(before, state)
+                if before.replicas != state.replicas:
+                    self._purgatory.reassigned(partition)
             self._purgatory.progressed(partition)
             self._purgatory.hurry_followers(partition)
         else:

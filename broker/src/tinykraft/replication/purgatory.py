@@ -9,6 +9,9 @@ from tinykraft.replication.follower_session import FollowerSession
 from tinykraft.replication.partition import Partition
 from tinykraft.replication.waiting import SWEEP_MS, OnResponse, ProduceWaiters
 
+# After a reassignment, followers that have not fetched the partition are hurried at this interval, this many times.
+HURRY_MS, HURRIES = 25, 20
+
 
 class Purgatory:
     """Turns events of partitions into wake-ups of the requests that wait for them.
@@ -27,6 +30,8 @@ class Purgatory:
         # The partitions with waiting requests that can time out.
         self._waited_for: dict[Partition, None] = {}
         self._sweep_timer: Timer | None = None
+        # The reassigned partitions that a follower has not fetched yet, and how many more times it is hurried.
+        self._reassigned: dict[Partition, int] = {}
 
     def stop(self) -> None:
         if self._sweep_timer is not None:
@@ -76,6 +81,21 @@ class Purgatory:
                 respond = session.hurry() if session is not partition.sessions.get(replica_id) else None
                 if respond is not None:
                     self._clock.call_soon(respond)
+
+    def reassigned(self, partition: Partition) -> None:
+        """Keep hurrying the followers for a while: one that learns of the change later cannot recall its waiting fetch."""
+        if not self._reassigned:
+            self._clock.call_at(self._clock.monotonic_ms() + HURRY_MS, self._hurry_again)
+        self._reassigned[partition] = HURRIES
+
+    def _hurry_again(self) -> None:
+        due, self._reassigned = self._reassigned, {}
+        for partition, left in due.items():
+            if left and partition.leader is not None and len(partition.sessions) < len(partition.leader.followers):
+                self.hurry_followers(partition)
+                self._reassigned[partition] = left - 1
+        if self._reassigned:
+            self._clock.call_at(self._clock.monotonic_ms() + HURRY_MS, self._hurry_again)
 
     def _wake_soon(self, woken: dict[Partition, None], partition: Partition) -> None:
         if not self._woken_consumers and not self._woken_followers:
