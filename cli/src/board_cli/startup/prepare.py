@@ -6,7 +6,6 @@ import time
 import uuid
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
-from dataclasses import replace
 from typing import TypeVar
 
 from confluent_kafka import ElectionType, KafkaError, KafkaException, TopicCollection
@@ -48,17 +47,6 @@ def name_cluster(layout: Layout) -> None:
     if len(layout.broker_ids) > 1 and not layout.cluster_id_file.exists():
         cluster_id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         layout.cluster_id_file.write_text(cluster_id + "\n")
-
-
-def reset_lost_quorum(layout: Layout) -> None:
-    """Return to a static quorum if all brokers have lost their directories: a dynamic one had its voters only there."""
-    membership = layout.membership
-    if membership.is_dynamic and not has_broker_data(layout):
-        replace(membership, quorum_port_base=None).save(layout.data)
-
-
-def has_broker_data(layout: Layout) -> bool:
-    return any((layout.data / layout.broker_name(one) / "meta.properties").exists() for one in layout.broker_ids)
 
 
 def create_topics(

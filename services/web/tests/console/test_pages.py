@@ -477,5 +477,5 @@ def test_controllers_racks_and_moving_replicas_are_shown(seen: See, guest: Visit
     page = guest.get("/console")
     assert "컨트롤러: 1, 100 ★ (컨트롤러 전용), 101 ✕ (컨트롤러 전용)" in page.text
     assert "&lt;zone-2&gt;" in page.html and "파티션 1개를 재할당하고 있습니다." in page.text
-    assert re.findall(r'class="tile [^"]*"><b>([^<]*)', page.html) == ["리더 →", "가는 중 →", "오는 중"]
+    assert re.findall(r'class="tile [^"]*"><b>([^<]*)', page.html) == ["리더 →", "가는 중", "오는 중"]
     assert guest.get("/console/quorum").text.count("컨트롤러 전용") == 2

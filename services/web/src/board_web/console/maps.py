@@ -44,13 +44,13 @@ class Controller:
 class Tile:
     """A replica: leader, in sync, behind, adding or removing in a reassignment, or on a broker that is silent or off.
 
-    `end` is None where nobody knows it. `place` is that of its broker among all, which gives its colour.
+    `end` is None where nobody knows it, and while it moves. `place` is that of its broker among all, which gives its colour.
     """
 
     place: int
     state: str
     end: int | None
-    # This marks a leader too, whose state stays `leader` until the reassignment completes.
+    # Whether it is a leader that a reassignment removes. It leads until that completes.
     is_removing: bool = False
 
 
@@ -201,10 +201,9 @@ def _tile(broker: Broker, place: int, partition: Partition) -> Tile | None:
         return Tile(place, _state(broker), None)
     is_removing = broker.node_id in partition.removing
     if broker.node_id == partition.leader:
-        return Tile(place, "leader", partition.log_end, is_removing)
+        return Tile(place, "leader", None if is_removing else partition.log_end, is_removing)
+    if is_removing or broker.node_id in partition.adding:
+        return Tile(place, "removing" if is_removing else "adding", None)
     # A replica in the ISR has all that consumers can read. How far another one is, no API of Kafka says.
     is_in_sync = broker.node_id in partition.isr
-    end = partition.log_end if is_in_sync else None
-    if is_removing or broker.node_id in partition.adding:
-        return Tile(place, "removing" if is_removing else "adding", end, is_removing)
-    return Tile(place, "in-sync" if is_in_sync else "behind", end)
+    return Tile(place, "in-sync" if is_in_sync else "behind", partition.log_end if is_in_sync else None)
