@@ -94,6 +94,9 @@ def test_every_first_broker_is_replaced_by_commands_that_are_killed(tmp_path: Pa
         assert tuple(before.brokers) == tuple(voters(before)) == ids and len(ids) == 3 and min(ids) > 3
         board.must("purge")
         board.must("backup", str(tmp_path / "board.zip"))
+    # The same directory runs on other ports.
+    with embedded_board(tmp_path / "data") as board:
+        assert board.layout.membership.quorum_port_base == board.layout.port_base
         board.down()
         # A controller that has lost its directory gets its vote back.
         shutil.rmtree(board.layout.data / f"broker-{ids[0]}")

@@ -6,7 +6,7 @@ import pytest
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.membership import BROKER_IDS, FILE, Membership, stored
 from board_cli.errors import CliError
-from board_cli.startup import preconditions, prepare
+from board_cli.startup import quorum_addresses
 
 
 def settings(layout: Layout, name: str) -> dict[str, str]:
@@ -58,16 +58,19 @@ def test_a_controller_that_is_being_removed_does_not_join_again(tmp_path: Path) 
     assert "controller.quorum.voters" not in joining
 
 
-def test_a_dynamic_quorum_keeps_its_ports_until_all_its_directories_are_lost(tmp_path: Path) -> None:
-    Membership(3, (2, 3, 4), (2, 3, 4), 8000).save(tmp_path)
-    formatted, elsewhere = tmp_path / "broker-4" / "meta.properties", Layout(tmp_path, 18000)
+def test_a_dynamic_quorum_is_told_its_addresses_on_other_ports_and_without_directories(tmp_path: Path) -> None:
+    ids, here, elsewhere = (2, 3, 4), Layout(tmp_path), Layout(tmp_path, 18000)
+    formatted = tmp_path / "broker-4" / "meta.properties"
     formatted.parent.mkdir()
     formatted.touch()
-    preconditions.check_brokers(Layout(tmp_path))
-    prepare.reset_lost_quorum(Layout(tmp_path))
+    Membership(3, ids, ids, 8000, removing=1).save(tmp_path)
     with pytest.raises(CliError, match="up --port-base 8000"):
-        preconditions.check_brokers(elsewhere)
+        quorum_addresses.before_start(elsewhere)
+    Membership(3, ids, ids, 8000).save(tmp_path)
+    # The last one follows a start that did not get as far as `after_start`.
+    for layout, is_told in ((here, False), (elsewhere, True), (here, True)):
+        quorum_addresses.before_start(layout)
+        assert ("controller.quorum.voters" in settings(layout, "broker-4")) == is_told
     formatted.unlink()
-    preconditions.check_brokers(elsewhere)
-    prepare.reset_lost_quorum(elsewhere)
-    assert stored(tmp_path) == Membership(3, (2, 3, 4), (2, 3, 4))
+    quorum_addresses.before_start(here)
+    assert stored(tmp_path) == Membership(3, ids, ids)

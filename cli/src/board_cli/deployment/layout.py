@@ -351,7 +351,8 @@ class Layout:
 
     def _quorum_settings(self, membership: Membership, broker_id: int) -> dict[str, str]:
         addresses = {one: f"{HOST}:{self.controller_port(one)}" for one in membership.controllers}
-        if not membership.is_dynamic:
+        # A dynamic quorum on other ports needs this setting too (`board_cli.startup.quorum_addresses`).
+        if membership.quorum_port_base != self.port_base:
             return {"controller.quorum.voters": ",".join(f"{one}@{address}" for one, address in addresses.items())}
         settings = {"controller.quorum.bootstrap.servers": ",".join(addresses.values())}
         # Auto-join also gives a controller its vote back after it has lost its directory.

@@ -108,6 +108,7 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
         if broker_id not in layout.broker_ids:  # it got a new partition just before an earlier run stopped it
             start(cluster, broker_id)
         cluster.move_replicas("decommission", str(broker_id))
+        cluster.say("the board takes the remaining steps itself")
     was_controller = broker_id in layout.membership.controllers
     if was_controller:
         controllers.replace_voter(cluster, broker_id)

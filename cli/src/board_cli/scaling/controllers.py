@@ -18,7 +18,7 @@ def promote(cluster: RunningCluster, broker_ids: Iterable[int]) -> None:
     if not layout.membership.is_dynamic:
         cluster.say(
             "raising kraft.version to 1, so that the controllers can change; from now on, releases without dynamic quorums "
-            f"cannot run these brokers, and the board needs --port-base {layout.port_base}"
+            "cannot run these brokers"
         )
         cluster.administer("features", "upgrade", "--feature", "kraft.version=1")
     controllers = {*layout.membership.controllers, *broker_ids}

@@ -9,7 +9,7 @@ from board_cli.deployment.layout import BROKERS, HOST, PORT_BASE, Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
-from board_cli.startup.prepare import CLUSTER_FILE, has_broker_data
+from board_cli.startup.prepare import CLUSTER_FILE
 
 FREE_BYTES_MIN = 64 * 1024 * 1024
 # A new file system has this directory before the board uses it.
@@ -70,11 +70,6 @@ def check_brokers(layout: Layout) -> None:
     if layout.external_broker:
         _check_no_copy(layout)
         return
-    if (fixed := layout.membership.quorum_port_base) not in (None, layout.port_base) and has_broker_data(layout):
-        raise CliError(
-            f"the controllers of {layout.data} have changed, so their addresses are in the metadata log; start it with "
-            f"{PROGRAM} up --port-base {fixed}. For other ports or a copy, use {PROGRAM} backup and {PROGRAM} restore"
-        )
     for made_with in (1, BROKERS):
         first = layout.data / Layout(layout.data, brokers=made_with).broker_name(1)
         if made_with != layout.brokers and first.is_dir():

@@ -27,7 +27,7 @@ from board_cli.processes.child import Child
 from board_cli.processes.forks import Forks
 from board_cli.securing.embedded import Security
 from board_cli.services import SERVICES
-from board_cli.startup import feature_levels, prepare
+from board_cli.startup import feature_levels, prepare, quorum_addresses
 from board_cli.startup.preconditions import check_apache_kafka, check_brokers, check_data_directory, check_ports
 from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
@@ -123,7 +123,7 @@ class Supervisor:
         check_ports(self.layout)
         self._security.prepare()
         prepare.name_cluster(self.layout)
-        prepare.reset_lost_quorum(self.layout)
+        quorum_addresses.before_start(self.layout)
         self._membership = self.layout.membership
         first_location.note(self.layout.data, self.layout.port_base)
         address.store(self.layout.data, self.layout.port_base, self.layout.public_url)
@@ -153,6 +153,7 @@ class Supervisor:
                 prepare.check_cluster(self.layout)
                 feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
         self._forks.settle()
+        quorum_addresses.after_start(self.layout)
         prepare.spread_leaders(self.layout, self.raise_if_stopped)
         if self.layout.republish_marker.exists():
             # With `_tick`, a worker that dies meanwhile is started again.

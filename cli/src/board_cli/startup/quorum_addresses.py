@@ -1,0 +1,47 @@
+"""Starts a dynamic quorum on other ports, or without its directories.
+
+Its metadata log has the addresses of the voters. On other ports the brokers are given the new ones in `controller.quorum.voters`,
+until the controllers have written them to that log.
+"""
+
+import contextlib
+import subprocess
+from dataclasses import replace
+
+from board_cli.deployment import kafka_clients
+from board_cli.deployment.layout import HOST, Layout
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM, tinykraft
+from board_cli.startup.prepare import REQUEST_TIMEOUT_SECONDS
+
+# Equal to no port base: an interrupted start can leave addresses of two of them in the log.
+MIXED = 0
+
+
+def before_start(layout: Layout) -> None:
+    """Raises CliError if the ports differ while the voters may not be the stored controllers."""
+    membership = layout.membership
+    if not membership.is_dynamic:
+        return
+    if not any((layout.data / layout.broker_name(one) / "meta.properties").exists() for one in membership.brokers):
+        # The voters were recorded only in these directories, so the new cluster begins with a static quorum.
+        replace(membership, quorum_port_base=None).save(layout.data)
+    elif membership.quorum_port_base not in (layout.port_base, MIXED):
+        if membership.unfinished:
+            raise CliError(
+                f"the ports cannot change now; use {PROGRAM} up --port-base {membership.quorum_port_base}, "
+                f"because {membership.unfinished}"
+            )
+        replace(membership, quorum_port_base=MIXED).save(layout.data)
+
+
+def after_start(layout: Layout) -> None:
+    """Store the port base if the log has the new addresses by now. Otherwise the next start checks again."""
+    membership = layout.membership
+    if membership.quorum_port_base != MIXED:
+        return
+    command = (tinykraft(), "metadata-quorum", *kafka_clients.options(layout), "describe", "--status")
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        status = subprocess.run(command, capture_output=True, text=True, timeout=REQUEST_TIMEOUT_SECONDS, check=False).stdout
+        if all(f'{HOST}:{layout.controller_port(one)}"' in status for one in membership.controllers):
+            replace(membership, quorum_port_base=layout.port_base).save(layout.data)
