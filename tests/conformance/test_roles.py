@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 
 import pytest
-from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 from peers.apache_kafka import ApacheKafka
 from repeats import soak_after
@@ -32,8 +31,7 @@ def test_the_controller_applies_the_acls_of_the_client(nodes: Nodes) -> None:
     admin = AdminClient(nodes.client("alice").confluent_kafka)
     results = admin.create_topics([NewTopic(name, 1, 1) for name in ("allowed", "denied")])
     results["allowed"].result(TIMEOUT_S)
-    with pytest.raises(KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
-        results["denied"].result(TIMEOUT_S)
+    assert "TOPIC_AUTHORIZATION_FAILED" in str(results["denied"].exception(TIMEOUT_S))
 
 
 @pytest.mark.parametrize(

@@ -79,7 +79,7 @@ class NoNetwork:
         *,
         on_resolved: Callable[[], None] = lambda: None,
     ) -> None:
-        raise AssertionError("nobody connects in these tests")
+        """The controller tries to reach the brokers that a test registers. Their names are never resolved."""
 
 
 @dataclass
