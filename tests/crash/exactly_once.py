@@ -39,8 +39,9 @@ def python_worker(name: str) -> list[str]:
 class Feeder(threading.Thread):
     """Writes the input at a steady rate."""
 
-    def __init__(self, bootstrap_servers: str) -> None:
+    def __init__(self, bootstrap_servers: str, per_second: int) -> None:
         super().__init__(daemon=True)
+        self._per_second = per_second
         self.sent: Counter[bytes] = Counter()
         self._failures: list[KafkaError] = []
         # With several requests in flight librdkafka may raise its epoch after a failover, and write a record twice.
@@ -49,7 +50,7 @@ class Feeder(threading.Thread):
         self._ended = threading.Event()
 
     def run(self) -> None:
-        while not self._ended.wait(1 / RECORDS_PER_SECOND):
+        while not self._ended.wait(1 / self._per_second):
             number = self.sent.total() % KEYS
             key = b"key-%d" % number
             self.sent[key] += 1
@@ -163,9 +164,9 @@ def coordinators_of(cluster: Cluster, states: Sequence[str]) -> list[int] | None
 class Application:
     """All three together."""
 
-    def __init__(self, cluster: Cluster, command: Sequence[str], directory: Path) -> None:
+    def __init__(self, cluster: Cluster, command: Sequence[str], directory: Path, per_second: int = RECORDS_PER_SECOND) -> None:
         self._cluster = cluster
-        self.feeder, self.reader = Feeder(cluster.bootstrap_servers), Reader(cluster.bootstrap_servers)
+        self.feeder, self.reader = Feeder(cluster.bootstrap_servers, per_second), Reader(cluster.bootstrap_servers)
         self.workers = Workers(command, cluster, directory)
         self.feeder.start()
 

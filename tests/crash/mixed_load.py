@@ -5,7 +5,7 @@ application (`exactly_once`), and a transaction that stays open during each chan
 """
 
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -28,6 +28,8 @@ SETTINGS = {
 }
 # The topic of the transactions that stay open.
 SPANNING = "spanning"
+# Records of each writer. On a busy machine the application would not catch up with many more.
+PER_SECOND = 20
 SHARE_GROUP = "sharers"
 TOPICS = {
     TOPIC: chaos_load.PARTITIONS,
@@ -51,10 +53,11 @@ class MixedLoad:
         for future in admin.create_topics([NewTopic(name, count, 3) for name, count in TOPICS.items()]).values():
             future.result(TIMEOUT_SECONDS)
         assert run(cluster, "configs", "--alter", "--group", SHARE_GROUP, "--add-config=share.auto.offset.reset=earliest") == 0
-        self._ledger = Load(servers, dense=False, per_second=40)
+        self._ledger = Load(servers, dense=False, per_second=PER_SECOND)
         stack.callback(self._ledger.end)
         self._ledger.start()
-        self._application = stack.enter_context(closing(Application(cluster, python_worker("copy_librdkafka.py"), directory)))
+        self._application = Application(cluster, python_worker("copy_librdkafka.py"), directory, PER_SECOND)
+        stack.callback(self._application.close)
         self._readers = [stack.enter_context(Member(servers, "members", TOPIC))]
         self._readers.append(stack.enter_context(Sharer(servers, SHARE_GROUP, TOPIC)))
         self.progress()
