@@ -70,6 +70,7 @@ nav:
           - Upgrade: docs/upgrading.md
           - Upgrade a program from 0.1.0: docs/upgrading-from-0.1.md
           - Secure a cluster: docs/security.md
+          - Grow and shrink a cluster: docs/growing.md
           - Migrate to Apache Kafka: docs/migration.md
       - Use the libraries:
           - Test against Kafka: docs/testing.md
