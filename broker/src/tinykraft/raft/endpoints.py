@@ -13,16 +13,16 @@ FIRST_BOOTSTRAP_ID = -2
 def own_endpoints(config: BrokerConfig, ports: Mapping[str, int], known_as: str = "") -> tuple[Endpoint, ...]:
     """Return this node's controller listeners as others reach them. `ports` has the bound ones, for listeners with port 0.
 
-    A listener on every interface that advertises no host gets `known_as`, which is the host that the quorum has for this node.
-    Failing that, it gets the bootstrap server that names this node, the host that it advertises to other brokers, or the
-    name of the machine.
+    A listener on every interface that advertises no host is where `controller.quorum.voters` says. Failing that, its host is
+    `known_as`, which the quorum has for this node, or the bootstrap server that names this node, or the host that it advertises
+    to other brokers, or the name of the machine.
     """
-    advertised = config.advertised
+    advertised, first = config.advertised, config.quorum_listener_name
+    static = [voter for voter in config.voters if voter.node_id == config.node_id]
+    if static and first in advertised and advertised[first].host in ANY_HOST and advertised[first].port:
+        advertised[first] = Endpoint(first, static[0].host, static[0].port)
     # Kafka's tools record localhost for want of a better name, so that name gives way to any other.
-    hosts = [
-        known_as if known_as != "localhost" else "",
-        *(voter.host for voter in config.voters if voter.node_id == config.node_id),
-    ]
+    hosts = [*(voter.host for voter in static), known_as if known_as != "localhost" else ""]
     if not config.voters and not config.joins_quorum:
         hosts += [host for host, _ in config.quorum_bootstrap_servers]
     if config.is_broker and config.inter_broker_listener_name in advertised:
