@@ -124,8 +124,7 @@ def test_fenced_and_cordoned_brokers_get_nothing(seed: int) -> None:
             assert len(new.replicas) == options.get("replication_factor", len(old.replicas))
             assert (1 in new.replicas) == (1 in old.replicas)
             assert new.replicas[0] != 1 or old.replicas[0] == 1
-            assert new == old or 2 not in new.replicas
-            assert new == old or 2 not in old.replicas or options
+            assert (2 in new.replicas) == (2 in old.replicas)
         assert plan(brokers, after, **options) == {}
 
 
@@ -170,6 +169,11 @@ def test_a_lower_replication_factor_drops_the_fenced_replica() -> None:
 def test_too_few_brokers_are_refused_by_name() -> None:
     with pytest.raises(Failure, match=r"t-0 needs 3 replica.*only 2 broker.*4 is cordoned.*--topic t --replication-factor 2"):
         plan([*brokers_in("---"), Broker(4, cordoned=True)], striped("t", 1, 3, 3), leaving=3)
+
+
+def test_a_cordoned_broker_keeps_its_replica_when_another_leaves() -> None:
+    brokers = [Broker(1), Broker(2, cordoned=True), Broker(3), Broker(4)]
+    assert plan(brokers, [Partition("t", 0, (1, 2, 3))], leaving=3) == {("t", 0): (1, 2, 4)}
 
 
 def test_nothing_to_plan() -> None:

@@ -11,8 +11,7 @@ The goals, each only as far as those before it allow:
 
 This file meets the first two goals, `balancer` the others.
 
-A fenced or cordoned broker keeps its replicas and gets no new ones. A controller may refuse every target that names a cordoned
-broker, even one that has the replica already. So such a partition changes only for the first goal, and then leaves that broker.
+A fenced or cordoned broker keeps its replicas and gets no new ones.
 """
 
 from collections import Counter, defaultdict
@@ -86,7 +85,7 @@ def _leaders(replicas: list[Item], usable: list[int], *, only_new: bool) -> list
         leader = one.before[0]
         if leader not in one.brokers:
             leader = max(one.brokers, key=lambda broker: (broker in usable, broker not in one.before))
-        items.append(Item(one.topic, one.size, one.before[:1], [leader], one.brokers if one.allowed is None else one.allowed))
+        items.append(Item(one.topic, one.size, one.before[:1], [leader], one.brokers))
     if not only_new:
         # Writes often go to few topics, so the leaders of each topic that moves are first spread by themselves.
         moving: dict[str, list[Item]] = {one.topic: [] for one in replicas if set(one.before) != set(one.brokers)}
@@ -108,7 +107,6 @@ class _Placer:
         self._leaving = leaving
         self._staying = {one.id: one for one in sorted(brokers) if one.id != leaving}
         self.usable = [one.id for one in self._staying.values() if not one.fenced and not one.cordoned]
-        self._cordoned = {one.id for one in brokers if one.cordoned}
         # A broker without a rack is not known to fail with any other, so it is a rack of its own.
         self.racks: dict[int, Rack] = {one.id: one.rack or one.id for one in self._staying.values()}
         self._counts: Counter[int] = Counter()
@@ -118,10 +116,6 @@ class _Placer:
 
     def place(self, one: Partition, factor: int) -> Item:
         present = [broker for broker in one.replicas if broker in self._staying]
-        if not self._cordoned.isdisjoint(present):
-            if factor == len(one.replicas) == len(present):
-                return Item(one.topic, one.size, one.replicas, present, allowed=())
-            present = [broker for broker in present if broker not in self._cordoned]
         valid = factor == len(one.replicas) == len({self.racks[broker] for broker in present})
         if valid or self._leaving not in (None, *one.replicas):
             return Item(one.topic, one.size, one.replicas, list(one.replicas))
@@ -144,10 +138,11 @@ class _Placer:
         return Item(one.topic, one.size, one.replicas, chosen)
 
     def _fixed(self, present: list[int], factor: int) -> list[int]:
-        """The replicas that do not move. A lower replication factor drops those on fenced brokers first."""
+        """The replicas that do not move. A lower replication factor drops those on fenced brokers first, then on cordoned."""
         if self._leaving is not None:
             return present[:factor]
-        return [broker for broker in present if self._staying[broker].fenced][max(0, len(present) - factor) :]
+        fixed = [broker for broker in present if broker not in self.usable]
+        return sorted(fixed, key=lambda broker: not self._staying[broker].fenced)[max(0, len(present) - factor) :]
 
     def _count(self, topic: str, brokers: Sequence[int], step: int) -> None:
         of_topic = self._topic_counts[topic]
