@@ -76,12 +76,12 @@ class Mover:
         if self._options.dry_run:
             return layout
         staying = {one.id for one in layout.brokers} - {leaving}
-        futile = {key: move for key, move in layout.moves.items() if not staying.issuperset(move.adding)}
+        futile = {key: move for key, move in layout.moves.items() if not staying.issuperset(move.awaited)}
         undone = {key: Move.between(move.replicas, move.sources) for key, move in futile.items()}
         with self._cleaning_up():
             self._throttle(layout.moves)
             if futile:
-                print(f"Cancelling {len(futile)} of them, which lead to a broker that leaves.")
+                print(f"Cancelling {len(futile)} of them, which wait for a broker that leaves.")
                 self._reassign(dict.fromkeys(futile), same_factor=False)
             Progress(self._cluster, layout.moves | undone).wait(self._options.stall_timeout)
         return self.layout()

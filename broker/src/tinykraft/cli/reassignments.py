@@ -51,6 +51,11 @@ class Move(NamedTuple):
     def target(self) -> tuple[int, ...]:
         return tuple(broker for broker in self.replicas if broker not in self.removing)
 
+    @property
+    def awaited(self) -> Sequence[int]:
+        """The replicas that must be in the ISR before the controller completes the move (KAFKA-15665)."""
+        return self.target if len(self.adding) < len(self.removing) else self.adding
+
 
 Moves = dict[TopicPartition, Move]
 PartitionStates = dict[TopicPartition, MetadataResponsePartition]
