@@ -5,6 +5,7 @@ emptied and unregistered in one run. If the command is interrupted, run it again
 """
 
 import argparse
+import time
 
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
@@ -13,11 +14,12 @@ from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Failure, check
 from tinykraft.cli.layout import Layout
 from tinykraft.cli.metadata_quorum import MOVED, quorum_of
+from tinykraft.cli.move_progress import first_few
 from tinykraft.cli.mover import Mover, add_move_options
 from tinykraft.cli.options import at_least, client_settings, connect, make_parser, run
 from tinykraft.cli.planner import plan
-from tinykraft.cli.reassignments import joined
-from tinykraft.cli.retrying import through_failover, with_retries
+from tinykraft.cli.reassignments import joined, name_of
+from tinykraft.cli.retrying import PAUSE_S, through_failover, with_retries
 
 # Topics that are created meanwhile can get replicas on the broker, which takes another plan.
 MAX_PLANS = 5
@@ -61,9 +63,13 @@ def _empty(mover: Mover, leaving: int, *, dry_run: bool) -> Layout:
             raise Failure(f"broker {leaving} is the only broker. Add another one first")
         if targets := plan(layout.brokers, layout.partitions, leaving=leaving):
             mover.carry_out(layout, targets)
-        if dry_run or not any(leaving in state.replica_nodes for state in layout.states.values()):
+        if layout.unlisted.get(leaving) and not dry_run:
+            time.sleep(PAUSE_S)  # Their topics may just have been created or deleted.
+        elif dry_run or not any(leaving in state.replica_nodes for state in layout.states.values()):
             return layout
     mover.finish()
+    if unlisted := [name_of(key) for key in layout.unlisted.get(leaving, ())]:
+        raise Failure(f"broker {leaving} still has {first_few(unlisted)}. Run the command as a user who may describe all topics")
     raise Failure(f"broker {leaving} keeps getting new replicas. Set cordoned.log.dirs=* on it, and run the command again")
 
 

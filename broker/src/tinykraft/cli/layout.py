@@ -9,6 +9,7 @@ from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterReq
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import check
 from tinykraft.cli.move_progress import in_units
+from tinykraft.cli.offsets import TopicPartition
 from tinykraft.cli.planner import Broker, Partition
 from tinykraft.cli.reassignments import (
     Moves,
@@ -30,6 +31,8 @@ class Layout(NamedTuple):
     partitions: list[Partition]
     states: PartitionStates
     moves: Moves
+    # By running broker, its replicas that `states` lacks. Metadata leaves out the topics that the user may not describe.
+    unlisted: dict[int, list[TopicPartition]]
 
 
 def read_layout(cluster: Cluster, topics: Collection[str] | None) -> Layout:
@@ -48,7 +51,8 @@ def read_layout(cluster: Cluster, topics: Collection[str] | None) -> Layout:
     for key, state in states.items():
         size = max((sizes[broker].get(key, 0) for broker in state.replica_nodes if broker in sizes), default=0)
         partitions.append(Partition(*key, moves[key].target if key in moves else tuple(state.replica_nodes), size))
-    return Layout(sorted(brokers), partitions, states, moves)
+    unlisted = {broker: sorted(held.keys() - states.keys()) for broker, held in sizes.items()}
+    return Layout(sorted(brokers), partitions, states, moves, unlisted)
 
 
 def print_plan(layout: Layout, moves: Moves, *, each_partition: bool) -> None:
