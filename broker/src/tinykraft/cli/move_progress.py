@@ -53,6 +53,7 @@ class Progress:
         least, since, warned, pause = (len(self._moves) + 1, 0), time.monotonic(), False, PAUSE_S
         try:
             while True:
+                copied = self._copied_bytes()
                 through_failover(self._poll)
                 missing = self._missing_bytes()
                 self._show(missing)
@@ -60,6 +61,9 @@ class Progress:
                     return
                 if (len(self._pending), missing) < least:
                     least, since, warned = (len(self._pending), missing), time.monotonic(), False
+                elif self._copied_bytes() < copied:
+                    # A copy has begun again, as after a lost disk, so progress is measured from here.
+                    least = len(self._pending), missing
                 stalled_s = time.monotonic() - since
                 running = self._pending.keys() & self._listed.keys()
                 if stalled_s >= stall_timeout_s or (stalled_s >= WARN_AFTER_S and not running):
@@ -88,6 +92,9 @@ class Progress:
 
     def _size(self, key: TopicPartition) -> int:
         return max(self._sizes[broker].get(key, 0) for broker in self._moves[key].replicas)
+
+    def _copied_bytes(self) -> int:
+        return sum(self._sizes[new].get(key, 0) for key, move in self._pending.items() for new in move.adding)
 
     def _missing_bytes(self) -> int:
         return sum(self._size(key) - self._sizes[new].get(key, 0) for key, move in self._pending.items() for new in move.adding)
