@@ -180,3 +180,12 @@ def test_any_sequence_of_changes_keeps_the_partition_consistent(elr, unclean):
         assert after.leader == NO_LEADER or (after.leader in after.isr and elections.is_active(cluster.context, after.leader))
         assert [directory.int - 100 for directory in after.directories] == list(after.replicas)
         assert set(before.replicas) <= set(after.replicas) or after.leader_epoch > before.leader_epoch
+
+
+def test_an_election_from_the_elr_completes_a_move():
+    cluster = Moving([1, 2], min_insync_replicas="2")
+    for one in (1, 2):
+        cluster.heartbeat(one, want_fence=True)
+    cluster.move([2])
+    cluster.heartbeat(2)
+    assert (cluster.assignment, cluster.partition.isr, cluster.partition.elr) == (((2,), (), ()), (2,), ())

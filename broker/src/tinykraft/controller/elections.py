@@ -88,9 +88,9 @@ class PartitionChange:
         made = PartitionChangeRecord(partition_id=index, topic_id=topic.topic_id)
         if leader != before.leader:
             self._install(made, leader, unclean=unclean)
-            if unclean:
-                # The election may have put the awaited replica into the ISR, and no other change need follow.
-                self._complete_reassignment()
+            # The election may have put the awaited replica into the ISR, and no other change need follow.
+            self._complete_reassignment()
+            self._elr = self._assigned(self._elr)
         self._note_assignment(made)
         if self._elr != before.elr:
             made.eligible_leader_replicas = list(self._elr)
