@@ -260,6 +260,29 @@ def test_a_copy_at_another_address_does_not_contact_the_recorded_voters() -> Non
         nodes[2].start()
 
 
+def without_its_first_voter() -> Nodes:
+    """Node 1 has lost its disk, and its settings still name only itself."""
+    nodes = Nodes(1)
+    nodes.start(2, 3)
+    assert nodes.add(2) is nodes.add(3) is ErrorCode.NONE
+    nodes.wait_for_voters(1, 2, 3)
+    nodes.wipe(1)
+    nodes.run(3000)
+    nodes[1].settings["controller.quorum.bootstrap.servers"] = "b1:9093"
+    return nodes
+
+
+def test_a_voter_that_founds_a_second_cluster_does_not_depose_the_leader() -> None:
+    nodes = without_its_first_voter()
+    for _ in range(4):
+        nodes.start(1)
+        nodes[1].kill()
+    nodes.start(1)
+    nodes.run(5000)
+    assert nodes[2].fatal == nodes[3].fatal == []
+    assert nodes[2].broker.driver.leader_id in (2, 3)
+
+
 def test_a_static_quorum_becomes_dynamic_on_request_and_stays_so() -> None:
     nodes = Nodes()
     nodes.start(4)

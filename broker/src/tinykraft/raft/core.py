@@ -485,9 +485,9 @@ class RaftCore:
                 # The leader that we doubted is alive. `_observe_leader` would do nothing, since it is already known.
                 self._become_follower(begin.leader_id, begin.epoch, now)
             self._observe_leader(begin.epoch, begin.leader_id, now)
-            if not self._is_for_this_directory(begin):
-                # This replica follows the leader all the same, as an observer.
-                error = ErrorCode.INVALID_VOTER_KEY
+        if not self._is_for_this_directory(begin):
+            # This replica may follow the leader as an observer. Its own epoch may be another quorum's, and must not depose it.
+            error = ErrorCode.INVALID_VOTER_KEY
         self._reply(token, self._epoch_response(error))
         self._poll(now)
 
