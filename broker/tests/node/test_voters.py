@@ -283,6 +283,15 @@ def test_a_voter_that_founds_a_second_cluster_does_not_depose_the_leader() -> No
     assert nodes[2].broker.driver.leader_id in (2, 3)
 
 
+def test_a_voter_that_founds_a_second_cluster_does_not_mix_the_two_logs() -> None:
+    nodes = without_its_first_voter()
+    nodes.start(1)
+    assert nodes[1].broker.controller.active
+    nodes.run(3000)
+    assert nodes[1].broker.driver.voters == (1,)
+    assert "different histories" in nodes[1].fatal[0]
+
+
 def test_a_static_quorum_becomes_dynamic_on_request_and_stays_so() -> None:
     nodes = Nodes()
     nodes.start(4)

@@ -407,7 +407,7 @@ class RaftDriver(Requests):
         """Give the listeners the committed records, then the leader, and only then complete the appends that waited for them."""
         if not self.is_leader:
             self._publication.refuse()
-        if not self.core.is_sole_voter:
+        if not self.core.is_sole_voter or self.core.role is Role.FOLLOWER:
             self._history.advance(self.core.high_watermark)
         if self.now < self._next_read_ms:
             return
