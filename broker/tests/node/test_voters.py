@@ -292,6 +292,21 @@ def test_a_voter_that_founds_a_second_cluster_does_not_mix_the_two_logs() -> Non
     assert "different histories" in nodes[1].fatal[0]
 
 
+def test_leftover_static_voters_do_not_replace_addresses_that_changed_one_by_one() -> None:
+    nodes = Nodes()
+    nodes.run(1000)
+    assert nodes.set_level(1) is None
+    nodes.wait_for_voters(1, 2, 3)
+    for one in (1, 2, 3):
+        nodes[one].kill()
+        nodes[one].settings["listeners"] = f"PLAINTEXT://b{one}:9092,CONTROLLER://b{one}:9099"
+        nodes.start(one)
+        nodes.run(2000)
+    for machine in nodes.up:
+        machine.kill()
+    nodes.start(1, 2, 3)
+
+
 def test_a_static_quorum_becomes_dynamic_on_request_and_stays_so() -> None:
     nodes = Nodes()
     nodes.start(4)

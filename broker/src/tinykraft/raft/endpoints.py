@@ -43,6 +43,8 @@ def _moved_addresses(config: BrokerConfig, voters: VoterSet, listener_name: str)
     configured = {one.node_id: (one.host, one.port) for one in config.voters}
     if configured.keys() != voters.voters.keys():
         return {}
+    if (own := voters.voters.get(config.node_id)) is not None and config.advertised.get(listener_name) in own.endpoints:
+        return {}  # This node is where the log says, so it is the setting that is out of date.
     moved = {voter.address(listener_name): configured[one] for one, voter in voters.voters.items()}
     return moved if moved.keys().isdisjoint(configured.values()) else {}
 
