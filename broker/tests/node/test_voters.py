@@ -307,6 +307,27 @@ def test_leftover_static_voters_do_not_replace_addresses_that_changed_one_by_one
     nodes.start(1, 2, 3)
 
 
+@pytest.mark.parametrize(("setting", "value"), [("bootstrap.servers", "b1:{}"), ("voters", "1@b1:{}")])
+def test_a_copy_that_names_only_itself_does_not_contact_the_recorded_voters(setting: str, value: str) -> None:
+    nodes = Nodes(1)
+    nodes[1].kill()
+    nodes[1].settings[f"controller.quorum.{setting}"] = value.format(9093)
+    nodes.start(1, 2)
+    assert nodes.add(2) is ErrorCode.NONE
+    nodes[1].kill()
+    nodes[1].storage.rename("/data", "/copy")
+    nodes[1].settings |= {
+        "log.dirs": "/copy",
+        "listeners": "PLAINTEXT://b1:9092,CONTROLLER://b1:9099",
+        f"controller.quorum.{setting}": value.format(9099),
+    }
+    with pytest.raises(DirectoryError, match="name the copies of all voters"):
+        nodes[1].start()
+    nodes[1].kill()
+    nodes[1].settings["controller.quorum.voters"] = "1@b1:9099,2@b2:9099"
+    nodes[1].start()
+
+
 def test_a_static_quorum_becomes_dynamic_on_request_and_stays_so() -> None:
     nodes = Nodes()
     nodes.start(4)

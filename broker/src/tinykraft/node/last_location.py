@@ -14,8 +14,8 @@ from dataclasses import asdict, dataclass
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import ANY_HOST, BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.log.properties import DirectoryError, MetaProperties
-from tinykraft.node.voters import metadata_directory
-from tinykraft.raft.election_store import ElectionStore
+from tinykraft.node.voters import last_recorded_voters
+from tinykraft.raft.endpoints import moved_addresses
 from tinykraft.storage.port import Storage
 
 log = logging.getLogger("tinykraft.node")
@@ -57,7 +57,7 @@ def check_location(config: BrokerConfig, storage: Storage) -> None:
                 f"{setting} still names {', '.join(shared)} of that cluster, which would have this node twice. "
                 f"To run a copy, name only copies in {setting}. If the node has moved here for good, remove {path}"
             )
-        if is_copy and before.others and before.own != now.own and not config.voters and _may_be_dynamic(config, storage):
+        if is_copy and before.own != now.own and _would_contact_recorded_voters(config, storage):
             raise DirectoryError(
                 f"{config.log_directory} is a copy of the directory of node {config.node_id} at {', '.join(before.own)}, and "
                 f"would contact the voters that its metadata names. To run a copy, name the copies of all voters in {VOTERS} "
@@ -70,8 +70,9 @@ def check_location(config: BrokerConfig, storage: Storage) -> None:
         log.warning("failed to write %s: %s", path, error)
 
 
-def _may_be_dynamic(config: BrokerConfig, storage: Storage) -> bool:
-    return not ElectionStore(storage, metadata_directory(config.log_directory), ()).stored_voters()
+def _would_contact_recorded_voters(config: BrokerConfig, storage: Storage) -> bool:
+    voters = last_recorded_voters(storage, config.log_directory)
+    return bool(set(voters.ids) - {config.node_id}) and not moved_addresses(config, voters, config.quorum_listener_name)
 
 
 def _present(config: BrokerConfig, storage: Storage) -> Location:

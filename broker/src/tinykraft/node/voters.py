@@ -3,15 +3,19 @@
 Voters in the log directory take precedence over the settings (`raft.voter_history`). Source: ``Formatter``.
 """
 
+import contextlib
 import logging
 import posixpath
 
+from tinykraft_wire.record.batch import CorruptBatch
+
 from tinykraft.config import BrokerConfig
+from tinykraft.log.file_names import LOG
 from tinykraft.log.properties import MetaProperties
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
 from tinykraft.raft import snapshots
 from tinykraft.raft.election_store import ElectionStore
-from tinykraft.raft.kraft_version import check_file, quorum_records
+from tinykraft.raft.kraft_version import check_file, quorum_records, voter_sets
 from tinykraft.raft.quorum_log import NOTHING
 from tinykraft.raft.voter_set import Address, VoterSet
 from tinykraft.storage.port import Storage
@@ -40,6 +44,18 @@ def static_voters(config: BrokerConfig, storage: Storage) -> dict[int, Address]:
             "has run before. To let other controllers join it, raise kraft.version to 1; to join theirs, use an empty directory"
         )
     return {config.node_id: ("", 0)}
+
+
+def last_recorded_voters(storage: Storage, log_directory: str) -> VoterSet:
+    """Return the latest voters in the snapshots and segments, without opening the log; none for a static quorum."""
+    directory, found = metadata_directory(log_directory), VoterSet.of(())
+    names = sorted(storage.list_directory(directory)) if storage.exists(directory) else []
+    for name in (name for suffix in (snapshots.SUFFIX, LOG) for name in names if name.endswith(suffix)):
+        with contextlib.suppress(CorruptBatch):
+            for batch in snapshots.read_batches(storage, posixpath.join(directory, name)):
+                for _, voters in voter_sets(batch):
+                    found = voters
+    return found
 
 
 def write_initial_voters(storage: Storage, log_directory: str, voters: VoterSet) -> None:

@@ -34,7 +34,7 @@ def own_endpoints(config: BrokerConfig, ports: Mapping[str, int], known_as: str 
     )
 
 
-def _moved_addresses(config: BrokerConfig, voters: VoterSet, listener_name: str) -> dict[Address | None, Address]:
+def moved_addresses(config: BrokerConfig, voters: VoterSet, listener_name: str) -> dict[Address | None, Address]:
     """Return the new address for each recorded one, if `controller.quorum.voters` puts every recorded voter somewhere else.
 
     Voters report new addresses to the leader, so a quorum that has moved or was copied as a whole needs this to elect one. In any
@@ -56,7 +56,7 @@ class AddressBook:
         # A static voter knows the whole quorum, and must not follow a leader that some other node names.
         servers = [] if config.node_id in voters.ids and not voters.is_dynamic else config.quorum_bootstrap_servers
         self.bootstrap = {FIRST_BOOTSTRAP_ID - number: address for number, address in enumerate(servers)}
-        self._moved = _moved_addresses(config, voters, listener_name)
+        self._moved = moved_addresses(config, voters, listener_name)
         self._voters = voters
         self._listener_name = listener_name
         self._on_change = on_change
