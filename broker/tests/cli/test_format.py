@@ -84,7 +84,8 @@ def test_levels_that_cannot_be_leave_the_directory_alone(
 
 
 def test_the_initial_controllers_give_the_directory_its_id(file: str, tmp_path: Path) -> None:
-    assert main(["-t", CLUSTER, "-c", file, *NO_VOTERS, "-I", f"6@[::1]:9093:{FIRST}, 7@b:9094:{SECOND}"]) == 0
+    servers = ("--override", "controller.quorum.bootstrap.servers=[::1]:9093,b:9094")
+    assert main(["-t", CLUSTER, "-c", file, *NO_VOTERS, *servers, "-I", f"6@[::1]:9093:{FIRST}, 7@b:9094:{SECOND}"]) == 0
     assert f"directory.id={SECOND}" in (tmp_path / "data" / "meta.properties").read_text()
     ((_, voters),) = voter_sets((tmp_path / "data" / "__cluster_metadata-0" / f"{0:020}-{0:010}.checkpoint").read_bytes())
     assert [one.address("CONTROLLER") for one in voters.voters.values()] == [("::1", 9093), ("b", 9094)]
@@ -107,6 +108,7 @@ def test_standalone_leaves_configured_voters_static(file: str, tmp_path: Path, c
         ((*NO_VOTERS, "-I", f"7@a:1:{CLUSTER}"), "is reserved"),
         ((*NO_VOTERS, "-I", f"6@a:1:{FIRST}"), "does not name node 7"),
         ((*NO_VOTERS, "-I", f"7@a:1:{FIRST},7@b:1:{SECOND}"), "repeats a node id"),
+        ((*NO_VOTERS, "-I", f"7@a:1:{FIRST},8@b:1:{SECOND}"), "in controller.quorum.bootstrap.servers too"),
     ],
 )
 def test_contradictions_about_the_quorum_write_nothing(

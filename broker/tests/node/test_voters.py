@@ -289,7 +289,7 @@ def test_a_voter_that_founds_a_second_cluster_does_not_mix_the_two_logs() -> Non
     assert nodes[1].broker.controller.active
     nodes.run(3000)
     assert nodes[1].broker.driver.voters == (1,)
-    assert "different histories" in nodes[1].fatal[0]
+    assert "runs as a quorum of its own" in nodes[1].fatal[0]
 
 
 def test_leftover_static_voters_do_not_replace_addresses_that_changed_one_by_one() -> None:
@@ -326,6 +326,27 @@ def test_a_copy_that_names_only_itself_does_not_contact_the_recorded_voters(sett
     nodes[1].kill()
     nodes[1].settings["controller.quorum.voters"] = "1@b1:9099,2@b2:9099"
     nodes[1].start()
+
+
+def test_a_quorum_that_moves_records_the_new_address_of_an_absent_voter_too() -> None:
+    nodes = Nodes(1, 2, 3)
+    for machine in nodes.up:
+        machine.kill()
+        machine.settings["listeners"] = f"PLAINTEXT://{machine.host}:9092,CONTROLLER://{machine.host}:9099"
+        machine.settings["controller.quorum.voters"] = "1@b1:9099,2@b2:9099,3@b3:9099"
+    nodes.start(1, 2)
+    nodes[1].kill()
+    nodes.start(1)
+    assert nodes[1].broker.driver.addresses[3] == ("b3", 9099)
+
+
+def test_a_voter_that_runs_as_a_broker_only_counts_as_down() -> None:
+    nodes = Nodes(1, 2, 3)
+    nodes[3].kill()
+    nodes[3].settings |= {"process.roles": "broker", "listeners": "PLAINTEXT://b3:9092"}
+    nodes.start(3)
+    nodes.run(4000)
+    assert (nodes.remove(2), nodes.remove(3)) == (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NONE)
 
 
 def test_a_static_quorum_becomes_dynamic_on_request_and_stays_so() -> None:

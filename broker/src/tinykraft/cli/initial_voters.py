@@ -77,4 +77,6 @@ def _listed_voters(text: str, config: BrokerConfig) -> VoterSet:
         voters.append(voter)
     if all(voter.node_id != config.node_id for voter in voters):
         raise UsageError(f"--initial-controllers does not name node {config.node_id}: add it, or give --no-initial-controllers")
+    if len(voters) > 1 and not config.quorum_bootstrap_servers:
+        raise UsageError(f"--initial-controllers names several nodes: name their addresses in {BOOTSTRAP_SERVERS} too")
     return VoterSet.of(voters)

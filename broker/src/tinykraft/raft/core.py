@@ -164,6 +164,11 @@ class RaftCore:
         return self._is_controller and self.voter_set.has(self.node_id, self.directory_id)
 
     @property
+    def lacks_controller(self) -> bool:
+        """Whether the voters include this node although it runs as a broker only, and so can neither vote nor lead."""
+        return not self._is_controller and self.voter_set.has(self.node_id, self.directory_id)
+
+    @property
     def is_sole_voter(self) -> bool:
         return not self.peers and self.is_voter
 
@@ -779,7 +784,8 @@ class RaftCore:
             self.high_watermark,
             timing.fetch_wait_ms,
             timing.fetch_bytes,
-            self.directory_id,
+            # Without the directory id, the leader does not mistake this node for a running voter.
+            NO_DIRECTORY if self.lacks_controller else self.directory_id,
         )
 
     def _needs_persistence(self, kind: Kind) -> bool:

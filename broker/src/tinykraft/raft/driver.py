@@ -19,6 +19,7 @@ from uuid import UUID
 from tinykraft_wire.client.exchange import Outcome, RequestFailed
 from tinykraft_wire.protocol import codec, message
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 from tinykraft_wire.protocol.messages.raft_records import LeaderChangeMessage, Voter
 from tinykraft_wire.record.batch import BatchHeader, CorruptBatch
 from tinykraft_wire.record.builder import build_batch
@@ -60,7 +61,7 @@ from tinykraft.raft.misfits import Misfits
 from tinykraft.raft.peers import Peers
 from tinykraft.raft.publication import Done, MetadataListener, NotReadable, Publication
 from tinykraft.raft.quorum_log import QuorumLog
-from tinykraft.raft.requests import Requests
+from tinykraft.raft.requests import QuorumRequestContext, Requests
 from tinykraft.raft.roles import Role
 from tinykraft.raft.settings import QuorumSettings
 from tinykraft.raft.snapshot_transfer import Download
@@ -69,7 +70,7 @@ from tinykraft.raft.snapshotting import Records, Snapshotting
 from tinykraft.raft.voter_changes import VoterChanges
 from tinykraft.raft.voter_history import VoterHistory
 from tinykraft.raft.voter_set import NO_DIRECTORY, VoterSet
-from tinykraft.raft.wire import Wire
+from tinykraft.raft.wire import Wire, refusal
 from tinykraft.storage.port import Buffer, Storage
 
 log = logging.getLogger("tinykraft.raft")
@@ -242,6 +243,12 @@ class RaftDriver(Requests):
         elif snapshot is not None:
             # The snapshot of `format` holds nothing committed. It is only checked, since its voters must not get lost silently.
             list(self.quorum_log.snapshots.values(snapshot))
+        if self.core.lacks_controller:
+            log.warning(
+                "node %d was a voter when it last ran, and counts as a voter that is down while process.roles lacks controller: "
+                "add that role again, or run `tinykraft metadata-quorum remove-controller`",
+                self.core.node_id,
+            )
         self._ports = ports or {}
         self._find_own_endpoints()
         for peer in self.core.peers:
@@ -320,6 +327,22 @@ class RaftDriver(Requests):
     def upgrade_kraft_version(self, *, validate_only: bool = False) -> None:
         """Make a static quorum dynamic; `when_committed` tells when that is done. Raises KafkaError if it is refused."""
         self.voter_changes.upgrade(self._membership.own, validate_only=validate_only)
+
+    def handle_begin_quorum_epoch(self, request: BeginQuorumEpochRequest, context: QuorumRequestContext) -> None:
+        """Stop a sole voter that a leader of the same cluster knows by another directory: it has founded a second cluster."""
+        core = self.core
+        is_addressed = (request.cluster_id, request.voter_id) == (self.wire.cluster_id, core.node_id)
+        directories = {one.voter_directory_id for topic in request.topics for one in topic.partitions}
+        if core.is_sole_voter and is_addressed and directories - {NO_DIRECTORY, core.directory_id}:
+            context.respond(refusal(request, ErrorCode.INVALID_VOTER_KEY))
+            if not self._stopped:
+                self._leave_quorum(
+                    f"node {core.node_id} runs as a quorum of its own, but its cluster has another leader, which knows it by "
+                    "another directory. If it has lost its disk, move its log.dirs aside, name the other controllers in "
+                    "controller.quorum.bootstrap.servers, remove controller.quorum.voters, and start it again"
+                )
+        else:
+            super().handle_begin_quorum_epoch(request, context)
 
     def _append_control(self, records: Sequence[message.Record], done: Done) -> None:
         batch = control_batch(records, self.clock.wall_ms(), self.log.log_end_offset, self.core.epoch)

@@ -55,7 +55,7 @@ class Membership:
             if core.is_voter and not self.own.is_same(core.voter_set.voters[core.node_id]):
                 # If another change is under way, a later call tries again.
                 with contextlib.suppress(KafkaError):
-                    self._changes.update(self.own)
+                    self._changes.update(self.own, addresses)
         elif not self._is_asking and self._clock.monotonic_ms() >= self._not_before_ms and core.leader_id in addresses:
             request = self._needed_request()
             if request is not None:

@@ -8,7 +8,7 @@ It corresponds to Kafka's ``AddVoterHandler``, ``RemoveVoterHandler`` and ``Upda
 refuses a removal that would leave no running majority, since such a quorum could not even undo the change.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from tinykraft_wire.client.exchange import Outcome
@@ -176,14 +176,21 @@ class VoterChanges:
             return error.code
         return ErrorCode.NONE
 
-    def update(self, voter: Voter) -> None:
-        """Record a voter's endpoints and levels if they have changed. Raises KafkaError if that is refused."""
+    def update(self, voter: Voter, addresses: Mapping[int, Address] | None = None) -> None:
+        """Record a voter's endpoints and levels if they have changed. Raises KafkaError if that is refused.
+
+        The other voters get their `addresses` in the same record. A quorum that has moved as a whole must keep none of its former
+        ones, not even for a voter that is down, because the original of a copy may still listen there.
+        """
         voters = self._changeable_voters()
         self._address_of(voter)
         _check_levels(voter)
         if not voters.has(voter.node_id, voter.directory_id):
             raise KafkaError(ErrorCode.VOTER_NOT_FOUND)
         if not voter.is_same(voters.voters[voter.node_id]):
+            for one, address in (addresses or {}).items():
+                if one in voters.voters:
+                    voters = voters.with_voter(voters.voters[one].moved_to(self._settings.listener_name, address))
             self._append([voters_record(voters.with_voter(voter))], lambda code: None)
 
     # From a static quorum to a dynamic one.

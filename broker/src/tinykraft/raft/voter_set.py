@@ -6,7 +6,7 @@ its votes and the records that it acknowledged, is therefore no longer that vote
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from uuid import UUID
 
 from tinykraft_wire.protocol.types import uuid_to_base64
@@ -33,6 +33,10 @@ class Voter:
 
     def address(self, listener_name: str) -> Address | None:
         return next(((one.host, one.port) for one in self.endpoints if one.name == listener_name), None)
+
+    def moved_to(self, listener_name: str, address: Address) -> "Voter":
+        endpoints = (Endpoint(one.name, *address) if one.name == listener_name else one for one in self.endpoints)
+        return replace(self, endpoints=tuple(endpoints))
 
     def is_same(self, other: "Voter") -> bool:
         """Compare without regard to the order of the endpoints, which Apache Kafka does not keep."""
