@@ -111,6 +111,7 @@ def test_a_replica_removed_and_added_while_its_broker_was_down_keeps_no_deleted_
 
 
 def test_a_replica_that_cannot_have_missed_a_tombstone_keeps_its_log(cluster: Moving) -> None:
+    cluster.configure("t", "delete.retention.ms", 60_000)
     compact_without_second_broker(cluster, is_removed=False)
     cluster.start(2)
     cluster.wait_until_in_sync()

@@ -105,24 +105,3 @@ def test_writes_do_not_wait_for_a_restarted_follower_that_is_throttled(sides: st
     cluster.run(600)
     assert cluster.produce(timeout_ms=100) is ErrorCode.NONE
     assert cluster.partition().isr == (1,)
-
-
-@pytest.mark.parametrize(("has_writer", "at_once"), [(False, 4), (True, 1)])
-def test_unthrottled_moves_take_turns_only_beside_a_writer(has_writer: bool, at_once: int) -> None:
-    cluster = Moving(replica_fetch_max_bytes="1100")
-    cluster.create("busy", (1, 2))
-    for name in "abcd":
-        cluster.create(name, (1,))
-        cluster.write(bytes(1000), name, count=30)
-    cluster.reassign(**{name: [2] for name in "abcd"})
-
-    def copied() -> int:
-        return sum(cluster.replica(2, name).log.log_end_offset for name in "abcd")
-
-    cluster.until(lambda: copied() >= 8)
-    cluster.write(b"v", "busy", count=int(has_writer))
-    cluster.until(lambda: copied() >= 40)
-    before = copied()
-    cluster.until(lambda: copied() > before)
-    assert copied() - before == at_once
-    assert cluster.wait_until_moved(*"abcd") < 1000

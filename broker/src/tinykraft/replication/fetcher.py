@@ -216,7 +216,7 @@ class ReplicaFetcher:
         due = self._partitions if self._session_id == NO_SESSION else self._changed
         self._pause_while_rebuilding(due)
         self._leave_out_unflushed(due)
-        has_admitted = self.throttled.is_active and self._apply_throttle(due)
+        has_admitted = self.throttled.throttle.is_on and self._apply_throttle(due)
         left_out = len(self._paused_until) + len(self._flushing) + len(self.throttled.waiting)
         if left_out == len(self._partitions):
             if left_out > len(self._flushing):
@@ -334,7 +334,7 @@ class ReplicaFetcher:
         """Apply one partition's part of a response: back off after an error, truncate if the log diverged, or else append."""
         key = (topic_id, data.partition_index)
         partition, request = self._partitions.get(key), self._sent_positions.get(key)
-        if partition is None or request is None or not self._is_fetchable(key):
+        if partition is None or request is None or key in self._paused_until or key in self._flushing:
             return
         self._changed[key] = None
         offset, _, _, epoch = request
@@ -374,7 +374,7 @@ class ReplicaFetcher:
             return
         partition.take_from_leader(records, data.high_watermark, data.log_start_offset)
         self.metrics.copied(len(records), is_being_added=partition.is_being_added)
-        if partition.lag or self.throttled.is_active:
+        if partition.is_follower_throttled and self.throttled.throttle.is_on:
             self.throttled.fetched(partition, len(records))
 
     def _backoff_ms(self, key: Key, code: ErrorCode) -> int:

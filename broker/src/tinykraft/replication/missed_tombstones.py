@@ -23,8 +23,13 @@ def may_have_missed_tombstones(partition: Partition, records: Buffer, wall_ms: i
     # Markers of internal topics expire within seconds, and a new replica has little to lose.
     if partition.topic in INTERNAL or partition.is_being_added:
         return True
-    # What this log lacks was written after its last record, whose timestamp may have been in the future.
-    written_ms = max(segment.max_timestamp for segment in log.segments) - log.config.message_timestamp_after_max_ms
+    # What this log lacks was written after its last record. That record's timestamp may be in the future, and its file's time is
+    # too late if this replica was lagging, so the earlier of the two counts.
+    try:
+        modified_ms = log.active.log.storage.modified_ms(log.active.log.path)
+    except OSError:
+        return True
+    written_ms = min(modified_ms, max(segment.max_timestamp for segment in log.segments))
     return wall_ms - written_ms >= log.config.delete_retention_ms
 
 
