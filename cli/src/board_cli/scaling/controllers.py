@@ -54,8 +54,12 @@ def _restart_outdated(cluster: RunningCluster) -> None:
     voters = _voters(cluster.snapshot_with(partial(_are_in_sync, staying), "all replicas to be in sync"))
     for one in sorted(membership.brokers, key=lambda one: one in voters):
         process = cluster.processes()[cluster.layout.broker_name(one)]
-        # A broker may be removed because it no longer starts.
-        if tuple(process.known_controllers) != membership.controllers and (one in staying or process.status == "ready"):
+        if one in staying:
+            is_outdated = tuple(process.known_controllers) != membership.controllers
+        else:
+            # A voter that leaves must lose auto-join. It is skipped while it is down, which may be why it is removed.
+            is_outdated = one in voters and process.status == "ready"
+        if is_outdated:
             cluster.say(f"restarting {process.name} with the controllers {', '.join(map(str, membership.controllers))}")
             cluster.restart(process.name)
             cluster.snapshot_with(partial(_are_in_sync, staying), f"{process.name} to be in sync again")
