@@ -9,7 +9,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 ABORT_EVERY = 7
 BATCH_MAX = 100
@@ -40,6 +40,8 @@ def batch_of(consumer: Consumer, rebalances: list[object]) -> list[Message]:
             break
         if message.error() is None:
             messages.append(message)
+        elif message.error().fatal() or message.error().code() == KafkaError._FATAL:
+            raise KafkaException(message.error())
     return messages
 
 
