@@ -19,6 +19,7 @@ def test_a_controller_that_nobody_votes_for_is_told_so() -> None:
     response = cluster.decide(register_controller, ControllerRegistrationRequest(controller_id=4))
     assert (response.error_code, cluster.records) == (ErrorCode.INCONSISTENT_VOTER_SET, [])
     said = "node 4 is not among the voters 1, 2, 3 of node 1; make controller.quorum.voters the same on all nodes"
+    said += ", or raise kraft.version to 1 to add controllers"
     assert response.error_message == said
 
 

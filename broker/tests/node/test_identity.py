@@ -108,9 +108,7 @@ def test_several_nodes_have_to_be_told_which_cluster_they_are(storage: Simulated
     """Each would choose an id of its own."""
     logs = claimed(storage)
     for nothing in (None, ""):
-        with pytest.raises(
-            DirectoryError, match=r"the cluster has several nodes: set CLUSTER_ID to the same id"
-        ):
+        with pytest.raises(DirectoryError, match=r"the cluster has several nodes: set CLUSTER_ID to the same id"):
             identify(logs, storage, nothing, 2, Randomness(1), alone=False)
     assert logs.meta is None
     assert not storage.exists("/data/meta.properties")

@@ -48,6 +48,9 @@ def _run(options: argparse.Namespace) -> int:
             print(f"Broker {leaving} is empty and unregistered.")
         else:
             print(f"Broker {leaving} is empty and still running. Stop it, and run this command again to unregister it.")
+            if not brokers[leaving].cordoned:
+                # The command sets no cordon itself, because that would outlive the broker and apply to the next with its id.
+                print("Until it stops, new topics can get replicas on it. To prevent that, set cordoned.log.dirs=* on it.")
         if leaving in through_failover(lambda: _voters(cluster)):
             print(
                 f"Node {leaving} is also a voter of the metadata quorum, which needs a majority of its voters running. "

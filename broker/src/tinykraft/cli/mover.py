@@ -75,6 +75,8 @@ class Mover:
         print(f"{len(layout.moves)} reassignment(s) are in progress. The plan starts from their result.", flush=True)
         if self._options.dry_run:
             return layout
+        if self._options.throttle is None:
+            print("They keep any throttle that they were started with; --throttle changes it.", flush=True)
         staying = {one.id for one in layout.brokers} - {leaving}
         futile = {key: move for key, move in layout.moves.items() if not staying.issuperset(move.awaited)}
         undone = {key: Move.between(move.replicas, move.sources) for key, move in futile.items()}

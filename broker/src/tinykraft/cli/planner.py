@@ -154,7 +154,8 @@ class _Placer:
         others = [broker for broker in self._staying.values() if broker.id not in chosen]
         reasons = "".join(f"; broker {broker.id} is {'fenced' if broker.fenced else 'cordoned'}" for broker in others)
         lower = f", or run tinykraft rebalance --topic {one.topic} --replication-factor {len(chosen)}" if chosen else ""
+        free = ", start a fenced one or lift a cordon" if others else ""
         return (
             f"{one.topic}-{one.partition} needs {factor} replica(s), but only {len(chosen)} broker(s) can hold one{reasons}. "
-            f"Add a broker{lower}"
+            f"Add a broker{free}{lower}"
         )

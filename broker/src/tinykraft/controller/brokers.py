@@ -315,7 +315,7 @@ def register_controller(
         listed = ", ".join(map(str, voters))
         message = (
             f"node {request.controller_id} is not among the voters {listed} of node {context.config.node_id}; "
-            "make controller.quorum.voters the same on all nodes"
+            "make controller.quorum.voters the same on all nodes, or raise kraft.version to 1 to add controllers"
         )
         return Result(ControllerRegistrationResponse(error_code=ErrorCode.INCONSISTENT_VOTER_SET, error_message=message))
     record = RegisterControllerRecord(

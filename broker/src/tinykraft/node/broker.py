@@ -262,7 +262,8 @@ class Broker:
         if not self._stopping and self.driver.leader_id < 0:
             setting = VOTERS if self.config.voters else BOOTSTRAP_SERVERS
             log.warning(
-                "waiting for an active controller at %s=%s; check that they run with the same cluster id and security settings",
+                "waiting for an active controller at %s=%s; check that these are controller listeners, "
+                "and that they run with the same cluster id and security settings",
                 setting,
                 self.config.given_text(setting),
             )
