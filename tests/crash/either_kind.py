@@ -29,6 +29,8 @@ from waiting import wait_until
 OURS, KAFKA = "ours", "Apache Kafka"
 HEAP = "512m"
 IN_SYNC_SECONDS = 120.0
+# Each question occupies a broker and the active controller, and takes CPU time from the JVM that is starting.
+QUORUM_POLL_SECONDS = 0.5
 END_SECONDS = 120.0
 
 
@@ -92,6 +94,7 @@ class EitherKind:
         return "\n".join(log.read_text(errors="replace").splitlines()[-40:])
 
     def _has_caught_up(self, voter_id: int, since_ms: float) -> bool:
+        time.sleep(QUORUM_POLL_SECONDS)
         try:
             with Connections(self._cluster.bootstrap_servers, "migration", 2) as connections:
                 quorum, _ = quorum_of(connections, controllers=False)

@@ -86,11 +86,15 @@ class MixedLoad:
         yield
         producers.do(name, "commit" if commits else "abort")
         self._offsets[name] = number + 1 if commits else None
+        self.check_spanning_transactions()
+        self.progress()
+
+    def check_spanning_transactions(self) -> None:
+        """New clients see the records and offsets of those that were committed, and of no others."""
         servers = self._cluster.bootstrap_servers
         expected = [[one for one, offset in self._offsets.items() if offset]] * stepwise.PARTITIONS
         wait_until(lambda: stepwise.visible(servers, SPANNING) == expected, f"only {expected[0]} are visible")
         assert {one: stepwise.committed_offset(servers, one, SPANNING) for one in self._offsets} == self._offsets
-        self.progress()
 
     def finish(self) -> None:
         """Stop writing. Every acknowledged record is there once, and every group has got all of them."""

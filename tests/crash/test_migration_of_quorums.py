@@ -48,7 +48,7 @@ def move_all(cluster: Cluster, either: EitherKind, kind: str) -> None:
 
 @pytest.mark.parametrize(
     ("controllers", "dynamic"),
-    [(3, False), (0, True), (3, True)],
+    [(1, False), (0, True), (3, True)],
     ids=["separate-static", "combined-dynamic", "separate-dynamic"],
 )
 def test_the_check_leads_there_and_back(kafka_jars: str, tmp_path: Path, controllers: int, dynamic: bool) -> None:

@@ -89,11 +89,12 @@ def test_every_node_is_replaced(tmp_path: Path, controllers: int) -> None:
         for old, fault in zip(first, itertools.cycle(FAULTS)):
             with load.change():
                 replace(cluster, load, old, fault)
-        # The new nodes must find each other without any of those that they were started with.
-        with load.change():
-            cluster.kill(*cluster.brokers)
-            cluster.mend()
         load.finish()
+        # The new nodes must restart without the old ones. This needs new clients: one that has lost all brokers goes back to
+        # its bootstrap servers (KIP-899), which are gone.
+        cluster.kill(*cluster.ids)
+        cluster.mend()
+        load.check_spanning_transactions()
         with Connections(cluster.bootstrap_servers, "replacement") as connections:
             voters = [one.replica_id for one in quorum_of(connections, controllers=False)[0].current_voters]
             brokers = connections.node_ids()
