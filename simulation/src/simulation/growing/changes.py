@@ -60,6 +60,11 @@ class ReplicaChanges(_Changes):
             if keys := list(self._audit.view.partitions):
                 yield from self._rng.choice(changes)(self._rng.choice(keys))
             yield self._operator.sleep(*MOVES_PAUSE_MS)
+        # A topic that was moved to all brokers can get no further partition while one is cordoned.
+        while True:
+            for node_id in [node_id for node_id, one in self._audit.view.brokers.items() if one.cordoned]:
+                yield from self._operator.cordon(self._audit.hosts[node_id], cordoned=False)
+            yield self._operator.sleep(*MOVES_PAUSE_MS)
 
     def _target(self) -> list[int]:
         count = self._rng.choice((self._budget.replicas_min, 2, 3, 3, 3, 4))
