@@ -7,7 +7,7 @@ an error. A `ClassicMember` gives up all its partitions before it joins.
 import contextlib
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGr
 from tinykraft_wire.protocol.messages.heartbeat import HeartbeatRequest
 from tinykraft_wire.protocol.messages.offset_commit import OffsetCommitRequest
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest
-from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest
+from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 
 from simulation.consumer import Consumer, Rejoin, Timeouts
 from simulation.disk_view import Key
@@ -51,6 +51,8 @@ class Circle:
     ownership: Ownership
     occurred: Counter[str]
     on_delicate: Callable[[], None]
+    # By generation of the classic protocol: the topics that its leader has assigned.
+    assigned: dict[int, object] = field(default_factory=dict)
 
 
 class Member(Process, Consumer):
@@ -98,12 +100,22 @@ class ClassicMember(Member):
     It subscribes to all topics that are read, and joins again when they change.
     """
 
+    _has_stale_assignment = False
+
     def _join(self) -> Script:
         self.belief.let_go()
         self.lease_ms = 0
         self.topics = dict(self._circle.topics)
         self.subscription = Subscription(tuple(self.topics))
+        self._has_stale_assignment = False
         yield from super()._join()
+
+    def _assign(self, joined: Any) -> list[SyncGroupRequestAssignment]:
+        """A static member that replaces the leader causes no rebalance (KIP-814), even if the topics have changed meanwhile."""
+        if not joined.skip_assignment:
+            self._circle.assigned[self.generation] = self.topics
+        self._has_stale_assignment = self._circle.assigned.get(self.generation, self.topics) != self.topics
+        return super()._assign(joined)
 
     def _ask(self, what: str, request: Request, *, version_max: int | None = None) -> Script:
         sent_ms = self.now_ms
@@ -130,7 +142,7 @@ class ClassicMember(Member):
 
     def _beat(self) -> Script:
         yield from super()._beat()
-        if self.topics != self._circle.topics:
+        if self.topics != self._circle.topics or self._has_stale_assignment:
             raise Rejoin("the topics have changed")
 
     def _leave(self) -> Script:
