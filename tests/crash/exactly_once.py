@@ -10,6 +10,7 @@ import sys
 import threading
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
@@ -104,9 +105,10 @@ class Reader:
         uncommitted.close()
         wait_until(lambda: self.read() and self._reached == ends, f"the reader is at {ends}")
 
-    def committed_input(self) -> int:
-        """The sum of the workers' offsets."""
-        offsets = self._consumer.committed([TopicPartition(INPUT, index) for index in range(PARTITIONS)], TIMEOUT_SECONDS)
+    def committed_input(self, bootstrap_servers: str) -> int:
+        """The sum of the workers' offsets. A new client asks, because an idle one does not notice that the coordinator moved."""
+        with closing(Consumer({**self._settings, "bootstrap.servers": bootstrap_servers})) as consumer:
+            offsets = consumer.committed([TopicPartition(INPUT, index) for index in range(PARTITIONS)], TIMEOUT_SECONDS)
         return sum(one.offset for one in offsets)
 
     def close(self) -> None:
@@ -207,7 +209,7 @@ class Application:
         wait_until(lambda: coordinators_of(self._cluster, OPEN) == [], "no transaction is open")
         self.reader.read_to_the_high_watermarks(self._cluster.bootstrap_servers)
         assert self.reader.last == dict.fromkeys(OUTPUTS, sent), f"{self.reader.last} of {sent}"
-        committed = self.reader.committed_input()
+        committed = self.reader.committed_input(self._cluster.bootstrap_servers)
         assert committed == sent.total(), f"the offsets have passed {committed} of {sent.total()} records"
 
     def close(self) -> None:
