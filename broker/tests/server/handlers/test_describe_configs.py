@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from tinykraft.config.definitions import BROKER_SETTINGS, TOPIC_SETTINGS
-from tinykraft.config.later import DYNAMIC_TUNING
+from tinykraft.config.later import DYNAMIC_TUNING, THROTTLES
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
@@ -48,7 +48,8 @@ def test_a_topic_shows_every_setting(node: Node) -> None:
 
 def test_a_broker_shows_every_setting(node: Node) -> None:
     found = entries(described(node, BROKER, "1"))
-    assert set(found) == {setting.name for setting in BROKER_SETTINGS} | DYNAMIC_TUNING.keys()
+    # As in Kafka, a throttle is shown only where it is set.
+    assert set(found) == {setting.name for setting in BROKER_SETTINGS} - set(THROTTLES) | DYNAMIC_TUNING.keys()
     assert (found["log.dirs"].value, found["log.dirs"].config_source, found["log.dirs"].read_only) == ("/data", STATIC, True)
     assert found["num.partitions"].value == "1"
 
