@@ -45,7 +45,8 @@ def free_id(layout: Layout) -> int:
     _check_not_migrated(layout)
     taken = layout.broker_ids
     problem = f"a board has at most {len(BROKER_IDS)}"
-    for one in sorted({*BROKER_IDS} - {*taken}, key=lambda one: (one < max(taken), one)):
+    unused = [one for one in BROKER_IDS if one not in taken]
+    for one in sorted(unused, key=lambda one: (one < max(taken), one)):
         ports = (layout.broker_port(one), layout.controller_port(one), layout.metrics_port(one))
         if (directory := layout.data / layout.broker_name(one)).exists():
             problem = f"{directory} is not of a broker of this board; move it away"

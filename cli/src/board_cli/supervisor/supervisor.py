@@ -178,7 +178,7 @@ class Supervisor:
             return  # the processes stay as they are while the file is damaged, which every command reports
         self._membership = membership
         known = {child.spec.name: child for child in self.children}
-        self.children = [known.pop(spec.name, None) or self._child(spec) for spec in specs]
+        self.children = [known.pop(spec.name) if spec.name in known else self._child(spec) for spec in specs]
         for child in self.children:
             if child.state.status == "waiting":
                 self.say(f"starting {child.spec.name}")
