@@ -34,7 +34,7 @@ NAMES = (
     *("transactional_id", "resource_type", "resource_name", "feature", "user", "member_id"),
 )
 # The request's name for such a field, where it differs.
-RENAMED = {"partition_index": "partition", "user": "name"}
+RENAMED = {"partition_index": "partition", "user": "name", "topic_name": "name"}
 # Responses that use their top-level error code only for these errors, and report all others per topic.
 OF_THE_WHOLE = {
     "FetchResponse": (ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.INVALID_FETCH_SESSION_EPOCH),
@@ -85,6 +85,9 @@ def _mirrored(field: Field, asked: Any) -> Iterator[Any]:
     # The configs in a request are input, which the response does not mirror.
     for name in (field.name, *MIRRORED.get(field.name, ())) if field.name != "configs" else ():
         yield from getattr(asked, name, None) or ()
+    # AlterReplicaLogDirs groups its topics by directory, and its response does not.
+    for directory in getattr(asked, "dirs", ()):
+        yield from directory.topics
 
 
 def _has_structs(field: Field) -> bool:
