@@ -128,3 +128,16 @@ def test_a_topic_that_is_made_again_has_a_log_of_its_own() -> None:
     lab.make(UUID(int=8))
     lab.scan()
     assert {key: log.end for key, log in lab.disk.logs.items()} == {(UUID(int=8), 0): 0}
+
+
+@pytest.mark.parametrize(("marker_offset", "ended"), [(1, [(0, 0, False)]), (9, [])])
+def test_a_marker_ends_no_transaction_from_before_a_restart_of_the_log(marker_offset, ended):
+    lab = Lab()
+    producer = {"producer_id": 5, "producer_epoch": 0, "transactional": True, "leader_epoch": 0}
+    lab.segment(0).append([build_batch([(None, b"a")], 1000, **producer)])
+    lab.scan()
+    lab.storage.remove(f"{DIRECTORY}/{0:020d}.log")
+    abort = build_batch([(bytes(4), bytes(6))], 1000, base_offset=marker_offset, control=True, **producer)
+    lab.segment(marker_offset).append([abort])
+    lab.scan()
+    assert lab.disk.logs[KEY].ended == ended

@@ -120,6 +120,8 @@ class LogView:
                     # The log restarted after a snapshot or at the leader's start offset, or this is its first read.
                     self.restarts += self.end > 0
                     self.batches, self.records, self.end, before = {}, {}, base, {}
+                    # The markers of open transactions may be among the skipped records, so no later marker ends them.
+                    self._open = {}
                 segment = self._segments[base] = _Segment(file, file.cuts)
             self._read(segment, came)
         self.begin_at(files[0][0] if files else self.end)
