@@ -6,7 +6,6 @@ it. This corresponds to Kafka's ``BrokerServer``.
 
 import logging
 from collections.abc import Callable, Iterator
-from dataclasses import fields
 from typing import TYPE_CHECKING
 from uuid import UUID
 
@@ -132,7 +131,7 @@ class BrokerRole:
             persister=lambda: self.services.persister,
         )
         services = BrokerServices(
-            **{one.name: getattr(node, one.name) for one in fields(node)},
+            **vars(node),
             replicas=replicas,
             groups=groups,
             producer_ids=ProducerIds(self._channel, config.node_id, self._own_epoch),

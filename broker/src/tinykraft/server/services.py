@@ -63,30 +63,46 @@ class LocalController(Controller, Protocol):
         """Whether the controller handles requests of this kind."""
 
 
-@dataclass(kw_only=True)
 class NodeServices:
-    """What a node of any role has. The handlers of a controller listener use nothing else."""
+    """What a node of any role has. The handlers of a controller listener use nothing else.
 
-    config: BrokerConfig
-    cluster_id: str
-    clock: Clock
-    randomness: Randomness
-    metadata: MetadataPublisher
-    logs: LogManager
-    controller: Controller
-    local_controller: LocalController
-    quorum: RaftDriver
-    # Runs the steps of handlers, which may decode records.
-    decoders: WorkPool
-    # Called when a connection from another node has ended.
-    on_peer_lost: Callable[[int], None]
-    # Whether another node's connections have just ended, so that clients should not be directed to it.
-    in_doubt: Callable[[int], bool]
-    # ConfigError when the listener of this name could not use the key store or trust store of these settings.
-    check_stores: Callable[[str, BrokerConfig], None] = lambda listener, config: None
-    authorizer: Authorizer = field(default_factory=Authorizer)
-    # Only `tinykraft.testing` has one.
-    intercept: Intercept | None = None
+    It is not a dataclass, because its fields would then change the order of the arguments of `BrokerServices`.
+    """
+
+    def __init__(
+        self,
+        *,
+        config: BrokerConfig,
+        cluster_id: str,
+        clock: Clock,
+        randomness: Randomness,
+        metadata: MetadataPublisher,
+        logs: LogManager,
+        controller: Controller,
+        local_controller: LocalController,
+        quorum: RaftDriver,
+        decoders: WorkPool,
+        on_peer_lost: Callable[[int], None],
+        in_doubt: Callable[[int], bool],
+        check_stores: Callable[[str, BrokerConfig], None],
+        authorizer: Authorizer,
+        intercept: Intercept | None,
+    ) -> None:
+        self.config = config
+        self.cluster_id = cluster_id
+        self.clock = clock
+        self.randomness = randomness
+        self.metadata = metadata
+        self.logs = logs
+        self.controller = controller
+        self.local_controller = local_controller
+        self.quorum = quorum
+        self.decoders = decoders
+        self.on_peer_lost = on_peer_lost
+        self.in_doubt = in_doubt
+        self.check_stores = check_stores
+        self.authorizer = authorizer
+        self.intercept = intercept
 
     @cached_property
     def missing(self) -> MissingFeatures:
@@ -102,21 +118,41 @@ class NodeServices:
         return self.decoders.slices
 
 
-@dataclass(kw_only=True)
+@dataclass
 class BrokerServices(NodeServices):
     """A node with the broker role as its handlers see it."""
 
+    config: BrokerConfig
+    cluster_id: str
+    clock: Clock
+    randomness: Randomness
+    metadata: MetadataPublisher
     replicas: ReplicaManager
     groups: GroupManager
+    logs: LogManager
+    controller: Controller
+    local_controller: LocalController
+    quorum: RaftDriver
     producer_ids: ProducerIds
     fetch_sessions: FetchSessions
+    # Runs the steps of handlers, which may decode records.
+    decoders: WorkPool
+    # Called when a connection from another node has ended.
+    on_peer_lost: Callable[[int], None]
+    # Whether another node's connections have just ended, so that clients should not be directed to it.
+    in_doubt: Callable[[int], bool]
+    # ConfigError when the listener of this name could not use the key store or trust store of these settings.
+    check_stores: Callable[[str, BrokerConfig], None] = lambda listener, config: None
     # Topics that are being created automatically.
     creating: dict[str, None] = field(default_factory=dict)
     # Topics whose automatic creation failed, and for which that is already logged.
     refused: dict[str, None] = field(default_factory=dict)
     refused_batches: Refusals = field(default_factory=Refusals)
+    authorizer: Authorizer = field(default_factory=Authorizer)
     # Since the start, by the name of the quota.
     throttled_ms: dict[str, int] = field(default_factory=lambda: {PRODUCER_BYTE_RATE: 0, CONSUMER_BYTE_RATE: 0})
+    # Only `tinykraft.testing` has one.
+    intercept: Intercept | None = None
     verifier: Verifier = field(init=False)
     transactions: TransactionCoordinator = field(init=False)
     peers: Peers = field(init=False)
