@@ -54,7 +54,7 @@ def test_a_member_that_needs_others_is_built_by_the_one_setup(member: Path) -> N
 @pytest.mark.full
 def test_the_root_has_the_packages_requirements_and_programs_of_the_members() -> None:
     members, bundle = [member for member in MEMBERS if member not in NOT_IN_THE_ROOT], collect(ROOT)
-    assert bundle.requirements == {text for member in members for text in declared(member)}
+    assert bundle.requirements | set(declared(ROOT)) == {text for member in members for text in declared(member)}
     modules = {path.relative_to(member / "src").as_posix() for member in members for path in (member / "src").rglob("*.py")}
     assert modules <= bundle.files.keys()
     for table in ("scripts", "entry-points"):
