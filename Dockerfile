@@ -1,9 +1,12 @@
-# The images of docker-compose.yml: the broker, Valkey, and one for every service, where MEMBER is its directory in services/.
+# The images of docker-compose.yml and of the Helm chart: the broker, Valkey, and one for every service, where MEMBER is its
+# directory in services/.
 FROM python:3.13-slim AS base
 ENV PYTHONUNBUFFERED=1 MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=1048576 PYTHONDONTWRITEBYTECODE=1 \
     PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 \
     VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH
 WORKDIR /app
+# The base image has no bytecode of the standard library, so every process would compile what it imports. pip compiles the rest.
+RUN python3 -m compileall -q -x /test/ "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 COPY LICENSE constraints.txt ./
 # setuptools builds the members; pinned as all else.
 RUN python3 -m venv /opt/venv && pip install --quiet -c constraints.txt setuptools && \
@@ -23,7 +26,7 @@ USER board
 ENTRYPOINT ["tinykraft"]
 CMD ["start"]
 
-# The whole board as one wheel, and the list of what it needs from others.
+# The whole board as one wheel, and the list of what it needs from others, with all extras.
 FROM base AS wheel
 COPY README.md pyproject.toml setup.py ./
 COPY libs libs
@@ -31,7 +34,7 @@ COPY broker broker
 COPY cli cli
 COPY services services
 RUN pip wheel --quiet --no-build-isolation --no-deps --wheel-dir /wheel . && python3 -m zipfile --extract /wheel/*.whl /unpacked && \
-    sed -n 's/^Requires-Dist: //p' /unpacked/*.dist-info/METADATA >/requirements.txt
+    sed -n 's/; extra == .*//; s/^Requires-Dist: //p' /unpacked/*.dist-info/METADATA >/requirements.txt
 
 # Installed once for all services, and again only when that list or a pin changes.
 FROM base AS dependencies
