@@ -13,7 +13,7 @@ from hypothesis import settings
 from suites import FULL, QUICK, SOAK, SUITES, TIERS
 
 # Fixtures that need Java, PostgreSQL or a browser. A parameter counts too: `database` and `target` choose a fixture by it.
-NEEDS_MORE = frozenset({"kafka_jars", "apache_kafka", "apache_kafka_board", "postgresql_url", "postgresql", "chromium"})
+NEEDS_MORE = frozenset({"kafka_jars", "apache_kafka", "apache_kafka_board", "postgresql_url", "postgresql", "chromium", "minio"})
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

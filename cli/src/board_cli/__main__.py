@@ -189,6 +189,7 @@ def _add_sample_and_verify_commands(add: Callable[[str, str], argparse.ArgumentP
     load.add_argument("--rate", type=positive, default=LOAD_RATE_DEFAULT, help="requests per second to aim at (default 50)")
     load.add_argument("--seed", type=int, default=None, help="seed of the random choices")
     verify = add("verify", "Compare the projections with the owning services and the load's ledger; exit 1 if they differ.")
+    verify.add_argument("--forget-lost-files", action="store_true", help="remove the pictures whose files are missing")
     verify.add_argument(
         "--timeout",
         type=positive,
@@ -206,6 +207,12 @@ def _add_upkeep_commands(add: Callable[[str, str], argparse.ArgumentParser]) -> 
     backup.add_argument("file", type=file_or_stream, metavar="FILE", help="a new file, or - for standard output")
     restore = add("restore", "Make a data directory of a backup; it must be new or empty.")
     restore.add_argument("file", type=file_or_stream, metavar="FILE", help="what backup has written, or - for standard input")
+    move = add("move-uploads", "Move the pictures and exports to an S3 bucket, or back. After an interruption, run it again.")
+    move.add_argument("to", metavar="TO", help="s3://bucket/prefix, or the word directory")
+    move.add_argument("--from", dest="source", metavar="FROM", help="in containers: the place that the board used before")
+    move.add_argument("--keep", action="store_true", help="leave the originals, which no purge erases afterwards")
+    for command in (restore, move):
+        command.add_argument("--reuse-bucket", action="store_true", help="accept a prefix that has pictures already")
     purge = add("purge", "Erase what was deleted or edited away from every file of the running board, and cut the log.")
     purge.add_argument("--job", action="store_true", help="as the periodic job: only if anything was deleted or edited")
     purge.add_argument("--watch", action="store_true", help=argparse.SUPPRESS)  # the container of that job

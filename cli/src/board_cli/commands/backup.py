@@ -11,17 +11,20 @@ from pathlib import Path
 from rich.filesize import decimal
 from rich.progress import Progress, TaskID
 
-from board_cli.deployment import containers
+from board_cli.deployment import containers, uploads_record
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES, Service
 from board_cli.startup.preconditions import check_restore_finished
 from board_cli.terminal import Terminal
+from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import archive, databases, output, places
 
 # Members' downloads, which are kept for a day, and which no purge could erase from a backup.
 EXPORTS = f"{archive.UPLOADS}/exports/"
+# The exit status when the archive was written and can be restored, but the storage has lost files.
+INCOMPLETE = 3
 Members = Iterator[tuple[str, Iterator[bytes]]]
 
 
@@ -33,8 +36,10 @@ def run(arguments: argparse.Namespace) -> int:
         with ExitStack() as stack:
             write = stack.enter_context(output.new_file(path, layout.data) if path else output.standard_output())
             readers = [stack.enter_context(databases.started(layout, service, "dump_rows")) for service in _owners(layout)]
-            progress = stack.enter_context(terminal.progress())
-            archive.write(write, _members(layout, readers, progress))
+            dumper = stack.enter_context(uploads.started(layout, uploads.bucket_of(layout), "dump"))
+            progress, missing = stack.enter_context(terminal.progress()), set[str]()
+            archive.write(write, _members(layout, readers, dumper, missing, progress), missing)
+            is_lost = bool(missing and missing & uploads.required(dumper))
     except OSError as error:
         place = error.filename if error.filename and output.DRAFT_PREFIX not in str(error.filename) else path
         raise CliError(
@@ -44,7 +49,10 @@ def run(arguments: argparse.Namespace) -> int:
     terminal.say(f"wrote {written} in {time.monotonic() - began:.1f} s; it has the board's keys, so keep it secret")
     if path and path.resolve().is_relative_to(layout.data):
         terminal.say("warning: it is in the data directory, and would be lost with it; move it elsewhere")
-    return 0
+    if missing:
+        advice = uploads.LOSS_REMEDY if is_lost else "they were deleted while it was written"
+        Terminal(stderr=True).say(f"warning: {uploads.describe_missing(sorted(missing))}; {advice}")
+    return INCOMPLETE if is_lost else 0
 
 
 def _owners(layout: Layout) -> list[Service]:
@@ -70,15 +78,29 @@ def _check_board(layout: Layout) -> None:
         )
 
 
-def _members(layout: Layout, readers: list[databases.Database], progress: Progress) -> Members:
-    """Files come after the snapshot, so that every upload which a row names is there, unless it has been deleted."""
+def _members(
+    layout: Layout, readers: list[databases.Database], dumper: databases.Database, missing: set[str], progress: Progress
+) -> Members:
+    """Files come after the snapshot, so that every upload which a row names is there, unless it has been deleted.
+
+    At the end, `missing` has the uploads that a row names and that were not found.
+    """
     tasks = {reader: progress.add_task(reader.name, total=None) for reader in readers}
-    for reader in databases.take_snapshots(readers):
+    snapshots = databases.take_snapshots(readers)
+    missing.update(uploads.required(dumper))
+    for reader in snapshots:
         yield archive.database_member(reader.name), reader.dump(partial(_report, progress, tasks[reader]))
     for directory in dict.fromkeys(places.key_directories(layout)):
-        yield from _files(archive.KEYS, directory, progress)
-    uploads = _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)
-    yield from ((name, content) for name, content in uploads if not name.startswith(EXPORTS))
+        # A restored board must not use the bucket of its original.
+        yield from (member for member in _files(archive.KEYS, directory, progress) if member[0] != str(uploads_record.FILE))
+    if uploads.bucket_of(layout):
+        files = progress.track(uploads.dump(dumper), len(missing) or None, description=archive.UPLOADS)
+    else:
+        files = _files(archive.UPLOADS, layout.data / archive.UPLOADS, progress)
+    for name, content in files:
+        if not name.startswith(EXPORTS):
+            missing.discard(name)
+            yield name, content
 
 
 def _report(progress: Progress, task: TaskID, done: int, total: int) -> None:

@@ -10,20 +10,21 @@ import shlex
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import IO
 
-from board_cli.deployment import containers, first_location
+from board_cli.deployment import containers, first_location, uploads_record
 from board_cli.deployment.layout import PORT_BASE, Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, default_data
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
+from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import databases, destination, places
-from board_cli.upkeep.backups.archive import DATABASES, Archive, database_member
+from board_cli.upkeep.backups.archive import DATABASES, UPLOADS, Archive, database_member
 
 # Bytes of a database, with its indexes, for one byte of its rows.
 GROWTH = 2
@@ -38,11 +39,16 @@ def run(arguments: argparse.Namespace) -> int:
         destination.check(layout)
         with ExitStack() as stack:
             archive = Archive(_open(arguments.file, stack), str(arguments.file or "standard input"))
-            _restore(layout, archive, terminal)
+            if bucket := uploads_record.bucket_of_shell():
+                may_have_files = arguments.reuse_bucket or layout.restore_marker.exists()
+                uploads.check(layout, bucket, if_used="" if may_have_files else "add --reuse-bucket")
+            _restore(layout, archive, bucket, terminal)
     except OSError as error:
         raise CliError(
             f"nothing was restored: {error.filename or layout.data}: {error.strerror}; fix that, and restore again"
         ) from error
+    if archive.missing:
+        terminal.say(f"warning: {uploads.describe_missing(archive.missing)}; {uploads.LOSS_REMEDY}")
     terminal.say(f"restored the backup of {archive.created}; start the board with")
     if containers.is_inside():
         terminal.say("    docker compose up --wait")
@@ -81,15 +87,19 @@ def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
     return copy
 
 
-def _restore(layout: Layout, archive: Archive, terminal: Terminal) -> None:
+def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) -> None:
     for name in archive.services:
         if name not in SERVICES or not SERVICES[name].database:
             raise CliError(f"the backup has a database of {name}, and this board has none; install the release that wrote it")
     total = sum(archive.sizes.values())
-    destination.check_space(layout, total + (GROWTH - 1) * sum(archive.sizes[database_member(one)] for one in archive.services))
+    on_disk = {name: size for name, size in archive.sizes.items() if not (bucket and name.startswith(f"{UPLOADS}/"))}
+    destination.check_space(
+        layout, sum(on_disk.values()) + (GROWTH - 1) * sum(archive.sizes[database_member(one)] for one in archive.services)
+    )
     command = ("load_rows", "--replace") if layout.restore_marker.exists() else ("load_rows",)
     with ExitStack() as stack:
         loaders = [stack.enter_context(databases.started(layout, SERVICES[name], *command)) for name in archive.services]
+        uploader = stack.enter_context(uploads.started(layout, bucket, "load")) if bucket else None
         progress = stack.enter_context(terminal.progress())
         archive.check(partial(progress.advance, progress.add_task("checking", total=total)))
         rows = {loader: _offer(loader, archive.chunks(database_member(loader.name))) for loader in loaders}
@@ -97,7 +107,11 @@ def _restore(layout: Layout, archive: Archive, terminal: Terminal) -> None:
         with destination.filling(layout):
             for loader, chunks in rows.items():
                 _load(layout, loader, chunks, advance)
-            _write_files(layout, archive, advance)
+            _write_files(layout, archive, on_disk, advance)
+            if uploader is not None:
+                uploads.load(uploader, archive, advance)
+                if not containers.is_inside():
+                    uploads_record.write(layout.data, uploads_record.Record(bucket))
 
 
 def _offer(loader: databases.Database, chunks: Iterator[bytes]) -> Iterator[bytes]:
@@ -126,10 +140,10 @@ def _load(layout: Layout, loader: databases.Database, chunks: Iterator[bytes], a
         raise
 
 
-def _write_files(layout: Layout, archive: Archive, advance: Callable[[int], None]) -> None:
+def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance: Callable[[int], None]) -> None:
     """Keys and uploads, for their owner alone."""
     directories = set()
-    for name in archive.sizes:
+    for name in names:
         if name.startswith(f"{DATABASES}/"):
             continue
         path = places.path_of(layout, name)

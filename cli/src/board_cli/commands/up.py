@@ -13,7 +13,7 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from board_cli.deployment import address, kafka_clients, lock, membership
+from board_cli.deployment import address, kafka_clients, lock, membership, uploads_record
 from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
 from board_cli.errors import CliError
@@ -24,6 +24,7 @@ from board_cli.startup.preconditions import check_brokers, check_data_directory
 from board_cli.startup.prepare import CLUSTER_FILE
 from board_cli.supervisor.supervisor import Supervisor, already_running
 from board_cli.terminal import Terminal, plain_table
+from board_cli.upkeep import uploads
 
 EXTERNAL_BROKER = "BOARD_BOOTSTRAP_SERVERS"
 MAXMEMORY = "BOARD_VALKEY_MAXMEMORY"
@@ -53,6 +54,9 @@ def run(arguments: argparse.Namespace) -> int:
         terminal.say(f"board: ignoring {' and '.join(ignored)}: only a service that you start yourself reads that")
     if warning := address.warning_if_forgotten(layout.data, public_url):
         terminal.say(f"board: {warning}")
+    if uploads_record.bucket_of_shell():
+        check_data_directory(layout)  # The bucket is recorded there.
+    uploads.prepare_start(layout, warn=lambda text: terminal.say(f"board: {text}"))
     supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"))
     supervisor.run(on_ready=lambda: _announce(terminal, layout))
     return 0

@@ -1,15 +1,17 @@
 """`./board verify`: compare the projections with the owning services, the event log and the load's ledger.
 
-Six checks, all without the projections' own code:
+Seven checks, all without the projections' own code:
 1. the owning services have every acknowledged write of the ledger
 2. read-view shows the owning services' data from the projection, article by article and list by list
 3. the log is complete, and the counts in its newest events equal those of the owning services
 4. the popular lists equal those computed from the log, read again from its beginning
 5. the search index has the owning services' articles and comments, and finds them
 6. each member has one notification for every cause in the log, and no others
+7. the storage of uploads has the files of every picture
 """
 
 import argparse
+import json
 import time
 from contextlib import closing
 from dataclasses import dataclass
@@ -25,6 +27,7 @@ from board_cli.errors import CliError
 from board_cli.sample.ledger import read_ledgers
 from board_cli.services import GROUPS
 from board_cli.terminal import Terminal
+from board_cli.upkeep import uploads
 from board_cli.verify import (
     Differences,
     LogView,
@@ -61,9 +64,16 @@ def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     terminal = Terminal()
     try:
-        findings = _compare_when_quiet(layout, terminal, time.monotonic() + arguments.timeout)
+        with uploads.started(layout, uploads.bucket_of(layout), "forget" if arguments.forget_lost_files else "missing") as files:
+            findings = _compare_when_quiet(layout, terminal, time.monotonic() + arguments.timeout)
+            missing = json.loads(files.line())
     except (Refused, NoResponse) as error:
         raise CliError(f"verification could not be completed: {error}") from error
+    if arguments.forget_lost_files:
+        terminal.say(f"removed the pictures of {len(missing)} missing files")
+    elif missing:
+        findings.differences.texts += [f"uploads, the file {name} is missing" for name in missing]
+        terminal.say(f"files are missing; {uploads.LOSS_REMEDY}")
     _print(terminal, findings)
     return 1 if findings.differences.texts else 0
 

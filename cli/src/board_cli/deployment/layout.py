@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from board_cli.deployment import apache_kafka, first_location
+from board_cli.deployment import apache_kafka, first_location, uploads_record
 from board_cli.deployment.inherited import inherited
 from board_cli.deployment.membership import Membership, stored
 from board_cli.deployment.preloaded import BROKER_MODULES
@@ -282,7 +282,7 @@ class Layout:
         if service.keys:
             settings |= {name: str(path) for name, path in self.private_key_files.items()}
             settings["BOARD_COMMAND"] = PROGRAM
-            settings["BOARD_UPLOADS"] = str(self.data / "uploads")
+            settings |= uploads_record.variables(self.data)
             settings["BOARD_CONTROL_URL"] = f"http://{HOST}:{self.control_port}"
             settings["BOARD_CONTROL_TOKEN_FILE"] = str(self.control_token_file)
             if first_location.copied_from(self.data, self.port_base) is not None:

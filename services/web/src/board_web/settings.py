@@ -11,6 +11,7 @@ from servicekit.settings import *
 
 from board_web import smtp
 from board_web.deployment import control, is_published_on_loopback, proxies, proxies_on_this_machine, read_secret_key
+from board_web.uploads import locations
 
 SERVICE = "board_web"
 ROOT_URLCONF = "board_web.root_urls"
@@ -86,12 +87,13 @@ TIME_ZONE = BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 # Each web process collects its static files into a directory of its own when it starts, and removes it at its end.
 STATIC_URL = "/static/"
 STATIC_ROOT = Path(tempfile.gettempdir()) / f"board-web-{secrets.token_hex(8)}"
+_uploads = environment.text("BOARD_UPLOADS", "uploads")
 STORAGES = {
-    "default": {"BACKEND": "board_web.pictures.files.DurableStorage"},
+    "default": locations.bucket_settings(_uploads) if locations.is_url(_uploads) else {"BACKEND": locations.DIRECTORY_BACKEND},
     "staticfiles": {"BACKEND": "board_web.pages.storage.PagesStorage"},
 }
 # Pictures. No web server may publish this directory: a view decides who sees which.
-MEDIA_ROOT = Path(environment.text("BOARD_UPLOADS", "uploads")).absolute()
+MEDIA_ROOT = Path("uploads" if locations.is_url(_uploads) else _uploads).absolute()
 FILE_UPLOAD_PERMISSIONS, FILE_UPLOAD_DIRECTORY_PERMISSIONS = 0o600, 0o700
 FILE_UPLOAD_HANDLERS = ["board_web.pictures.files.NamelessUploadHandler"]
 PICTURE_QUOTA_MB = environment.whole_number("BOARD_PICTURE_QUOTA_MB", 500, smallest=0, largest=1_000_000)

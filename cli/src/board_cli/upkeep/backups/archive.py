@@ -2,7 +2,7 @@
 
     databases/SERVICE.jsonl    the rows of each database (`servicekit.upkeep.dumps`)
     keys/…, uploads/…          files
-    manifest.json              the format, the time, and the size and SHA-256 of every other member
+    manifest.json              the format, the time, the size and SHA-256 of every other member, and the uploads that are missing
 
 A release that writes anything which this one would misread or leave out raises FORMAT.
 """
@@ -54,8 +54,11 @@ class _Stream:
         """Left to the owner of the file."""
 
 
-def write(output: Callable[[bytes], object], members: Iterable[tuple[str, Iterable[bytes]]]) -> None:
-    """Give `output` the bytes of an archive of these names and contents. After an exception they are no ZIP file."""
+def write(output: Callable[[bytes], object], members: Iterable[tuple[str, Iterable[bytes]]], missing: Iterable[str] = ()) -> None:
+    """Give `output` the bytes of an archive of these names and contents. After an exception they are no ZIP file.
+
+    `missing` names the files that the archive should have and lacks. It is read after the last member.
+    """
     stream, files = _Stream(output), {}
     manifest: dict[str, Any] = {"format": FORMAT, "created": datetime.now(UTC).isoformat(timespec="seconds")}
     with zipfile.ZipFile(cast("IO[bytes]", stream), "w", zipfile.ZIP_DEFLATED, compresslevel=COMPRESSION_LEVEL) as archive:
@@ -67,6 +70,8 @@ def write(output: Callable[[bytes], object], members: Iterable[tuple[str, Iterab
                         digest.update(chunk)
                         size += member.write(chunk)
                 files[name] = {"bytes": size, "sha256": digest.hexdigest()}
+            if lacking := sorted(missing):
+                manifest["missing"] = lacking
             archive.writestr(MANIFEST, json.dumps(manifest | {"files": files}, indent=1, ensure_ascii=False))
         except BaseException:
             stream.is_abandoned = True  # closing would write the directory of a whole archive
@@ -91,6 +96,7 @@ class Archive:
         manifest = self._manifest()
         try:
             self.created = str(manifest["created"])
+            self.missing = [str(name) for name in manifest.get("missing", ())]
             self.sizes = {name: int(one["bytes"]) for name, one in manifest["files"].items()}
             self._digests = {name: str(one["sha256"]) for name, one in manifest["files"].items()}
         except (LookupError, TypeError, ValueError, AttributeError) as error:

@@ -29,11 +29,12 @@ COMPOSE_REMEDIES = {
 
 
 class Database:
-    """A running `manage.py dump_rows` or `load_rows`. Its methods raise CliError with the command's message if it has failed."""
+    """A running `manage.py dump_rows`, `load_rows` or `uploads`. Its methods raise CliError with its message if it fails."""
 
     def __init__(self, service: Service, process: "subprocess.Popen[bytes]", errors: IO[bytes]) -> None:
         assert process.stdin is not None and process.stdout is not None
         self.name = service.name
+        self.subject = f"the database of {service.name}"
         self.is_of_consumer = bool(service.group)
         self._process, self._errors = process, errors
         self._input, self._output = process.stdin, process.stdout
@@ -50,6 +51,14 @@ class Database:
         if not line.endswith(b"\n"):
             raise self._failure()
         return line
+
+    def chunks(self, size: int) -> Iterator[bytes]:
+        """Yield the next `size` bytes of the output."""
+        while size:
+            if not (chunk := self._output.read(min(size, CHUNK_BYTES))):
+                raise self._failure()
+            size -= len(chunk)
+            yield chunk
 
     def dump(self, report: Callable[[int, int], None]) -> Iterator[bytes]:
         """The rows of the snapshot. `report` is told how many of how many lines are done."""
@@ -80,17 +89,17 @@ class Database:
         said = self._errors.read().decode(errors="replace").strip().splitlines()
         why = said[-1].removeprefix("CommandError: ") if said else f"its process ended with status {status}"
         remedies = [remedy for words, remedy in COMPOSE_REMEDIES.items() if words in why and containers.is_inside()]
-        return CliError("; ".join([f"the database of {self.name}: {why}", *remedies]))
+        return CliError("; ".join([f"{self.subject}: {why}", *remedies]))
 
 
 @contextmanager
-def started(layout: Layout, service: Service, *arguments: str) -> Iterator[Database]:
+def started(layout: Layout, service: Service, *arguments: str, env: dict[str, str] | None = None) -> Iterator[Database]:
     """Call it before any thread runs, such as that of a progress bar."""
     with tempfile.TemporaryFile() as errors:
         process = subprocess.Popen(
             layout.manage(*arguments),
             cwd=layout.service_directory(service),
-            env=layout.service_env(service),
+            env=layout.service_env(service) | (env or {}),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=errors,

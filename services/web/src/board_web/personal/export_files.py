@@ -8,10 +8,8 @@ import logging
 import tempfile
 from contextlib import suppress
 from datetime import datetime, timedelta
-from pathlib import Path
 from typing import IO
 
-from django.conf import settings
 from django.core.files import File
 from django.core.files.storage import default_storage
 from django.db.models import QuerySet
@@ -22,6 +20,7 @@ from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.personal import export, task_rows
 from board_web.personal.models import Export
+from board_web.uploads.operations import listed
 from board_web.visits.recording import visits
 
 log = logging.getLogger(__name__)
@@ -73,7 +72,7 @@ def prepare(wanted: Export) -> None:
         with tempfile.TemporaryFile() as file:
             export.write(wanted.user, file, BYTES_MAX)
             remove_strays()
-            # The storage chooses another name where an attempt that was killed has left a file.
+            # A directory chooses another name where an attempt that was killed has left a file.
             name = default_storage.save(name, File(file))
     except export.TooLarge:
         log.error("%s: it has more than %d MiB", failed, BYTES_MAX >> 20)
@@ -103,13 +102,13 @@ def remove_strays() -> None:
     Raises OSError if a file operation fails.
     """
     # Before the rows: a file's row is older than the file.
-    if not (paths := list(Path(settings.MEDIA_ROOT, DIRECTORY).glob("*"))):
+    if not (files := listed(default_storage, DIRECTORY)[1]):
         return
     rows = Export.objects.values_list("task_id", "file_name", "due_at")
     kept = {task_id.hex if due_at else name for task_id, name, due_at in rows}
-    for path in paths:
-        if not kept & {path.name[:ID_LENGTH], f"{DIRECTORY}/{path.name}"}:
-            path.unlink(missing_ok=True)
+    for file in files:
+        if not kept & {file[:ID_LENGTH], f"{DIRECTORY}/{file}"}:
+            default_storage.delete(f"{DIRECTORY}/{file}")
 
 
 def erase(began: datetime) -> None:

@@ -11,7 +11,7 @@ from django.conf import settings
 from django.core.files import File
 from django.core.files.storage import default_storage
 from django.core.files.uploadedfile import UploadedFile
-from django.db import transaction
+from django.db import IntegrityError, transaction
 from django.db.models import Sum
 from django.utils.crypto import salted_hmac
 from servicekit.outbox.publishing import now
@@ -25,6 +25,7 @@ from board_web.markup.picture_addresses import ID_LENGTH
 from board_web.pictures import converting, removing
 from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
+from board_web.uploads import operations
 
 log = logging.getLogger(__name__)
 # A smaller picture counts as this much, so the quota bounds rows and files as well.
@@ -101,11 +102,12 @@ def _store(owner: User, picture_id: str, made: converting.Converted) -> Picture:
             return known
         try:
             for path, file in ({picture.address.page_path: page} | {picture.address.path: whole}).items():
-                # A storage would choose another name beside what an interrupted attempt has left.
-                default_storage.delete(picture.file_name(path))
-                default_storage.save(picture.file_name(path), file)
+                operations.replace(default_storage, picture.file_name(path), file)
             _insert(picture)
-        except (NotTaken, OSError):
+        except (NotTaken, OSError, IntegrityError):
+            # Another replica may have stored the same upload meanwhile, and then the files belong to its row.
+            if (known := Picture.objects.filter(id=picture_id).first()) is not None:
+                return known
             removing.remove(picture)
             raise
     return picture

@@ -24,6 +24,7 @@ from board_web.markup.picture_addresses import ID_LENGTH
 from board_web.moderation.models import ReportedPicture
 from board_web.pictures import uses
 from board_web.pictures.models import DIRECTORY, Picture
+from board_web.uploads.operations import listed
 
 # For a draft, and for a picture that is moved from one text to another. Pages and the docs name this time.
 UNUSED_RETENTION = timedelta(days=2)
@@ -80,7 +81,7 @@ def remove_files_of(owner_id: int, *, kept: Iterable[str] = (), before: datetime
     """
     directory = f"{DIRECTORY}/{owner_id}"
     kept = {*kept, *ReportedPicture.objects.filter(owner_id=owner_id).values_list("picture_id", flat=True)}
-    for name in _listed(directory)[1]:
+    for name in listed(default_storage, directory)[1]:
         path = f"{directory}/{name}"
         with suppress(FileNotFoundError):
             if name[:ID_LENGTH] not in kept and (before is None or default_storage.get_modified_time(path) < before):
@@ -98,24 +99,17 @@ def remove_released(owner_id: int, picture_ids: set[str]) -> None:
         *ReportedPicture.objects.filter(picture_id__in=picture_ids).values_list("picture_id", flat=True),
     }
     gone = picture_ids - kept
-    for name in _listed(directory)[1]:
+    for name in listed(default_storage, directory)[1]:
         if name[:ID_LENGTH] in gone:
             default_storage.delete(f"{directory}/{name}")
 
 
 def _remove_strays() -> None:
     """A crash leaves them, and so does a backup during an upload. Those of unknown people may belong to a lost database."""
-    for owner_id in (int(name) for name in _listed(DIRECTORY)[0] if name.isdecimal()):
+    for owner_id in (int(name) for name in listed(default_storage, DIRECTORY)[0] if name.isdecimal()):
         if User.objects.filter(id=owner_id).exists() or Departure.objects.filter(user_id=owner_id).exists():
             kept = Picture.objects.filter(owner_id=owner_id).values_list("id", flat=True)
             remove_files_of(owner_id, kept=kept, before=now() - STRAY_RETENTION)
-
-
-def _listed(directory: str) -> tuple[list[str], list[str]]:
-    try:
-        return default_storage.listdir(directory)
-    except FileNotFoundError:
-        return [], []
 
 
 def sweep(*, at_once: bool = False, stop: threading.Event | None = None) -> None:

@@ -1,0 +1,112 @@
+"""`./board move-uploads TO`: move the pictures and exports between the data directory and buckets.
+
+Invariant: the recorded location has every file. The command copies all files, changes the record, and only then deletes the
+originals. In containers the operator's BOARD_UPLOADS takes the place of the record, so there the command runs twice.
+"""
+
+import argparse
+import json
+from pathlib import Path
+
+from board_cli.deployment import containers, lock, uploads_record
+from board_cli.deployment.layout import Layout
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
+from board_cli.startup.preconditions import check_restore_finished
+from board_cli.terminal import Terminal
+from board_cli.upkeep import uploads
+from board_cli.upkeep.backups import places
+
+DIRECTORY = "directory"
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, terminal = places.layout_of(arguments.data), Terminal()
+    target = _bucket(layout, arguments.to)
+    check_restore_finished(layout)
+    if containers.is_inside():
+        _move_in_container(layout, target, arguments, terminal)
+        return 0
+    if arguments.source is not None:
+        raise CliError("--from is for containers; leave it out, because this board knows where its files are")
+    if not layout.public_key_file.exists():
+        raise CliError(f"there is no board in {layout.data}; name its directory with --data DIR")
+    try:
+        held = lock.take(layout.lock_file)
+    except lock.Held as other:
+        raise CliError(f"{layout.data} is in use (process {other.pid}); stop the board first with {PROGRAM} down") from None
+    try:
+        _move(layout, target, arguments, terminal)
+    finally:
+        held.release()
+    terminal.say(f"the uploads are in {uploads_record.location(layout.data, target)}, which {PROGRAM} up remembers")
+    if uploads_record.bucket_of_shell() not in ("", target):
+        terminal.say("unset BOARD_UPLOADS, which names another place")
+    return 0
+
+
+def _bucket(layout: Layout, word: str) -> str:
+    bucket, directory = uploads_record.bucket_in(word), Path(uploads_record.location(layout.data, ""))
+    if not bucket and word != DIRECTORY and Path(word).resolve() != directory.resolve():
+        raise CliError(f"{word!r} is not allowed; s3://bucket/prefix is, or the word {DIRECTORY} for {directory}")
+    return bucket
+
+
+def _move(layout: Layout, target: str, arguments: argparse.Namespace, terminal: Terminal) -> None:
+    record = uploads_record.read(layout.data)
+    if not record.moving:
+        if target == record.bucket:
+            return
+        if record.place and record.place["directory"] != str(layout.data) and not arguments.keep:
+            raise CliError(f"the board in {record.place['directory']} may still need the files in {record.bucket}; add --keep")
+        _check_target(layout, target, arguments)
+        source = record.bucket
+    elif target in record.moving:
+        # Naming the source of an unfinished move takes that move back.
+        (source,) = set(record.moving) - {target}
+    else:
+        back, forward = (one or DIRECTORY for one in record.moving)
+        raise CliError(f"a move is unfinished; finish it with move-uploads {forward}, or undo it with move-uploads {back}")
+    record.moving = [source, target]
+    uploads_record.write(layout.data, record)
+    if record.bucket != target:
+        _transfer(layout, "copy", source, target, terminal)
+        record.bucket = target
+        record.place = record.place | {"directory": str(layout.data)} if record.place and target else {}
+        uploads_record.write(layout.data, record)
+    if not arguments.keep:
+        _transfer(layout, "move", source, target, terminal)
+    record.moving = []
+    uploads_record.write(layout.data, record)
+
+
+def _move_in_container(layout: Layout, target: str, arguments: argparse.Namespace, terminal: Terminal) -> None:
+    current, location = uploads.bucket_of(layout), uploads_record.location(layout.data, target)
+    source = current if arguments.source is None else _bucket(layout, arguments.source)
+    if source == target:
+        raise CliError(f"the board uses {location} already; name the place that it used before with --from")
+    if target == current:
+        _transfer(layout, "copy" if arguments.keep else "move", source, target, terminal)
+        return
+    _check_target(layout, target, arguments)
+    _transfer(layout, "copy", source, target, terminal)
+    terminal.say(f"now start the containers with BOARD_UPLOADS={location}. Then fetch the rest and delete the originals with")
+    terminal.say(f"    move-uploads {target or DIRECTORY} --from {source or DIRECTORY}")
+
+
+def _check_target(layout: Layout, target: str, arguments: argparse.Namespace) -> None:
+    if target:
+        uploads.check(layout, target, if_used="" if arguments.reuse_bucket else "add --reuse-bucket")
+
+
+def _transfer(layout: Layout, action: str, source: str, target: str, terminal: Terminal) -> None:
+    to, count = uploads_record.location(layout.data, target), 0
+    try:
+        with uploads.started(layout, source, action, "--to", to) as process, terminal.progress() as progress:
+            task = progress.add_task(action, total=None)
+            while json.loads(process.line()):
+                count += 1
+                progress.advance(task)
+    except CliError as error:
+        raise CliError(f"{error}. No file is lost; run the command again to resume") from error
+    terminal.say(f"{'copied' if action == 'copy' else 'moved'} {count} file{'s' * (count != 1)} to {to}")

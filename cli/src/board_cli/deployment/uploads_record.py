@@ -1,0 +1,82 @@
+"""Where a data directory has its uploads, so that a command in another shell finds them too.
+
+A board that has never used a bucket has no record. The record holds no credentials, and is in no backup.
+"""
+
+import json
+import os
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from board_cli.errors import CliError
+
+VARIABLE = "BOARD_UPLOADS"
+FILE = Path("keys", "uploads.json")
+SERVER_VARIABLES = ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_DEFAULT_REGION")
+
+
+@dataclass
+class Record:
+    """In all fields a location is the URL of a bucket, or empty for the directory `uploads`."""
+
+    bucket: str = ""
+    # The source and the destination of a move that has not finished.
+    moving: list[str] = field(default_factory=list)
+    # The values of SERVER_VARIABLES.
+    server: dict[str, str] = field(default_factory=dict)
+    # Where the board last ran with this bucket (`first_location.place`).
+    place: dict[str, Any] = field(default_factory=dict)
+
+
+def read(data: Path) -> Record:
+    """Raises CliError if the file is damaged."""
+    try:
+        return Record(**json.loads((data / FILE).read_bytes())) if os.path.exists(data / FILE) else Record()
+    except (OSError, ValueError, TypeError) as error:
+        raise CliError(f'{data / FILE} cannot be read: {error}; it should hold {{"bucket": "s3://bucket/prefix"}}') from error
+
+
+def write(data: Path, record: Record) -> None:
+    """Replace the record durably, adding the server that this shell names. Raises CliError if that fails."""
+    server = record.server | {name: os.environ[name] for name in SERVER_VARIABLES if os.environ.get(name)}
+    draft = (data / FILE).with_suffix(".tmp")
+    try:
+        draft.parent.mkdir(mode=0o700, exist_ok=True)
+        with draft.open("w") as file:
+            json.dump(asdict(record) | {"server": server if record.bucket or record.moving else {}}, file)
+            file.flush()
+            os.fsync(file.fileno())
+        draft.replace(data / FILE)
+        directory = os.open(draft.parent, os.O_RDONLY)
+        try:
+            os.fsync(directory)
+        finally:
+            os.close(directory)
+    except OSError as error:
+        raise CliError(f"{data / FILE} cannot be written: {error.strerror}") from error
+
+
+def bucket_in(value: str) -> str:
+    """Return a value of BOARD_UPLOADS if it is meant as a URL, which web validates, and otherwise an empty string."""
+    value = value.strip()
+    return value.removesuffix("/") if "://" in value or value.lower().startswith("s3:") else ""
+
+
+def bucket_of_shell() -> str:
+    return bucket_in(os.environ.get(VARIABLE, ""))
+
+
+def location(data: Path, bucket: str) -> str:
+    """The value of BOARD_UPLOADS for a bucket, or for the directory if `bucket` is empty."""
+    return bucket or str(data / "uploads")
+
+
+def aws_variables(data: Path) -> dict[str, str]:
+    return read(data).server | {name: value for name, value in os.environ.items() if name.startswith("AWS_") and value}
+
+
+def variables(data: Path) -> dict[str, str]:
+    """Return what web's processes need to reach the uploads. They get the shell's credentials only for a bucket."""
+    bucket = read(data).bucket
+    return {VARIABLE: location(data, bucket), **(aws_variables(data) if bucket else {})}

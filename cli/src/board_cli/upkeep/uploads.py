@@ -1,0 +1,105 @@
+"""The stored files, through web's `manage.py uploads`, which describes the protocol.
+
+`bucket` is a URL, or empty for the directory. Every function raises CliError with that command's message if it fails.
+"""
+
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from board_cli.deployment import containers, first_location, lock, uploads_record
+from board_cli.deployment.layout import Layout
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
+from board_cli.services import SERVICES
+from board_cli.upkeep.backups import databases
+from board_cli.upkeep.backups.archive import UPLOADS, Archive
+
+NAMES_SHOWN_MAX = 10
+LOSS_REMEDY = "put them back from an earlier backup, or give those pictures up with the command verify --forget-lost-files"
+
+
+def bucket_of(layout: Layout) -> str:
+    return uploads_record.bucket_of_shell() if containers.is_inside() else uploads_record.read(layout.data).bucket
+
+
+@contextmanager
+def started(layout: Layout, bucket: str, *arguments: str) -> Iterator[databases.Database]:
+    """Call it before any thread runs, such as that of a progress bar."""
+    web = next(service for service in SERVICES.values() if service.keys)
+    env = uploads_record.aws_variables(layout.data) | {uploads_record.VARIABLE: uploads_record.location(layout.data, bucket)}
+    with databases.started(layout, web, "uploads", *arguments, env=env) as process:
+        process.subject = "the uploads"
+        yield process
+
+
+def check(layout: Layout, bucket: str, *, if_used: str = "") -> None:
+    """Check that the bucket works. With the remedy `if_used`, it must also have no uploads yet."""
+    with started(layout, bucket, "check") as process:
+        if json.loads(process.line()) and if_used:
+            raise CliError(
+                f"{bucket} has pictures already, and two boards there would delete each other's. Nothing was changed; "
+                f"choose another prefix, or if no other board uses this one, {if_used}"
+            )
+
+
+def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
+    """Check the bucket of `board up` and record it. Refuse one that would leave files behind, or that another board uses."""
+    record = uploads_record.read(layout.data)
+    bucket = uploads_record.bucket_of_shell() or record.bucket
+    if record.moving:
+        warn(f"a move is unfinished; stop the board and run {PROGRAM} move-uploads {record.moving[1] or 'directory'}")
+    if not bucket or lock.holder(layout.lock_file) is not None:
+        return
+    if record.place and first_location.is_elsewhere(record.place, layout.data, layout.port_base):
+        raise CliError(
+            f"{layout.data} is a copy of {record.place['directory']}, and each would delete the other's files in "
+            f"{record.bucket}; give it its own with {PROGRAM} move-uploads directory --keep --data {layout.data}"
+        )
+    is_new, move = bucket != record.bucket, f"{PROGRAM} move-uploads {bucket}"
+    try:
+        # The secrets of a secured board do not exist before its first start, and the plain layout needs none.
+        check(Layout(layout.data), bucket, if_used=f"run {move} --reuse-bucket" if is_new else "")
+    except CliError as error:
+        if is_new or "does not answer" not in str(error):
+            raise
+        warn(f"{error}. Pictures and exports are unavailable until it does")
+        return
+    if is_new and (record.bucket or any(path.is_file() for path in (layout.data / UPLOADS).glob("pictures/*/*"))):
+        raise CliError(
+            f"BOARD_UPLOADS is {bucket}, but this board has its files in {uploads_record.location(layout.data, record.bucket)}; "
+            f"unset the variable, or run {move}"
+        )
+    record.bucket, record.place = bucket, first_location.place(layout.data, layout.port_base)
+    uploads_record.write(layout.data, record)
+
+
+def required(dumper: databases.Database) -> set[str]:
+    """Return the files that the rows need now, named as in an archive."""
+    dumper.send(b"required\n")
+    return {f"{UPLOADS}/{name}" for name in json.loads(dumper.line())}
+
+
+def dump(dumper: databases.Database) -> Iterator[tuple[str, Iterator[bytes]]]:
+    """Yield the files as members of an archive. Read each to its end before taking the next."""
+    dumper.send(b"files\n")
+    while header := json.loads(dumper.line()):
+        name, size = header
+        yield f"{UPLOADS}/{name}", dumper.chunks(size)
+
+
+def load(loader: databases.Database, archive: Archive, advance: Callable[[int], None]) -> None:
+    """Store the uploads of an archive, and tell `advance` the bytes."""
+    for name in archive.below(UPLOADS):
+        member = f"{UPLOADS}/{name}"
+        loader.send(json.dumps([name, archive.sizes[member]]).encode() + b"\n")
+        for chunk in archive.chunks(member):
+            loader.send(chunk)
+            advance(len(chunk))
+    loader.send(b"null\n")
+    loader.finish()
+
+
+def describe_missing(names: list[str]) -> str:
+    more = ", and more that its manifest.json lists" if len(names) > NAMES_SHOWN_MAX else ""
+    return f"the backup lacks {len(names)} missing file{'s' * (len(names) > 1)}: {', '.join(names[:NAMES_SHOWN_MAX])}{more}"

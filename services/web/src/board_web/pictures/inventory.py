@@ -1,0 +1,23 @@
+"""Compares the rows of pictures with the stored files, for `board verify` and `board backup`."""
+
+from django.core.files.storage import Storage
+from django.db import connection
+
+from board_web.pictures.models import Picture
+from board_web.uploads import names, operations
+
+
+def required() -> dict[str, str]:
+    """Return the name of every file that a row needs, with the id of its picture."""
+    # A backup before an upgrade reads the database of an earlier release, which may lack the table or later columns.
+    if Picture._meta.db_table not in connection.introspection.table_names():
+        return {}
+    pictures = Picture.objects.only("owner_id", "width", "height", "ending").iterator()
+    return {one.file_name(path): one.id for one in pictures for path in (one.address.path, one.address.page_path)}
+
+
+def missing(storage: Storage) -> dict[str, str]:
+    """Return the part of `required` that the storage lacks. Raises OSError if the storage fails."""
+    # Files are stored before their row and deleted after it, so a row that exists before and after the listing must have them.
+    absent = required().keys() - set(operations.walk(storage, names.BACKED_UP))
+    return {name: picture_id for name, picture_id in required().items() if name in absent} if absent else {}

@@ -1,0 +1,96 @@
+"""Operations on a storage of either kind, through Django's storage API. Each raises OSError if the storage fails."""
+
+import hashlib
+import secrets
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from django.core.files import File
+from django.core.files.base import ContentFile
+from django.core.files.storage import FileSystemStorage, Storage, storages
+
+from board_web.uploads import locations, names
+
+
+def storage_at(location: str) -> Storage:
+    """Return the storage of a value of BOARD_UPLOADS. Raises ImproperlyConfigured if the value is invalid."""
+    if locations.is_url(location):
+        return storages.create_storage(locations.bucket_settings(location))
+    return storages.create_storage({"BACKEND": locations.DIRECTORY_BACKEND, "OPTIONS": {"location": location}})
+
+
+def listed(storage: Storage, directory: str) -> tuple[list[str], list[str]]:
+    """Return the directories and the files in a directory. A missing directory is empty, as in a bucket."""
+    try:
+        return storage.listdir(directory)
+    except FileNotFoundError:
+        return [], []
+
+
+def walk(storage: Storage, directories: Iterable[str] = names.PATTERNS) -> Iterator[str]:
+    """Yield the names of the board's files below these directories."""
+    for directory in directories:
+        below, files = listed(storage, directory)
+        yield from filter(names.is_ours, (f"{directory}/{file}" for file in sorted(files)))
+        # A key with two slashes in a row appears as a directory named ".", which would never end.
+        yield from walk(storage, (f"{directory}/{name}" for name in sorted(below) if name.isalnum()))
+
+
+def replace(storage: Storage, name: str, content: "File[Any]") -> None:
+    """Store a file under exactly this name."""
+    # A bucket overwrites atomically. A directory would choose another name beside what an interrupted attempt has left.
+    if isinstance(storage, FileSystemStorage):
+        storage.delete(name)
+    storage.save(name, content)
+
+
+def probe(storage: Storage) -> None:
+    """Write, read and delete a file."""
+    with _test_file(storage) as name:
+        _digest(storage, name)
+
+
+def is_same(source: Storage, target: Storage) -> bool:
+    """Whether both are one place under two names, in which case a move would delete the only copies."""
+    with _test_file(target) as name:
+        return source.exists(name)
+
+
+@contextmanager
+def _test_file(storage: Storage) -> Iterator[str]:
+    # It is named like an export, so the sweeper removes one that a crash leaves.
+    name = storage.save(f"exports/{secrets.token_hex(16)}.json", ContentFile(b"{}"))
+    try:
+        yield name
+    finally:
+        storage.delete(name)
+
+
+def copy(source: Storage, target: Storage, name: str) -> None:
+    """Copy a file unless the target has the same bytes, and read the copy back. One that was just deleted is skipped."""
+    try:
+        original = source.open(name)
+    except FileNotFoundError:
+        return
+    with original:
+        digest = _sha256(original)
+        if _digest(target, name) != digest:
+            replace(target, name, original)
+            if _digest(target, name) != digest:
+                raise OSError(f"the copy of {name} differs from its original, which was kept")
+
+
+def _digest(storage: Storage, name: str) -> bytes | None:
+    try:
+        with storage.open(name) as file:
+            return _sha256(file)
+    except FileNotFoundError:
+        return None
+
+
+def _sha256(file: "File[bytes]") -> bytes:
+    digest = hashlib.sha256()
+    for chunk in file.chunks():
+        digest.update(chunk)
+    return digest.digest()

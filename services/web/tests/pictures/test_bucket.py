@@ -1,0 +1,151 @@
+"""Pictures and exports in a bucket of a real MinIO: erasure, foreign objects, failures and moves."""
+
+import json
+import socket
+from collections.abc import Callable
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_web.accounts.models import User
+from board_web.personal import export_files
+from board_web.personal.models import Export
+from board_web.pictures import adding, inventory, removing
+from board_web.pictures.models import Picture
+from board_web.uploads import locations, operations
+from django.core.exceptions import ImproperlyConfigured
+from django.core.files.base import ContentFile
+from django.core.files.storage import default_storage
+from django.core.files.uploadedfile import SimpleUploadedFile
+from django.core.management import CommandError, call_command
+from page_visitor import Visitor
+from peers.minio import Minio, minio_fixture  # noqa: F401
+from photos import opened, photo, shows_scene
+from servicekit.outbox.publishing import now
+from tinykraft.testing.ports import free_ports
+
+pytestmark = pytest.mark.full
+NAME = f"pictures/7/{'a' * 24}-64x48.jpg"
+
+
+def use(settings: Any, bucket: str) -> None:
+    settings.STORAGES = settings.STORAGES | {"default": locations.bucket_settings(f"s3://{bucket}/b")}
+
+
+@pytest.fixture
+def bucket(minio: Minio, settings: Any) -> str:
+    use(settings, name := minio.new_bucket(versioned=True))
+    return name
+
+
+@pytest.fixture
+def mina(join: Callable[..., Visitor]) -> Visitor:
+    return join("mina", language="en")
+
+
+def add(visitor: Visitor) -> Picture:
+    return adding.picture_add(User.objects.get(id=visitor.id), SimpleUploadedFile("a.jpg", photo()))
+
+
+@pytest.mark.parametrize("url", ["s3://", "s3:/bucket", "gs://bucket", "s3://host:9000/b", "s3://abc/../x", "s3://a:hush@abc"])
+def test_a_bad_url_is_refused_without_showing_a_password(url: str) -> None:
+    with pytest.raises(ImproperlyConfigured, match="s3://bucket/prefix") as refusal:
+        operations.storage_at(url)
+    assert "hush" not in str(refusal.value)
+
+
+def test_a_missing_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(locations, "find_spec", lambda name: None)
+    with pytest.raises(ImproperlyConfigured, match=r"pip install .*\[s3\]"):
+        locations.bucket_settings("s3://bucket")
+
+
+def test_files_are_served_by_web_and_erased_with_all_versions(
+    minio: Minio, bucket: str, mina: Visitor, guest: Visitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    picture = add(mina)
+    response = mina.client.get(picture.address.path)
+    content = response.getvalue()
+    assert shows_scene(opened(content)) and int(response["Content-Length"]) == len(content)
+    assert guest.client.get(picture.address.path).status_code == 404
+    export_files.request(picture.owner)
+    export_files.prepare(Export.objects.get())
+    assert json.loads(mina.client.get("/settings/export/file").getvalue())["pictures"][0]["base64"]
+
+    foreign = {f"b/pictures/{mina.id}/holiday.jpg", "b/exports/sales.json", f"b2/{NAME}"}
+    for key in minio.keys(bucket) | foreign:
+        minio.client.put_object(Bucket=bucket, Key=key, Body=b"another version")
+    monkeypatch.setattr(removing, "now", lambda: now() + timedelta(days=3))
+    removing.erase_unused(now())
+    export_files.erase(now())
+    assert minio.keys(bucket) == foreign
+
+
+def test_an_outage_is_503_and_only_a_lost_file_is_404(bucket: str, mina: Visitor, settings: Any) -> None:
+    kept, lost = add(mina), add(mina)
+    default_storage.delete(name := lost.file_name(lost.address.path))
+    assert mina.client.get(lost.address.path).status_code == 404
+    assert inventory.missing(default_storage) == {name: lost.id}
+    call_command("uploads", "forget")
+    use(settings, "no-such-bucket")
+    assert mina.client.get(kept.address.path).status_code == 503
+    with pytest.raises(CommandError, match="create the bucket"):
+        call_command("uploads", "forget")
+    assert list(Picture.objects.all()) == [kept]
+
+
+def test_an_upload_that_another_replica_has_finished_stays(bucket: str, mina: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    insert = adding._insert
+    monkeypatch.setattr(adding, "_insert", lambda picture: (insert(picture), insert(picture)))
+    assert shows_scene(opened(mina.client.get(add(mina).address.path).getvalue()))
+
+
+@pytest.mark.parametrize(
+    ("variable", "value", "message"),
+    [
+        ("AWS_SECRET_ACCESS_KEY", "wrong", "check AWS_ACCESS_KEY_ID"),
+        ("AWS_ACCESS_KEY_ID", "", "needs credentials"),
+        ("AWS_ENDPOINT_URL", "127.0.0.1:{port}", "Invalid endpoint"),
+        ("AWS_ENDPOINT_URL", "http://127.0.0.1:{port}", "does not answer"),
+    ],
+)
+def test_a_wrong_setting_is_explained(bucket: str, monkeypatch: Any, variable: str, value: str, message: str) -> None:
+    monkeypatch.setenv(variable, value.format(port=free_ports(1)[0]))
+    with pytest.raises(CommandError, match=message):
+        call_command("uploads", "check")
+
+
+def test_a_timeout_opens_the_circuit_breaker(bucket: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in {"READ_TIMEOUT_SECONDS": 0.05, "ATTEMPTS": 1, "BREAKER_OPEN_SECONDS": 3600}.items():
+        monkeypatch.setattr(f"board_web.uploads.bucket.{name}", value)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{silent.getsockname()[1]}")
+        for message in ("Read timeout", "has just timed out"):
+            with pytest.raises(OSError, match=message):
+                default_storage.open(NAME)
+
+
+@pytest.mark.parametrize("versioned", [False, True])
+def test_a_key_that_may_not_list_versions_deletes_only_where_there_are_none(minio: Minio, versioned: bool) -> None:
+    storage: Any = operations.storage_at(f"s3://{minio.new_bucket(versioned=versioned)}")
+
+    def deny(**_: object) -> None:
+        raise minio.client.exceptions.ClientError({"Error": {"Code": "AccessDenied"}}, "ListObjectVersions")
+
+    storage.connection.meta.client.meta.events.register("before-call.s3.ListObjectVersions", deny)
+    if versioned:
+        with pytest.raises(OSError, match="their versions"):
+            operations.probe(storage)
+    else:
+        operations.probe(storage)
+        assert not minio.keys(storage.bucket_name)
+
+
+def test_a_move_replaces_a_partial_copy_and_refuses_its_own_source(minio: Minio, bucket: str, tmp_path: Path) -> None:
+    default_storage.save(NAME, ContentFile(b"whole"))
+    operations.storage_at(str(tmp_path)).save(NAME, ContentFile(b"wh"))
+    with pytest.raises(CommandError, match="same place"):
+        call_command("uploads", "move", "--to", f"s3://{bucket}/b/")
+    call_command("uploads", "move", "--to", str(tmp_path))
+    assert (tmp_path / NAME).read_bytes() == b"whole" and not minio.keys(bucket)
