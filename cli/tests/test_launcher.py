@@ -110,6 +110,20 @@ def checkout(tmp_path: Path) -> Checkout:
 
 
 @pytest.mark.full
+def test_an_extra_is_installed_once_when_it_is_needed(checkout: Checkout, tmp_path: Path) -> None:
+    shutil.copy(ROOT / "pyproject.toml", checkout.root)
+    (tmp_path / "keys").mkdir()
+    (tmp_path / "keys/uploads.json").write_text('{"bucket": "s3://bucket"}')
+    assert "the extra" not in checkout.run("up", OTEL_TRACES_EXPORTER="otlp", OTEL_SDK_DISABLED="true")[2]
+    assert checkout.run("up", BOARD_UPLOADS="s3://bucket", PIP_FAILS="1")[0] == 1
+    assert "the extra s3" in checkout.run("up", "--data", str(tmp_path))[2]
+    assert "django-storages" in (checkout.venv / "optional.txt").read_text()
+    assert "the extra otel" in checkout.run("up", OTEL_TRACES_EXPORTER="otlp")[2]
+    assert "venv --clear" not in checkout.calls()
+    assert checkout.run("up", BOARD_UPLOADS="s3://bucket", OTEL_TRACES_EXPORTER="otlp")[0] == 0 and not checkout.calls()
+
+
+@pytest.mark.full
 @pytest.mark.parametrize(
     "shell",
     [["sh"], ["dash"], ["bash", "--posix"], ["bash"], pytest.param(["busybox", "sh"], marks=pytest.mark.full)],

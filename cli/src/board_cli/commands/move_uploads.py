@@ -57,8 +57,8 @@ def _move(layout: Layout, target: str, arguments: argparse.Namespace, terminal: 
     if not record.moving:
         if target == record.bucket:
             return
-        if record.place and record.place["directory"] != str(layout.data) and not arguments.keep:
-            raise CliError(f"the board in {record.place['directory']} may still need the files in {record.bucket}; add --keep")
+        if (original := uploads_record.original_of(layout.data)) and not arguments.keep:
+            raise CliError(f"the board in {original} still needs the files in {record.bucket}; add --keep")
         _check_target(layout, target, arguments)
         source = record.bucket
     elif target in record.moving:
@@ -68,15 +68,15 @@ def _move(layout: Layout, target: str, arguments: argparse.Namespace, terminal: 
         back, forward = (one or DIRECTORY for one in record.moving)
         raise CliError(f"a move is unfinished; finish it with move-uploads {forward}, or undo it with move-uploads {back}")
     record.moving = [source, target]
+    record.keeps_originals |= arguments.keep
     uploads_record.write(layout.data, record)
     if record.bucket != target:
         _transfer(layout, "copy", source, target, terminal)
-        record.bucket = target
-        record.place = record.place | {"directory": str(layout.data)} if record.place and target else {}
+        record.bucket, record.directory = target, str(layout.data)
         uploads_record.write(layout.data, record)
-    if not arguments.keep:
+    if not record.keeps_originals:
         _transfer(layout, "move", source, target, terminal)
-    record.moving = []
+    record.moving, record.keeps_originals = [], False
     uploads_record.write(layout.data, record)
 
 

@@ -111,7 +111,7 @@ def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) 
             if uploader is not None:
                 uploads.load(uploader, archive, advance)
                 if not containers.is_inside():
-                    uploads_record.write(layout.data, uploads_record.Record(bucket))
+                    uploads_record.write(layout.data, uploads_record.Record(bucket, directory=str(layout.data)))
 
 
 def _offer(loader: databases.Database, chunks: Iterator[bytes]) -> Iterator[bytes]:

@@ -7,7 +7,6 @@ import json
 import os
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any
 
 from board_cli.errors import CliError
 
@@ -23,10 +22,12 @@ class Record:
     bucket: str = ""
     # The source and the destination of a move that has not finished.
     moving: list[str] = field(default_factory=list)
+    # Whether that move leaves the originals, also when it is resumed.
+    keeps_originals: bool = False
     # The values of SERVER_VARIABLES.
     server: dict[str, str] = field(default_factory=dict)
-    # Where the board last ran with this bucket (`first_location.place`).
-    place: dict[str, Any] = field(default_factory=dict)
+    # The data directory to which the bucket belongs.
+    directory: str = ""
 
 
 def read(data: Path) -> Record:
@@ -55,6 +56,14 @@ def write(data: Path, record: Record) -> None:
             os.close(directory)
     except OSError as error:
         raise CliError(f"{data / FILE} cannot be written: {error.strerror}") from error
+
+
+def original_of(data: Path) -> str | None:
+    """If this data directory is a copy of one that still uses the same bucket, return that one."""
+    record = read(data)
+    if record.bucket and record.directory and Path(record.directory).resolve() != data.resolve():
+        return record.directory if read(Path(record.directory)).bucket == record.bucket else None
+    return None
 
 
 def bucket_in(value: str) -> str:

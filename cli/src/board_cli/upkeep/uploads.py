@@ -7,7 +7,7 @@ import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from board_cli.deployment import containers, first_location, lock, uploads_record
+from board_cli.deployment import containers, lock, uploads_record
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
@@ -51,9 +51,9 @@ def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
         warn(f"a move is unfinished; stop the board and run {PROGRAM} move-uploads {record.moving[1] or 'directory'}")
     if not bucket or lock.holder(layout.lock_file) is not None:
         return
-    if record.place and first_location.is_elsewhere(record.place, layout.data, layout.port_base):
+    if original := uploads_record.original_of(layout.data):
         raise CliError(
-            f"{layout.data} is a copy of {record.place['directory']}, and each would delete the other's files in "
+            f"{layout.data} is a copy of {original}, and each would delete the other's files in "
             f"{record.bucket}; give it its own with {PROGRAM} move-uploads directory --keep --data {layout.data}"
         )
     is_new, move = bucket != record.bucket, f"{PROGRAM} move-uploads {bucket}"
@@ -70,7 +70,7 @@ def prepare_start(layout: Layout, warn: Callable[[str], None]) -> None:
             f"BOARD_UPLOADS is {bucket}, but this board has its files in {uploads_record.location(layout.data, record.bucket)}; "
             f"unset the variable, or run {move}"
         )
-    record.bucket, record.place = bucket, first_location.place(layout.data, layout.port_base)
+    record.bucket, record.directory = bucket, str(layout.data)
     uploads_record.write(layout.data, record)
 
 

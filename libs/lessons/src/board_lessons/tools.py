@@ -81,7 +81,7 @@ def commands(drill: Drill, where: Place) -> tuple[str, ...]:
 def on_second_board(drill: Drill, language: str | None = None) -> tuple[str, ...]:
     """Commands that run the drill on a board with brokers of its own; without `language`, in that of the shell."""
     return (
-        f"BOARD_BOOTSTRAP_SERVERS= {PROGRAM} up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
+        f"BOARD_UPLOADS= BOARD_BOOTSTRAP_SERVERS= {PROGRAM} up --detach --data {SECOND_DATA} --port-base {SECOND_PORT_BASE}",
         f"{PROGRAM} drill {drill.name} --data {SECOND_DATA}" + (f" --language {language}" if language else ""),
         f"{PROGRAM} down --data {SECOND_DATA}",
     )

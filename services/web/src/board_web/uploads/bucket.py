@@ -49,6 +49,9 @@ class BucketUnavailable(OSError, Unavailable):
 class BucketStorage(S3Storage):  # type: ignore[misc] # django-storages has no type annotations
     """Its methods raise FileNotFoundError for a missing file, and BucketUnavailable for any other failure."""
 
+    # boto3 finds the credentials by itself, and then reports an incomplete pair clearly.
+    access_key = secret_key = security_token = None
+
     def __init__(self, **options: Any) -> None:
         client = Config(
             connect_timeout=CONNECT_TIMEOUT_SECONDS,

@@ -56,6 +56,8 @@ class Command(BaseCommand):
                     raise CommandError(f"{action} needs --to LOCATION")
         except (OSError, DatabaseError, ImproperlyConfigured) as error:
             raise CommandError(" ".join(str(error).split())) from error
+        finally:
+            logging.disable(logging.NOTSET)
 
 
 def _compare(*, forget: bool) -> None:
