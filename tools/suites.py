@@ -94,6 +94,7 @@ SUITES = (
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     *(Suite(name, "services", f"services/{name}") for name in SERVICES if name != "web"),
     Suite("cluster", "unit", "libs/cluster/tests"),
+    Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL),
     # It comes last and runs nearly alone: beside other suites, its thirty containers miss their timeouts on two slow cores.
     Suite("compose", "compose", "tests/compose", FULL),
 )

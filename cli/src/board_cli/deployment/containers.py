@@ -1,4 +1,4 @@
-"""The board of docker-compose.yml as the commands see it from their own container: `docker compose run --rm board seed`.
+"""The board of docker-compose.yml or of the Helm chart, as the commands see it from their own container.
 
 That container has the services' variables, keys and database passwords, so the commands run `manage.py` there as elsewhere.
 """
@@ -15,6 +15,8 @@ from board_cli.services import SERVICES, Service
 
 # The variable that docker-compose.yml sets in that container.
 MARK = "BOARD_IN_COMPOSE"
+# The variable that the Helm chart sets there, to the name of the release.
+KUBERNETES_MARK = "BOARD_IN_KUBERNETES"
 # Has a directory for each service with a database.
 PASSWORDS = "/passwords"
 # Has the secrets of the container's service or of the operator; in the container `secrets`, a directory for each holder.
@@ -23,7 +25,7 @@ SECRETS = "/secrets"
 BROKERS_DIRECTORY = "/brokers"
 # The others need the supervisor or a checkout.
 COMMANDS = (
-    *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge"),
+    *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads"),
     *("token", "staff", "suspend", "signup", "invite", "reset-link", "delete-account"),
 )
 
@@ -53,7 +55,20 @@ class ComposeLayout(Layout):
 
 
 def is_inside() -> bool:
-    return bool(os.environ.get(MARK))
+    return bool(os.environ.get(MARK) or helm_release())
+
+
+def helm_release() -> str:
+    """The name of the Helm release that this process belongs to; empty outside Kubernetes."""
+    return os.environ.get(KUBERNETES_MARK, "")
+
+
+def piped_command(arguments: str) -> str:
+    """The command line with which an operator runs a command that reads or writes an archive, such as `backup - > FILE`."""
+    if release := helm_release():
+        return f"kubectl exec -i deploy/{release}-commands -- board {arguments}"
+    # Under Compose, `restore` has a container of its own, which may write the keys.
+    return f"docker compose run --rm -T {'' if arguments.startswith('restore') else 'board '}{arguments}"
 
 
 def database_env(service: Service) -> dict[str, str]:
@@ -64,7 +79,12 @@ def database_env(service: Service) -> dict[str, str]:
 
 
 def require_offered(command: str) -> None:
-    """Raises CliError if this process runs under Docker Compose, and the command cannot work there."""
+    """Raises CliError if this process runs in a container, and the command cannot work there."""
+    if helm_release() and command not in COMMANDS:
+        raise CliError(
+            f"{command} does not work in Kubernetes; these do: {', '.join(COMMANDS)}. "
+            "`kubectl get pods` shows the processes, and the value kafka.replicas sets the number of brokers"
+        )
     if is_inside() and command == "brokers":
         raise CliError(
             "brokers does not work under Docker Compose, where docker-compose.yml fixes the three brokers; "
@@ -79,6 +99,8 @@ def require_offered(command: str) -> None:
 
 def require_up(layout: Layout) -> None:
     """Raises CliError if no service runs: Docker resolves the names of running containers only."""
+    if helm_release():
+        return  # The name of a Service resolves whether it has pods or not.
     for service in SERVICES.values():
         try:
             socket.getaddrinfo(urlsplit(layout.url(service)).hostname, None)

@@ -72,7 +72,7 @@ def _check(path: Path) -> None:
     if os.path.lexists(path):
         raise CliError(f"{path} exists already, and a backup replaces nothing; choose another name, or remove it")
     if containers.is_inside() and not any(os.path.ismount(parent) for parent in path.parents[:-1]):
-        raise CliError(f"{path} would be gone with this container; use: docker compose run --rm -T board backup - > FILE")
+        raise CliError(f"{path} would be gone with this container; use: {containers.piped_command('backup - > FILE')}")
     if not path.parent.is_dir():
         raise CliError(f"there is no directory {path.parent}; create it, or choose another place")
 

@@ -1,0 +1,77 @@
+"""`python -m board_cli.kubernetes STEP`: the steps of an install and an upgrade (ADR 0091). Each can be repeated."""
+
+import argparse
+import subprocess
+import sys
+
+from board_cli.clients import queues
+from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.deployment.state import require_running
+from board_cli.errors import CliError
+from board_cli.installation import default_data
+from board_cli.kubernetes import brokers, smoke_test
+from board_cli.kubernetes.waiting import say, wait_for_services
+from board_cli.services import SERVICES
+from board_cli.startup import prepare
+from board_cli.startup.preconditions import check_restore_finished
+from board_cli.upkeep.republishing import repair
+
+
+def setup(layout: Layout, options: argparse.Namespace) -> None:
+    """Migrate the databases and create the topics. The services' new pods wait for both."""
+    for service in SERVICES.values():
+        if service.database:
+            say(f"migrating {service.name}")
+            # The migration of a large table takes as long as it needs.
+            command, directory = layout.manage("migrate", "--no-input"), layout.service_directory(service)
+            if subprocess.run(command, cwd=directory, env=layout.service_env(service), check=False).returncode != 0:
+                raise CliError(f"the database of {service.name} was not migrated; the cause is above")
+    if options.brokers:
+        brokers.wait_until_alive(layout, BROKERS)
+    _create_topics(layout, options)
+
+
+def before_upgrade(layout: Layout, options: argparse.Namespace) -> None:
+    """Empty the brokers that the upgrade will stop. If this step fails, Helm changes nothing."""
+    check_restore_finished(layout)
+    if options.brokers:
+        brokers.empty_surplus(layout, options.brokers, options.throttle)
+
+
+def after_upgrade(layout: Layout, options: argparse.Namespace) -> None:
+    """Finish a change of the number of brokers, and fill the log and the projections after a restore."""
+    if options.brokers:
+        brokers.finish_scaling(layout, options.brokers, options.throttle)
+    # Helm does not wait for the setup Job, so it would report success although the partitions could not be raised.
+    _create_topics(layout, options)
+    if layout.republish_marker.exists():
+        wait_for_services(layout)
+        repair(layout, say)
+        layout.republish_marker.unlink()
+
+
+def _create_topics(layout: Layout, options: argparse.Namespace) -> None:
+    servers = layout.bootstrap_servers
+    prepare.create_topics(servers, lambda: None, say, [] if options.brokers else queues.classic_topics(servers))
+    say("the topics exist")
+
+
+def main() -> None:
+    steps = {"setup": setup, "before-upgrade": before_upgrade, "after-upgrade": after_upgrade}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("step", choices=[*steps, "test"])
+    parser.add_argument("--brokers", type=int, default=0, help="the value kafka.replicas, unless the cluster is external")
+    parser.add_argument("--throttle", type=int, help="the value kafka.throttle")
+    options = parser.parse_args()
+    try:
+        layout, _ = require_running(default_data())
+        if options.step == "test":
+            smoke_test.run(layout)
+        else:
+            steps[options.step](layout, options)
+    except (CliError, OSError) as error:
+        sys.exit(f"board: {error}")
+
+
+if __name__ == "__main__":
+    main()

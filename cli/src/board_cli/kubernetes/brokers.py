@@ -1,0 +1,71 @@
+"""Moves the replicas when the StatefulSet of the brokers grows or shrinks.
+
+A broker's id is the ordinal of its pod, so a set of `count` brokers has the ids below `count`. Every function raises CliError if
+it fails, and continues where it was when it is called again.
+"""
+
+import socket
+from collections.abc import Iterable
+
+from tinykraft_cluster.values import Cluster
+
+from board_cli.deployment import containers
+from board_cli.deployment.layout import BROKERS, Layout
+from board_cli.errors import CliError
+from board_cli.kubernetes.waiting import say, wait_for
+from board_cli.scaling.running import RunningCluster
+
+CORDON, UNCORDON = "--add-config=cordoned.log.dirs=*", "--delete-config=cordoned.log.dirs"
+
+
+def wait_until_alive(layout: Layout, count: int) -> None:
+    """Wait until at least this many brokers run."""
+    wait_for(f"{count} brokers", lambda: len(RunningCluster(layout).snapshot().alive) >= count)
+
+
+def empty_surplus(layout: Layout, count: int, throttle: int | None) -> None:
+    """Move all replicas to the first `count` brokers."""
+    cluster = RunningCluster(layout, say, throttle)
+    found = cluster.snapshot()
+    # An upgrade that stops no broker goes on while the cluster is down, because it may be the repair.
+    if not found.brokers and _has_pod(count):
+        raise CliError(f"no broker answers, so broker {count} cannot be emptied; keep kafka.replicas until the cluster is back")
+    # Without the cordons, the replicas of one leaving broker would move to another.
+    _change_cordons(cluster, [one for one in found.unfenced if one >= count], CORDON)
+    for one in sorted(found.brokers):
+        if one >= count:
+            cluster.move_replicas("decommission", str(one))
+
+
+def finish_scaling(layout: Layout, count: int, throttle: int | None) -> None:
+    """Unregister the brokers that were stopped, and give new ones their share of the replicas."""
+    cluster, wanted = RunningCluster(layout, say, throttle), tuple(range(count))
+    found = Cluster()
+
+    def is_scaled() -> bool:
+        nonlocal found
+        found = cluster.snapshot()
+        return found.alive == found.unfenced == wanted
+
+    wait_for(f"exactly the brokers 0 to {count - 1}", is_scaled)
+    for one in sorted(found.brokers.keys() - wanted):
+        cluster.move_replicas("decommission", str(one))
+    # The first brokers alone have a replica of every partition each, so there is nothing to balance.
+    if count > BROKERS:
+        # A cordon belongs to the id, and so outlives the broker that was removed.
+        _change_cordons(cluster, range(BROKERS, count), UNCORDON)
+        cluster.move_replicas("rebalance")
+
+
+def _has_pod(broker_id: int) -> bool:
+    service = f"{containers.helm_release()}-broker"
+    try:
+        socket.getaddrinfo(f"{service}-{broker_id}.{service}", None)
+    except OSError:
+        return False
+    return True
+
+
+def _change_cordons(cluster: RunningCluster, ids: Iterable[int], change: str) -> None:
+    for one in ids:
+        cluster.administer("configs", "--alter", "--entity-type=brokers", f"--entity-name={one}", change)

@@ -1,0 +1,15 @@
+# Gives each service a role, and a database that only this role may use. The variables PASSWORD_OF_<service> name the services.
+until pg_isready; do
+  [ $SECONDS -lt 600 ]
+  sleep 2
+done
+for variable in "${!PASSWORD_OF_@}"; do
+  name=${variable#PASSWORD_OF_}
+  PASSWORD=${!variable} psql --quiet --set ON_ERROR_STOP=1 --set name="${name//_/-}" <<'SQL'
+    \getenv password PASSWORD
+    SELECT format('CREATE ROLE %I', :'name') WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'name') \gexec
+    ALTER ROLE :"name" LOGIN PASSWORD :'password';
+    SELECT format('CREATE DATABASE %1$I OWNER %1$I', :'name') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = :'name') \gexec
+    REVOKE ALL ON DATABASE :"name" FROM PUBLIC;
+SQL
+done

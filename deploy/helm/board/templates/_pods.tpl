@@ -1,0 +1,112 @@
+{{/* What all objects and pods have in common. A template with several arguments takes a list that begins with the root context. */}}
+
+{{/* Arguments: root, component. */}}
+{{- define "board.selector" -}}
+app.kubernetes.io/name: board
+app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/component: {{ index . 1 }}
+{{- end }}
+
+{{/* An object's name and labels. Arguments: root, component, and the end of the name if that is not the component. */}}
+{{- define "board.metadata" -}}
+{{- $ := first . -}}
+name: {{ $.Release.Name }}-{{ last . }}
+namespace: {{ $.Release.Namespace | quote }}
+labels:
+  {{- include "board.selector" . | nindent 2 }}
+  app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
+  app.kubernetes.io/managed-by: {{ $.Release.Service }}
+{{- end }}
+
+{{/* Arguments: root, the port of the metrics. */}}
+{{- define "board.podAnnotations" -}}
+{{- $scraping := dict "prometheus.io/scrape" "true" "prometheus.io/port" (last .) }}
+{{- range $name, $value := mergeOverwrite $scraping (first .).Values.podAnnotations }}
+{{ $name }}: {{ include "board.string" $value }}
+{{- end }}
+{{- end }}
+
+{{/* A scalar as a quoted string. `quote` alone would write a large number of a values file as 2e+07. */}}
+{{- define "board.string" -}}
+{{ kindIs "string" . | ternary . (toJson .) | quote }}
+{{- end }}
+
+{{/* Arguments: root, user id. */}}
+{{- define "board.pod" -}}
+{{- $ := first . -}}
+automountServiceAccountToken: false
+{{- /* Service links would add variables that begin with BOARD_ or KAFKA_, depending on the names in the namespace. */}}
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: {{ last . }}
+  runAsGroup: {{ last . }}
+  fsGroup: {{ last . }}
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+{{- range $field, $value := dict "imagePullSecrets" $.Values.image.pullSecrets "nodeSelector" $.Values.nodeSelector "tolerations" $.Values.tolerations }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "board.restricted" -}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* A container of one of our images. Arguments: root, the image's name. */}}
+{{- define "board.container" -}}
+{{- $image := (first .).Values.image -}}
+image: {{ $image.repository }}/{{ last . }}:{{ $image.tag }}
+imagePullPolicy: {{ $image.pullPolicy | default (eq $image.repository "board" | ternary "Never" "IfNotPresent") }}
+{{ include "board.restricted" . }}
+{{- end }}
+
+{{/* Prefers different nodes for the replicas. Arguments: root, component. */}}
+{{- define "board.spread" -}}
+topologySpreadConstraints:
+  - maxSkew: 1
+    topologyKey: kubernetes.io/hostname
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels: {{- include "board.selector" . | nindent 8 }}
+{{- end }}
+
+{{/* Only one node can mount a ReadWriteOnce volume, so the pods with the label board/data follow the first of them. */}}
+{{- define "board.dataAffinity" -}}
+{{- if eq .Values.data.accessMode "ReadWriteOnce" -}}
+affinity:
+  podAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels: { board/data: {{ .Release.Name | quote }} }
+{{- end }}
+{{- end }}
+
+{{/* The spec of a volume claim. Arguments: a value `storage`, the access mode. */}}
+{{- define "board.claim" -}}
+accessModes: [{{ last . }}]
+resources:
+  requests: { storage: {{ (first .).size }} }
+{{- with (first .).className }}
+storageClassName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{/* Arguments: root, component. */}}
+{{- define "board.disruptionBudget" -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "board.metadata" . | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {{- include "board.selector" . | nindent 6 }}
+{{- end }}

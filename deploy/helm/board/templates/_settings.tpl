@@ -1,0 +1,172 @@
+{{/* The variables and files that services and commands read. They are part of each pod's spec, so a change replaces the pods. */}}
+
+{{/* The source of a variable with a generated password. Arguments: root, key. */}}
+{{- define "board.password" -}}
+{{- $ := first . -}}
+{ secretKeyRef: { name: {{ $.Values.passwords.existingSecret | default (print $.Release.Name "-passwords") }}, key: {{ last . }} } }
+{{- end }}
+
+{{/* Arguments: root, the broker's id. */}}
+{{- define "board.brokerHost" -}}
+{{- $release := (first .).Release -}}
+{{ $release.Name }}-broker-{{ last . }}.{{ $release.Name }}-broker.{{ $release.Namespace }}.svc
+{{- end }}
+
+{{/* The first three brokers always exist, so that scaling restarts no client. */}}
+{{- define "board.bootstrapServers" -}}
+{{- range $id := until 3 }}{{ if $id }},{{ end }}{{ include "board.brokerHost" (list $ $id) }}:9092{{ end }}
+{{- end }}
+
+{{/* Arguments: root, service, the variable's name. */}}
+{{- define "board.databaseUrl" -}}
+{{- $ := first . }}
+{{- $service := index . 1 }}
+{{- if $.Values.postgresql.external.existingSecret -}}
+- name: {{ last . }}
+  valueFrom: { secretKeyRef: { name: {{ $.Values.postgresql.external.existingSecret }}, key: {{ $service }} } }
+{{- else -}}
+- name: {{ last . }}_PASSWORD
+  valueFrom: {{ include "board.password" (list $ $service) }}
+- name: {{ last . }}
+  value: postgresql://{{ $service }}:$({{ last . }}_PASSWORD)@{{ $.Release.Name }}-postgresql:5432/{{ $service }}
+{{- end }}
+{{- end }}
+
+{{/* `envFrom` and `env`, to which the caller may append. Only web gets the private keys and the uploads. Arguments: root, service. */}}
+{{- define "board.env" -}}
+{{- $ := first . }}
+{{- $service := get $.Values.services (last .) }}
+{{- $sources := concat $.Values.envFrom ($service.envFrom | default list) }}
+{{- $env := dict
+  "ALLOWED_HOSTS" "*"
+  "BOARD_DB_POOL_SIZE" $.Values.postgresql.poolSize
+  "BOARD_KAFKA_CONFIG" (and $.Values.kafka.external.existingSecret "/secrets/kafka/client.properties")
+  "BOARD_LOCAL_URL" "http://127.0.0.1:8000"
+  "BOARD_PROXY" (join "," $.Values.proxies)
+  "BOARD_PUBLIC_URL" $.Values.publicUrl
+  "KAFKA_BOOTSTRAP_SERVERS" ($.Values.kafka.external.bootstrapServers | default (include "board.bootstrapServers" $))
+  "TOKEN_PUBLIC_KEY_FILE" "/keys/public.pem"
+}}
+{{- range $name, $_ := $.Values.services }}
+  {{- $_ := set $env (print (upper $name | replace "-" "_") "_URL") (printf "http://%s-%s:8000" $.Release.Name $name) }}
+{{- end }}
+{{- if eq (last .) "web" }}
+  {{- $s3 := $.Values.uploads.s3 }}
+  {{- $env = merge $env (dict
+    "AWS_DEFAULT_REGION" $s3.region
+    "AWS_ENDPOINT_URL" $s3.endpoint
+    "BOARD_UPLOADS" ($s3.url | default "/data/uploads")
+    "DJANGO_SECRET_KEY_FILE" "/keys/secret"
+    "TOKEN_PRIVATE_KEY_FILE" "/keys/private.pem"
+  ) }}
+  {{- with $s3.existingSecret }}
+    {{- $sources = append $sources (dict "secretRef" (dict "name" .)) }}
+  {{- end }}
+{{- end }}
+{{- with $sources -}}
+envFrom: {{ toJson . }}
+{{ end -}}
+env:
+  {{- range $name, $value := mergeOverwrite $env $.Values.env ($service.env | default dict) }}
+  {{- if toString $value }}
+  - { name: {{ $name }}, value: {{ include "board.string" $value }} }
+  {{- end }}
+  {{- end }}
+  {{- with $.Values.valkey.external.existingSecret }}
+  - name: VALKEY_URL
+    valueFrom: { secretKeyRef: { name: {{ . }}, key: url } }
+  {{- else }}
+  - name: VALKEY_URL_PASSWORD
+    valueFrom: {{ include "board.password" (list $ "valkey") }}
+  - name: VALKEY_URL
+    value: redis://:$(VALKEY_URL_PASSWORD)@{{ $.Release.Name }}-valkey:6379/0
+  {{- end }}
+{{- end }}
+
+{{/* Arguments of this template and the next: root, service, the list of claims to mount. */}}
+{{- define "board.volumeMounts" -}}
+{{- $ := first . -}}
+volumeMounts:
+  - { name: tmp, mountPath: /tmp }
+  {{- /* The keys are mounted one by one, because a backup would copy the hidden directories of a Secret's volume too. */}}
+  {{- range eq (index . 1) "web" | ternary (list "public.pem" "private.pem" "secret") (list "public.pem") }}
+  - { name: keys, mountPath: /keys/{{ . }}, subPath: {{ . }}, readOnly: true }
+  {{- end }}
+  {{- if $.Values.kafka.external.existingSecret }}
+  - { name: kafka, mountPath: /secrets/kafka, readOnly: true }
+  {{- end }}
+  {{- range last . }}
+  - { name: {{ . }}, mountPath: /{{ . }} }
+  {{- end }}
+  {{- range $.Values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{- define "board.volumes" -}}
+{{- $ := first . -}}
+volumes:
+  - { name: tmp, emptyDir: {} }
+  - name: keys
+    secret:
+      secretName: {{ $.Values.keys.existingSecret | default (print $.Release.Name "-keys") }}
+      items:
+        {{- range eq (index . 1) "web" | ternary (list "public.pem" "private.pem" "secret") (list "public.pem") }}
+        - { key: {{ . }}, path: {{ . }} }
+        {{- end }}
+  {{- with $.Values.kafka.external.existingSecret }}
+  - { name: kafka, secret: { secretName: {{ . }} } }
+  {{- end }}
+  {{- range last . }}
+  - { name: {{ . }}, persistentVolumeClaim: { claimName: {{ $.Release.Name }}-{{ . }} } }
+  {{- end }}
+  {{- range $.Values.extraVolumes }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/*
+The template of a pod that runs the board's commands, with every service's database. The caller may append to its spec.
+Arguments: root, component, the list of claims to mount, the command.
+*/}}
+{{- define "board.commandPod" -}}
+{{- $ := first . }}
+{{- $claims := index . 2 -}}
+metadata:
+  labels:
+    {{- include "board.selector" . | nindent 4 }}
+    {{- if $claims }}
+    board/data: {{ $.Release.Name | quote }}
+    {{- end }}
+spec:
+  {{- include "board.pod" (list $ 1000) | nindent 2 }}
+  {{- if $claims }}
+  {{- include "board.dataAffinity" $ | nindent 2 }}
+  {{- end }}
+  {{- include "board.volumes" (list $ "web" $claims) | nindent 2 }}
+  containers:
+    - name: {{ index . 1 }}
+      {{- include "board.container" (list $ "web") | nindent 6 }}
+      command: {{- toYaml (last .) | nindent 8 }}
+      resources: {{ toJson $.Values.workerResources }}
+      {{- include "board.volumeMounts" (list $ "web" $claims) | nindent 6 }}
+      {{- include "board.env" (list $ "web") | nindent 6 }}
+        - { name: BOARD_IN_KUBERNETES, value: {{ $.Release.Name | quote }} }
+        - { name: BOARD_DATA, value: /data }
+        - { name: BOARD_PARTITIONS, value: {{ quote $.Values.partitions }} }
+        {{- range $name, $service := $.Values.services }}
+        {{- if $service.database }}
+        {{- include "board.databaseUrl" (list $ $name (print (upper $name | replace "-" "_") "_DATABASE_URL")) | nindent 8 }}
+        {{- end }}
+        {{- end }}
+{{- end }}
+
+{{/* The command of a step in board_cli.kubernetes, as a JSON list. Arguments: root, step. */}}
+{{- define "board.step" -}}
+{{- $ := first . }}
+{{- $command := list "python3" "-m" "board_cli.kubernetes" (last .) }}
+{{- if not $.Values.kafka.external.bootstrapServers }}
+  {{- $command = concat $command (list "--brokers" (toJson $.Values.kafka.replicas) "--throttle" (toJson $.Values.kafka.throttle)) }}
+{{- end }}
+{{- toJson $command }}
+{{- end }}

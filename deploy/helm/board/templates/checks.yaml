@@ -1,0 +1,27 @@
+{{- /* Refuses combinations of values. values.schema.json checks each value by itself. */}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" .Release.Name) }}
+  {{- fail "the release's name becomes part of host names: use at most 40 letters, digits and hyphens, and begin with a letter" }}
+{{- end }}
+{{- if and .Values.ingress.enabled (not (and .Values.publicUrl .Values.proxies)) }}
+  {{- fail "ingress.enabled needs publicUrl, such as https://board.example.org, and proxies, the network of the ingress controller" }}
+{{- end }}
+{{- if and .Values.kafka.external.existingSecret (not .Values.kafka.external.bootstrapServers) }}
+  {{- fail "kafka.external.existingSecret needs kafka.external.bootstrapServers" }}
+{{- end }}
+{{- if and (or .Values.uploads.s3.existingSecret .Values.uploads.s3.endpoint) (not .Values.uploads.s3.url) }}
+  {{- fail "uploads.s3 needs its url, such as s3://bucket/prefix" }}
+{{- end }}
+
+{{- $pools := 0 }}
+{{- range $service := .Values.services }}
+  {{- if $service.database }}
+    {{- $web := ($service.autoscaling).maxReplicas | default $service.replicas }}
+    {{- $workers := ($service.workerAutoscaling).maxReplicas | default $service.workers }}
+    {{- /* During an upgrade old and new pods overlap, and one more pool is for commands and Jobs. */}}
+    {{- $pools = add $pools (mul 2 (add $web $workers)) 1 }}
+  {{- end }}
+{{- end }}
+{{- $connections := mul $pools .Values.postgresql.poolSize }}
+{{- if and (not .Values.postgresql.external.existingSecret) (gt $connections (int .Values.postgresql.maxConnections)) }}
+  {{- fail (printf "these replicas may open %d connections: raise postgresql.maxConnections, or lower postgresql.poolSize" $connections) }}
+{{- end }}
