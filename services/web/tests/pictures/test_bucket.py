@@ -2,6 +2,7 @@
 
 import json
 import socket
+import tempfile
 from collections.abc import Callable
 from datetime import timedelta
 from pathlib import Path
@@ -17,7 +18,7 @@ from board_web.uploads import locations, operations
 from django.core.exceptions import ImproperlyConfigured
 from django.core.files.base import ContentFile
 from django.core.files.storage import default_storage
-from django.core.files.uploadedfile import SimpleUploadedFile
+from django.core.files.uploadedfile import UploadedFile
 from django.core.management import CommandError, call_command
 from page_visitor import Visitor
 from peers.minio import Minio, minio_fixture  # noqa: F401
@@ -45,7 +46,10 @@ def mina(join: Callable[..., Visitor]) -> Visitor:
 
 
 def add(visitor: Visitor) -> Picture:
-    return adding.picture_add(User.objects.get(id=visitor.id), SimpleUploadedFile("a.jpg", photo()))
+    with tempfile.TemporaryFile(buffering=0) as file:
+        size = file.write(photo())
+        file.seek(0)
+        return adding.picture_add(User.objects.get(id=visitor.id), UploadedFile(file, "a.jpg", size=size))
 
 
 @pytest.mark.parametrize("url", ["s3://", "s3:/bucket", "gs://bucket", "s3://host:9000/b", "s3://abc/../x", "s3://a:hush@abc"])
