@@ -20,7 +20,7 @@ PUBLIC_URL = public_url.read()
 ALLOWED_HOSTS += public_url.hosts(PUBLIC_URL)
 ROOT_URLCONF = "servicekit.urls"
 
-COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.upkeep.erasing"]
+COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.db", "servicekit.upkeep.erasing"]
 MIDDLEWARE = [
     "servicekit.correlation.CorrelationMiddleware",
     "django.middleware.security.SecurityMiddleware",
@@ -33,6 +33,8 @@ TEMPLATES: list[dict[str, Any]] = [{"BACKEND": "django.template.backends.django.
 
 # A service that keeps rows sets {"default": environment.database()}.
 DATABASES: dict[str, dict[str, Any]] = {}
+# The most connections that one server or worker opens to PostgreSQL. With None, every thread keeps a session of its own.
+DATABASE_POOL_SIZE: int | None = environment.whole_number("BOARD_DB_POOL_SIZE", 4, smallest=1, largest=100)
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 # A migration of a large table may take longer than a request's statement; its wait for a lock stays bounded.
 MIGRATIONS_LIFT_STATEMENT_TIMEOUT = True
@@ -40,6 +42,8 @@ MIGRATIONS_LIFT_STATEMENT_TIMEOUT = True
 USE_TZ = True
 TIME_ZONE = "UTC"
 APPEND_SLASH = False
+# How long an HTTP server goes on serving its open keep-alive connections after SIGTERM.
+DRAIN_SECONDS = environment.whole_number("BOARD_DRAIN_SECONDS", 0, smallest=0, largest=300)
 REQUEST_BYTES_MAX = 1 << 20
 DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 

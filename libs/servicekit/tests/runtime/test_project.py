@@ -86,7 +86,7 @@ def test_every_client_of_kafka_has_the_options(settings: Any) -> None:
 def test_without_the_address_of_a_valkey_nobody_looks_for_one(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """The relay waits its time."""
     del settings.VALKEY_URL
-    monkeypatch.delattr(waking, "Redis")
+    monkeypatch.delattr(waking, "client_for")
     waking.wake_relay()
     waited: list[float] = []
     monkeypatch.setattr(time, "sleep", waited.append)

@@ -13,6 +13,7 @@ from redis import Redis, RedisError
 from redis.client import PubSub
 
 from servicekit.runtime.project import service_name, valkey_url
+from servicekit.runtime.valkey import check_subscription, client_for
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.2
@@ -24,7 +25,7 @@ def valkey_client(url: str, timeout: float) -> Redis:
     """Return a client with this timeout in seconds. A short one keeps a slow Valkey from delaying requests."""
     # A project may have this setting for Valkey's own client, whose schemes redis-py does not know.
     url = re.sub("^valkey", "redis", url)
-    return Redis.from_url(url, socket_timeout=timeout, socket_connect_timeout=timeout)
+    return client_for(url, timeout)
 
 
 def _channel() -> str:
@@ -86,6 +87,7 @@ class WakeupListener:
                 if self._subscription.get_message(timeout=left) is not None:
                     self._quiet()
                     return
+            check_subscription(self._subscription)
         except RedisError:
             was_reliable = self.is_reliable
             self.close()

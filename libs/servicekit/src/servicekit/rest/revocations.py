@@ -16,6 +16,7 @@ from functools import cache
 from redis import Redis, RedisError
 
 from servicekit.runtime.project import valkey_url
+from servicekit.runtime.valkey import check_subscription, client_for
 
 log = logging.getLogger("servicekit.revocations")
 KEY = "board_web:revoked-tokens"
@@ -34,7 +35,7 @@ redis.call('PUBLISH', KEYS[1], '')
 
 @cache
 def _client(url: str | None) -> Redis:
-    return Redis.from_url(url or "", socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
+    return client_for(url or "", TIMEOUT_SECONDS)
 
 
 def announce(generations: Mapping[int, int]) -> None:
@@ -81,7 +82,8 @@ class Revocations:
                 changes.subscribe(KEY)
                 while True:
                     # The first message confirms the subscription: what changed before it is read then.
-                    changes.get_message(timeout=REFRESH_SECONDS)
+                    if changes.get_message(timeout=REFRESH_SECONDS) is None:
+                        check_subscription(changes)
                     self.refresh()
             time.sleep(INTERVAL_SECONDS)
             self.refresh()

@@ -120,11 +120,15 @@ def bootstrap_servers(name: str, default: str, *, file: str = "") -> str:
 
 
 def valkey_url(name: str, default: str, password_file: str) -> str:
-    """redis://, or rediss:// for TLS. Unless it has a password, it gets that in the file which this variable names."""
-    value = url(name, ("redis", "rediss"), default)
+    """A URL for `servicekit.runtime.valkey`. Unless it has a password, it gets that in the file which this variable names."""
+    value = text(name, default)
+    if value.startswith(("redis+sentinel:", "rediss+sentinel:")):
+        _check_sentinel_url(name, value)
+    else:
+        url(name, ("redis", "rediss"), default)
     parts = urlsplit(value)
     for option, given in _query(name, value).items():
-        if option.startswith("ssl_") and parts.scheme != "rediss":
+        if option.startswith("ssl_") and not parts.scheme.startswith("rediss"):
             refuse(name, value, f"{option} needs a URL that begins with rediss://")
         if option in ("ssl_ca_certs", "ssl_certfile", "ssl_keyfile") and not os.access(given, os.R_OK):
             refuse(name, value, f"{option} must name a file that can be read, and {given} is none")
@@ -140,12 +144,24 @@ def valkey_url(name: str, default: str, password_file: str) -> str:
     return parts._replace(netloc=address).geturl() if password else value
 
 
-def _check_valkey_options(name: str, value: str) -> None:
-    """redis-py would find an unknown one only when it connects."""
-    from redis import ConnectionPool, RedisError  # noqa: PLC0415 - few URLs have options
+def _check_sentinel_url(name: str, value: str) -> None:
+    from servicekit.runtime.valkey import SentinelUrl  # noqa: PLC0415 - it imports redis-py
 
     try:
-        ConnectionPool.from_url(value).make_connection()
+        urlsplit(value)
+        SentinelUrl.parse(value)
+    except ValueError:
+        refuse(name, value, "redis+sentinel://[:password@]host:port,host:port/NAME/0, with the password percent-encoded")
+
+
+def _check_valkey_options(name: str, value: str) -> None:
+    """redis-py would find an unknown one only when it connects."""
+    from redis import RedisError  # noqa: PLC0415 - few URLs have options
+
+    from servicekit.runtime.valkey import client_for  # noqa: PLC0415
+
+    try:
+        client_for(value, 1.0).connection_pool.make_connection()
     except (TypeError, ValueError, RedisError) as error:
         refuse(name, value, f"the options of redis-py, such as ssl_ca_certs=FILE ({error})")
 

@@ -14,7 +14,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from django.conf import settings
 from django.db import Error, connection, connections
 from django.http import HttpRequest, JsonResponse
-from redis import Redis, RedisError
+from redis import RedisError
+
+from servicekit.runtime.valkey import client_for
 
 log = logging.getLogger("servicekit.health")
 CHECK_TIMEOUT_SECONDS = 1.0
@@ -50,9 +52,7 @@ def check_database() -> Problems:
 
 def check_valkey() -> Problems:
     """Whether Valkey answers."""
-    client = Redis.from_url(
-        settings.VALKEY_URL, socket_timeout=CHECK_TIMEOUT_SECONDS, socket_connect_timeout=CHECK_TIMEOUT_SECONDS
-    )
+    client = client_for(settings.VALKEY_URL, CHECK_TIMEOUT_SECONDS)
     try:
         client.ping()
     except RedisError as error:

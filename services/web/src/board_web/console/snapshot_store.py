@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from redis import Redis
+from servicekit.runtime.valkey import client_for
 
 from board_web.live import presence
 from board_web.live.feed import CLUSTER_CHANNEL
@@ -37,7 +38,7 @@ class Stored:
 
 
 def connect(url: str) -> Redis:
-    return Redis.from_url(url, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
+    return client_for(url, TIMEOUT_SECONDS)
 
 
 # For pages. All raise RedisError if Valkey fails.

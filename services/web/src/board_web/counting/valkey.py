@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from django.conf import settings
 from redis import Redis
+from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 1.0
 # A reader who comes back within this time is no new view.
@@ -61,9 +62,7 @@ class Batch:
 
 
 def connect() -> Redis:
-    return Redis.from_url(
-        settings.VALKEY_URL, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS, decode_responses=True
-    )
+    return client_for(settings.VALKEY_URL, TIMEOUT_SECONDS, decode_responses=True)
 
 
 def see(client: Redis, article_id: int, reader: str) -> None:

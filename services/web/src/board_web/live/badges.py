@@ -13,7 +13,7 @@ from django.contrib.auth import get_user
 from django.contrib.sessions.backends.db import SessionStore
 from django.db import Error, close_old_connections
 from django.http import HttpRequest, parse_cookie
-from redis.asyncio import Redis
+from servicekit.runtime.valkey_async import client_for
 
 from board_web.asgi import Scope
 
@@ -39,7 +39,7 @@ class Badges:
 
     async def load(self) -> None:
         """All counts. Raises RedisError if Valkey fails."""
-        async with Redis.from_url(settings.VALKEY_URL, socket_timeout=LOAD_SECONDS) as client:
+        async with client_for(settings.VALKEY_URL, LOAD_SECONDS) as client:
             self.replace({member_id: count async for member_id, count in client.hscan_iter(COUNTS, count=1000)})
 
     def replace(self, counts: dict[bytes, bytes]) -> None:

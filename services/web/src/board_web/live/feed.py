@@ -16,8 +16,8 @@ from itertools import islice
 from typing import Any
 
 from django.conf import settings
-from redis.asyncio import Redis
 from redis.exceptions import RedisError
+from servicekit.runtime.valkey_async import check_subscription, client_for
 
 from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
 from board_web.live.badges import CHANNEL as BADGE_CHANNEL
@@ -26,6 +26,8 @@ from board_web.live.changes import Changes
 from board_web.live.update_counter import updates
 
 log = logging.getLogger(__name__)
+# After this long without a message, the feed checks whether Valkey has failed over.
+SILENCE_SECONDS = 5.0
 # What the worker says of the cluster (`board_web.console.snapshot_store`).
 CLUSTER_CHANNEL = "board_web:cluster"
 CHANNELS = ("read_view:news", VIEWS_CHANNEL, CLUSTER_CHANNEL)
@@ -93,9 +95,15 @@ class Feed:
         """Follow the updates until cancelled."""
         while True:
             try:
-                async with Redis.from_url(settings.VALKEY_URL, socket_keepalive=True) as client, client.pubsub() as subscription:
+                async with (
+                    client_for(settings.VALKEY_URL, SILENCE_SECONDS, socket_keepalive=True) as client,
+                    client.pubsub() as subscription,
+                ):
                     await subscription.subscribe(BADGE_CHANNEL, *CHANNELS)
-                    async for message in subscription.listen():
+                    while True:
+                        if (message := await subscription.get_message(timeout=SILENCE_SECONDS)) is None:
+                            await check_subscription(subscription)
+                            continue
                         if message["channel"] == CHANNELS[0].encode():
                             updates.increment()
                         if message["type"] == "message":

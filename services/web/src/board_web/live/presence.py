@@ -4,8 +4,8 @@ import asyncio
 from contextlib import suppress
 
 from django.conf import settings
-from redis.asyncio import Redis
 from redis.exceptions import RedisError
+from servicekit.runtime.valkey_async import client_for
 
 from board_web.live.feed import Feed
 
@@ -22,7 +22,7 @@ class Presence:
 
     async def run(self) -> None:
         """Until cancelled."""
-        async with Redis.from_url(settings.VALKEY_URL, socket_timeout=RENEW_SECONDS) as client:
+        async with client_for(settings.VALKEY_URL, RENEW_SECONDS) as client:
             while True:
                 await self._feed.has_viewers.wait()
                 # The feed logs that Valkey is away.

@@ -5,6 +5,7 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from servicekit.db.pooled import use_pools
 from servicekit.rest import revocations
 from servicekit.rest.identity import public_key
 from servicekit.rest.server import serve_web
@@ -21,6 +22,7 @@ class Command(BaseCommand):
         parser.add_argument("--port", type=port_number, required=True)
 
     def handle(self, *args: Any, **options: Any) -> None:
+        use_pools()
         public_key()  # Without it no request can be authenticated; better to know now.
         revocations.known.follow()
         try:

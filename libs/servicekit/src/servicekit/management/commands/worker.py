@@ -8,6 +8,7 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from servicekit.db.pooled import use_pools
 from servicekit.runtime.processes import CannotListen, make_worker, port_number
 
 
@@ -22,6 +23,7 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         # Where the settings leave the logs to Django, they would say nothing of what a worker does.
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+        use_pools()
         try:
             worker = make_worker()
             status = worker.run(options["health_host"], options["health_port"])

@@ -5,6 +5,7 @@ from typing import Any
 from django.apps import apps
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.utils.module_loading import import_string
+from servicekit.db.pooled import use_pools
 from servicekit.rest import revocations
 from servicekit.runtime.processes import CannotListen, port_number
 
@@ -22,6 +23,7 @@ class Command(BaseCommand):
         parser.add_argument("--port", type=port_number, required=True)
 
     def handle(self, *args: Any, **options: Any) -> None:
+        use_pools()
         keys.require()
         revocations.known.follow()
         # Apps that stand on the pages name what has to run beside them.

@@ -1,0 +1,82 @@
+"""`manage.py migrate`: Django's command under a lock, so that all replicas of a service may run it at once.
+
+The lock is taken before Django reads which migrations are applied. It ends with the process that holds it, also after a crash.
+"""
+
+import fcntl
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any
+from zlib import crc32
+
+from django.core.management.base import CommandError
+from django.core.management.commands import migrate
+from django.db import Error, connections
+from django.db.backends.base.base import BaseDatabaseWrapper
+
+LOCK_KEY = crc32(b"migrate")
+WAIT_SECONDS = 3600.0
+POLL_SECONDS = 0.2
+
+
+class Command(migrate.Command):
+    def handle(self, *args: Any, **options: Any) -> None:
+        connection = connections[options["database"]]
+        if options["plan"] or options["check_unapplied"]:
+            super().handle(*args, **options)
+            return
+        lock = _advisory_lock if connection.vendor == "postgresql" else _file_lock
+        with lock(connection) as try_lock:
+            self._wait_for(try_lock)
+            super().handle(*args, **options)
+
+    def _wait_for(self, try_lock: Callable[[], bool]) -> None:
+        """Poll for the lock. A blocked statement would hold a snapshot, and deadlock with CREATE INDEX CONCURRENTLY."""
+        if try_lock():
+            return
+        self.stdout.write("Waiting for another process that is migrating this database.")
+        self.stdout.flush()
+        deadline = time.monotonic() + WAIT_SECONDS
+        while not try_lock():
+            if time.monotonic() > deadline:
+                raise CommandError(
+                    f"another `migrate` has not finished in {WAIT_SECONDS:.0f} s; wait for it or stop it, and retry"
+                )
+            time.sleep(POLL_SECONDS)
+
+
+@contextmanager
+def _advisory_lock(connection: BaseDatabaseWrapper) -> Iterator[Callable[[], bool]]:
+    def try_lock() -> bool:
+        with connection.cursor() as cursor:
+            cursor.execute("SELECT pg_try_advisory_lock(%s)", [LOCK_KEY])
+            return bool(cursor.fetchone()[0])
+
+    connection.ensure_connection()
+    try:
+        yield try_lock
+    finally:
+        # A broken connection has lost its locks already.
+        with suppress(Error), connection.cursor() as cursor:
+            cursor.execute("SELECT pg_advisory_unlock(%s)", [LOCK_KEY])
+
+
+@contextmanager
+def _file_lock(connection: BaseDatabaseWrapper) -> Iterator[Callable[[], bool]]:
+    database = Path(connection.settings_dict["NAME"])
+    # A database in memory belongs to one process, and Django reports a missing directory itself.
+    if not database.is_absolute() or not database.parent.is_dir():
+        yield lambda: True
+        return
+
+    def try_lock() -> bool:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        return True
+
+    with Path(f"{database}-migrate.lock").open("ab") as file:
+        yield try_lock

@@ -1,0 +1,43 @@
+"""Bounds the PostgreSQL connections of a server or worker with Django's psycopg pool (ADR 0092).
+
+Commands have no pool. They keep one ordinary session, so they can use SET and advisory locks, and are safe to fork.
+"""
+
+import logging
+
+from django.conf import settings
+from django.db import OperationalError, connections
+
+# This is less than web's timeout for a service, so that an overloaded service can still answer with 503.
+WAIT_SECONDS = 2.0
+# The pool closes one unused connection in each such period.
+IDLE_SECONDS = 20.0
+
+
+class PoolExhausted(OperationalError):
+    """No connection became available in time: all are busy, or PostgreSQL accepts none."""
+
+
+def use_pools() -> None:
+    """Switch this process to pools of DATABASE_POOL_SIZE connections. Call it before any thread starts.
+
+    It does nothing in a project without that setting, and for other databases than PostgreSQL.
+    """
+    size = getattr(settings, "DATABASE_POOL_SIZE", None)
+    for alias, database in connections.settings.items():
+        if not size or database["ENGINE"] != "django.db.backends.postgresql" or "pool" in database["OPTIONS"]:
+            continue
+        connections[alias].close()
+        del connections[alias]
+        database.update(ENGINE=__name__, CONN_MAX_AGE=0, CONN_HEALTH_CHECKS=False)
+        database["OPTIONS"]["pool"] = {
+            "name": alias,
+            "min_size": 1,
+            "max_size": size,
+            "timeout": WAIT_SECONDS,
+            "max_idle": IDLE_SECONDS,
+            # The default backs off for minutes, which would prolong an outage. With this, the next query starts a new attempt.
+            "reconnect_timeout": WAIT_SECONDS / 2,
+        }
+        # At the level INFO the pool logs every checkout.
+        logging.getLogger("psycopg.pool").setLevel(logging.WARNING)

@@ -1,0 +1,44 @@
+"""The functions of `servicekit.runtime.valkey` for asyncio."""
+
+from contextlib import suppress
+from typing import Any
+
+from redis import exceptions
+from redis.asyncio import Redis
+from redis.asyncio.client import PubSub
+from redis.asyncio.retry import Retry
+from redis.asyncio.sentinel import MasterNotFoundError, Sentinel, SentinelConnectionPool
+from redis.backoff import NoBackoff
+
+from servicekit.runtime.valkey import SENTINEL_SCHEMES, SentinelUrl
+
+
+class _SentinelClient(Redis):
+    async def aclose(self, close_connection_pool: bool | None = None) -> None:
+        """Also close the connections to the Sentinels, which redis-py leaves open."""
+        await super().aclose(close_connection_pool)
+        pool: Any = self.connection_pool
+        for sentinel in pool.sentinel_manager.sentinels:
+            await sentinel.aclose()
+
+
+def client_for(url: str, timeout_seconds: float, **options: Any) -> Redis:
+    """Return a client that connects at its first command. `options` are redis-py's, and those in the URL take precedence."""
+    options |= {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
+    if not url.startswith(SENTINEL_SCHEMES):
+        return Redis.from_url(url, **options)
+    parts = SentinelUrl.parse(url)
+    sentinel_options = parts.sentinel_options | {"retry": Retry(NoBackoff(), 0)}
+    sentinel: Any = Sentinel(parts.sentinels, sentinel_kwargs=sentinel_options)  # type: ignore[no-untyped-call]
+    client: Redis = sentinel.master_for(parts.name, _SentinelClient, **options | parts.options)
+    return client
+
+
+async def check_subscription(subscription: PubSub) -> None:
+    """Raise redis-py's ConnectionError if the Sentinels have replaced the server of this subscription."""
+    pool: Any = subscription.connection_pool
+    connection: Any = subscription.connection
+    if isinstance(subscription.connection_pool, SentinelConnectionPool):
+        with suppress(MasterNotFoundError):
+            if await pool.get_master_address() != (connection.host, connection.port):
+                raise exceptions.ConnectionError("Valkey has a new primary")

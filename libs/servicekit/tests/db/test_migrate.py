@@ -1,0 +1,30 @@
+"""`migrate` in several replicas at once."""
+
+import io
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from django.core.management import CommandError, call_command
+from django.core.management.commands.migrate import Command as DjangoCommand
+from django.db import connection
+from service_suite import Database
+from servicekit.db.management.commands import migrate
+
+
+def test_only_one_runs_and_a_failure_frees_the_lock(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    output = io.StringIO()
+
+    def second() -> None:
+        monkeypatch.setattr(DjangoCommand, "handle", lambda *_, **__: output.write("migrated"))
+        try:
+            call_command("migrate", stdout=output)
+        finally:
+            connection.close()
+
+    monkeypatch.setattr(migrate, "WAIT_SECONDS", -1)
+    with ThreadPoolExecutor(1) as other:
+        monkeypatch.setattr(DjangoCommand, "handle", lambda *_, **__: other.submit(second).result())
+        with pytest.raises(CommandError, match="another `migrate` has not finished"):
+            call_command("migrate")
+        other.submit(second).result()
+    assert output.getvalue() == "Waiting for another process that is migrating this database.\nmigrated"
