@@ -7,6 +7,7 @@ import logging
 import math
 import threading
 import time
+import uuid
 from collections.abc import Mapping
 from contextlib import suppress
 
@@ -45,6 +46,8 @@ class Announcer:
         self._trouble: str | None = None
         self._current_at, self._said = -math.inf, b""
         self._fetched: set[Partition] = set()
+        self._assigned: set[Partition] = set()
+        self._worker = uuid.uuid4().hex
 
     def hear_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
         """In the consumer's thread."""
@@ -52,10 +55,16 @@ class Announcer:
         self._fetched = {key for key, one in progress.items() if one.is_at_end or one.end > one.position or key in self._fetched}
         is_current = all(key in self._fetched and one.end - one.position <= LAG_MAX for key, one in progress.items())
         self._current_at = time.monotonic() if progress and is_current else -math.inf
+        if progress.keys() - self._assigned:
+            # The worker that had these partitions may have died between a commit and its announcement.
+            self._compared_at = -math.inf
+        self._assigned = set(progress)
         if self._state() != self._said:
             badges.touched.wake()
 
     def _state(self) -> bytes:
+        if not self._assigned:
+            return b""
         return badges.CURRENT if time.monotonic() - self._current_at < PROGRESS_TIMEOUT_SECONDS else badges.BEHIND
 
     def run(self, stop: threading.Event) -> None:
@@ -72,7 +81,9 @@ class Announcer:
                 stop.wait(RETRY_SECONDS if self._trouble else PAUSE_SECONDS)
             member_ids = badges.touched.take(max(0.0, self._beat_at + BEAT_SECONDS - time.monotonic()))
         with suppress(RedisError):
-            badges.valkey().delete(badges.ALIVE)
+            badges.report_state(self._worker, b"", ALIVE_SECONDS)
+            if not badges.valkey().exists(badges.WORKERS):
+                badges.valkey().delete(badges.ALIVE)
 
     def run_once(self, member_ids: set[int]) -> None:
         try:
@@ -89,7 +100,7 @@ class Announcer:
 
     def _beat(self) -> None:
         self._beat_at, self._said = time.monotonic(), self._state()
-        was_alive = badges.valkey().set(badges.ALIVE, self._said, ex=ALIVE_SECONDS, get=True)
+        was_alive = badges.report_state(self._worker, self._said, ALIVE_SECONDS)
         if not was_alive or self._beat_at - self._compared_at >= COMPARE_SECONDS:
             badges.announce_all()
             self._compared_at = self._beat_at

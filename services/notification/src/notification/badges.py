@@ -22,7 +22,9 @@ log = logging.getLogger(__name__)
 COUNTS = CHANNEL = "notification:unseen"
 # The last number that was drawn, and by member that of their count.
 DRAWN, NUMBERS = "notification:drawn", "notification:numbers"
-# Exists while a worker runs: CURRENT, or BEHIND while it catches up.
+# A sorted set of the workers that have partitions, as "STATE WORKER", by the second at which each report expires.
+WORKERS = "notification:workers"
+# Exists while a worker runs: CURRENT, or BEHIND while any of them catches up.
 ALIVE = "notification:alive"
 CURRENT, BEHIND = b"current", b"behind"
 TIMEOUT_SECONDS = 1.0
@@ -38,6 +40,15 @@ for at = 2, #ARGV, 2 do
     end
   end
 end
+"""
+_REPORT = """
+local worker, state, seconds, now = ARGV[1], ARGV[2], ARGV[3], redis.call('TIME')[1]
+redis.call('ZREM', KEYS[2], 'current ' .. worker, 'behind ' .. worker)
+redis.call('ZREMRANGEBYSCORE', KEYS[2], 0, now)
+if state ~= '' then redis.call('ZADD', KEYS[2], now + seconds, state .. ' ' .. worker) end
+local reports = table.concat(redis.call('ZRANGE', KEYS[2], 0, -1))
+local overall = (reports == '' or string.find(reports, 'behind')) and 'behind' or 'current'
+return redis.call('SET', KEYS[1], overall, 'EX', seconds, 'GET')
 """
 
 
@@ -113,6 +124,14 @@ def try_to_announce(member_id: int) -> None:
         announce([member_id])
     except RedisError as error:
         log.warning("a badge is not updated: %s", error)
+
+
+def report_state(worker: str, state: bytes, seconds: int) -> bool:
+    """Record one worker's state for so long, and derive ALIVE from those of all. Return whether ALIVE existed.
+
+    The state is empty for a worker without partitions. Raises RedisError if Valkey fails.
+    """
+    return bool(valkey().eval(_REPORT, 2, ALIVE, WORKERS, worker, state.decode(), str(seconds)))
 
 
 def is_delayed() -> bool:

@@ -13,9 +13,9 @@ from board_events.catalog import CATALOG
 from board_rules.excerpts import excerpt
 from django.db.models import Q
 from servicekit.envelope import Envelope
-from servicekit.inbox.handling import Handler, handles
+from servicekit.inbox.handling import Handler, before_handlers, handles
 
-from notification import badges, mentions, notifying
+from notification import badges, locking, mentions, notifying
 from notification.models import (
     ARTICLE,
     COMMENT,
@@ -36,6 +36,7 @@ from notification.notifying import Notifier
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
 Effect = Callable[[Envelope, Notifier], None]
 HANDLERS: dict[str, Handler] = {}
+before_handlers.connect(locking.lock_for)
 
 
 def _on(*types: str) -> Callable[[Effect], Effect]:

@@ -22,8 +22,9 @@ RECENT = timedelta(minutes=10)
 
 
 def begin() -> "Notifier":
-    """Call it in the event's transaction. Workers run one at a time, or each could miss what another is adding."""
-    (beginning,) = where(Beginning, "TRUE FOR UPDATE" if connection.features.has_select_for_update else "TRUE")
+    """Call it in the event's transaction, which must hold the locks of `locking`."""
+    # A worker of release 0.10 or earlier knows no other lock than this row, which it takes exclusively.
+    (beginning,) = where(Beginning, "TRUE FOR SHARE" if connection.features.has_select_for_update else "TRUE")
     return Notifier(beginning.at)
 
 

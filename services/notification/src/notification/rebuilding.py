@@ -22,11 +22,11 @@ from servicekit.inbox.outages import guarded
 from servicekit.inbox.positions import TablePositions
 from servicekit.runtime.project import bootstrap_servers
 
-from notification import badges, consumers, notifying
+from notification import badges, consumers, locking, notifying
 from notification.models import Member, Mention, Text
 
 log = logging.getLogger(__name__)
-# Events in one transaction, for which the worker waits.
+# Events in one transaction, for which the workers wait.
 BATCH = 50
 Versions = dict[str | int, int]
 
@@ -135,5 +135,6 @@ def apply(events: list[Envelope]) -> None:
 @contextmanager
 def _transaction() -> Iterator[None]:
     with guarded(), write_lock(), transaction.atomic():
+        locking.lock_everything()
         notifying.begin()
         yield

@@ -71,6 +71,12 @@ class Engine(ABC):
     def writing(self) -> Iterator[None]:
         """A transaction beside which nobody else writes this index."""
 
+    @contextmanager
+    def writing_rows(self) -> Iterator[None]:
+        """Open a transaction that excludes `writing`, but may run beside others of its kind. The caller locks what it changes."""
+        with self.writing():
+            yield
+
     @abstractmethod
     @contextmanager
     def claimed(self) -> Iterator[bool]:
@@ -180,6 +186,12 @@ class Gin(Engine):
     def writing(self) -> Iterator[None]:
         with transaction.atomic():
             run("SELECT pg_advisory_xact_lock(%s)", [crc32(f"write {self._name}".encode())])
+            yield
+
+    @contextmanager
+    def writing_rows(self) -> Iterator[None]:
+        with transaction.atomic():
+            run("SELECT pg_advisory_xact_lock_shared(%s)", [crc32(f"write {self._name}".encode())])
             yield
 
     @contextmanager

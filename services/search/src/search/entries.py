@@ -3,12 +3,12 @@
 Invariant: an entry has its terms in the engine if, and only if, it has a board. What nobody may read has none.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 from board_events.fields import OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS
-from servicekit.db import plain_sql
+from servicekit.db import advisory_locks, plain_sql
 
 from search import text
 from search.engines import run
@@ -77,10 +77,19 @@ def _terms(entry: Entry) -> list[str]:
 
 
 class Entries:
-    """Those of one generation. Change them only in `Engine.writing`."""
+    """Those of one generation. Change them only in `Engine.writing`, or in `Engine.writing_rows` after `lock`."""
 
     def __init__(self, generation: Generation) -> None:
         self._table, self._engine = generation.entries, generation.engine
+
+    def lock(self, article_ids: Iterable[int], creation_times: Iterable[str]) -> None:
+        """Lock these articles with their comments, and the places of these times. Call it once in a transaction.
+
+        Another worker may have the partition with an article's comments, or need a new place in the same millisecond.
+        """
+        articles = (f"{self._table} article {one}" for one in article_ids)
+        places = (f"{self._table} place {first_place(datetime.fromisoformat(one))}" for one in creation_times)
+        advisory_locks.lock([*articles, *places])
 
     def _where(self, condition: str, values: Sequence[int]) -> list[Entry]:
         return [Entry(*row) for row in run(f"SELECT {_COLUMNS} FROM {self._table} WHERE {condition}", values)]  # noqa: S608 - a fixed table; values are parameters

@@ -47,8 +47,8 @@ class IndexPositions:
 
     @contextmanager
     def writing(self) -> Iterator[None]:
-        """The transaction in which steps are taken."""
-        with guarded(), self._generation.engine.writing():
+        """The transaction in which steps are taken. It must change positions in sorted order, or two could deadlock."""
+        with guarded(), self._generation.engine.writing_rows():
             yield
 
     def adopt(self) -> None:
@@ -57,7 +57,7 @@ class IndexPositions:
         The old index cannot be updated in place: it may lack columns, and SQLite removes a text only when it is given exactly
         the terms that the text was added with.
         """
-        with self.writing():
+        with guarded(), self._generation.engine.writing():
             shape = _shape(self._rows())
             if shape > SHAPE:
                 raise NewerShape
@@ -86,7 +86,7 @@ class IndexPositions:
         return {partition: found[partition][0] if partition in found else None for partition in partitions}
 
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
-        wanted = list(partitions)
+        wanted = sorted(partitions)
         with self.writing():
             for partition in wanted:
                 run(f"INSERT INTO {self._table} (topic, number) VALUES (%s, %s) ON CONFLICT DO NOTHING", partition)  # noqa: S608 - fixed names
@@ -112,7 +112,7 @@ class IndexPositions:
             self._set((step.topic, step.partition), step.next, "topic_id = %s, first_offset = next_offset", topic_id)
 
     def start_over(self) -> None:
-        with self.writing():
+        with guarded(), self._generation.engine.writing():
             self._generation.drop()
             self._generation.create()
 
@@ -122,7 +122,7 @@ class IndexPositions:
     def note_progress(self, progress: Mapping[Partition, Progress], at_ms: int | None = None) -> None:
         """`at_ms`: when it was so, unless that is now."""
         with self.writing():
-            for partition, (position, end, is_at_end) in progress.items():
+            for partition, (position, end, is_at_end) in sorted(progress.items()):
                 current_ms = (at_ms or now_ms()) if is_at_end else None
                 self._set(partition, position, "end_offset = %s, current_ms = coalesce(%s, current_ms)", end, current_ms)
 

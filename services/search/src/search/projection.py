@@ -103,7 +103,11 @@ class Indexing:
 
     def apply_all(self, steps: Sequence[Step], envelopes: Sequence[Envelope]) -> None:
         with self.store.writing():
-            for step in steps:
+            for step in sorted(steps, key=lambda step: (step.topic, step.partition)):
                 self.store.take(step)
+            self._entries.lock(
+                (int(one.data["article_id"]) for one in envelopes),
+                (one.data["created_at"] for one in envelopes if "created_at" in one.data),
+            )
             for envelope in envelopes:
                 HANDLERS[envelope.type](self._entries, envelope.data)

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import InternalError, connections, transaction
+from django.dispatch import Signal
 from django.utils.module_loading import autodiscover_modules
 
 from servicekit.consuming.positions import Step
@@ -39,6 +40,8 @@ from servicekit.runtime.project import (
 log = logging.getLogger(__name__)
 Handler = Callable[[Envelope], Any]
 H = TypeVar("H", bound=Handler)
+before_handlers = Signal()
+"""The Django signal that is sent in each transaction before its handlers run, so that locks for all `envelopes` can be taken."""
 
 
 @dataclass(frozen=True)
@@ -123,7 +126,9 @@ class Inbox:
                 with transaction.atomic(using=database()):
                     if commits:
                         transaction.on_commit(lambda: committed.append(True), using=database())
-                    self.store.take_all(steps)
+                    # During a rebalance two workers may update the same positions. The same order prevents a deadlock.
+                    self.store.take_all(sorted(steps, key=lambda step: (step.topic, step.partition)))
+                    before_handlers.send(type(self), envelopes=envelopes)
                     work, keys = self._claim(envelopes)
                     is_in_handler = True
                     for envelope, handler in work:

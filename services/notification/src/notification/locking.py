@@ -1,0 +1,38 @@
+"""Lets workers handle events in parallel on PostgreSQL, without one missing what another is adding (ADR 0094).
+
+An event of a text reads and writes the rows of one article, so it locks that article. A member who joins or leaves may concern
+any article, so that event waits for all other transactions. A transaction takes all its locks before its first handler runs, and
+in a fixed order, so workers cannot deadlock.
+"""
+
+from collections.abc import Sequence
+
+from board_events import article, comment, user
+from servicekit.db import advisory_locks
+from servicekit.envelope import Envelope
+
+from notification.models import ARTICLE, COMMENT, key_of
+
+MEMBERS = "members"
+
+
+def lock_everything() -> None:
+    advisory_locks.lock([MEMBERS])
+
+
+def lock_for(envelopes: Sequence[Envelope], **_: object) -> None:
+    """Lock what the handlers of these events use. Call it once, at the beginning of their transaction."""
+    if any(event.type in (user.CREATED, user.DELETED) for event in envelopes):
+        lock_everything()
+    elif envelopes:
+        advisory_locks.lock([MEMBERS], shared=True)
+        advisory_locks.lock(name for event in envelopes for name in _lock_names(event))
+
+
+def _lock_names(event: Envelope) -> list[str]:
+    data = event.data
+    if event.type in (article.DECIDED, comment.DECIDED):
+        return [key_of(data["kind"], data["subject_id"])]
+    # A decision about a comment does not name the article, so the comment needs a lock of its own.
+    own = [key_of(COMMENT, data["comment_id"])] if "comment_id" in data else []
+    return [key_of(ARTICLE, data["article_id"]), *own]

@@ -1,0 +1,34 @@
+"""Two workers on PostgreSQL wait for each other only where their events meet, and share one state."""
+
+from typing import Any
+
+import pytest
+from notification import badges
+from overlapping import has_to_wait
+
+pytestmark = [pytest.mark.full, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
+
+
+def test_events_that_need_each_other_notify_once_and_others_do_not_wait(board: Any) -> None:
+    def overlap_last_two() -> bool:
+        return has_to_wait(lambda: board.deliver(board.log[-2:-1]), lambda: board.deliver(board.log[-1:]))
+
+    board.is_held = True
+    own = board.post(3)
+    board.post(3)
+    assert not overlap_last_two()
+    board.comment(2, board.post(1))
+    assert overlap_last_two()
+    board.decide("hide", "comment", board.comment(3, own))
+    assert overlap_last_two()
+    board.join(4, "영희")
+    board.post(2, "@영희")
+    assert overlap_last_two()
+    assert [board.told(one) for one in (1, 3, 4)] == [[(kind, 1, False)] for kind in ("comment", "decision", "mention")]
+
+
+def test_the_service_is_delayed_while_any_worker_with_partitions_is_behind(board: Any) -> None:
+    reports = [("a", badges.BEHIND, True), ("b", badges.CURRENT, True), ("a", badges.CURRENT, False), ("a", b"", False)]
+    for worker, state, is_delayed in [*reports, ("b", b"", True)]:
+        badges.report_state(worker, state, 600)
+        assert badges.is_delayed() == is_delayed
