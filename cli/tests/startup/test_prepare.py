@@ -62,8 +62,8 @@ def test_a_topic_that_loses_events_is_refused_with_the_command_that_mends_it(nam
         prepare.create_topics(broker.bootstrap_servers, go_on)
 
 
-@pytest.mark.parametrize(("count", "remedy"), [(1, f"--alter --topic {TOPICS[1]} --partitions 3"), (6, "cannot be removed")])
-def test_a_topic_with_another_number_of_partitions_is_refused(count: int, remedy: str) -> None:
+def test_a_topic_with_too_few_partitions_is_refused() -> None:
+    count, remedy = 1, f"--alter --topic {TOPICS[1]} --partitions 3"
     with BrokerThread() as broker:
         admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
         admin.create_topics([NewTopic(TOPICS[1], count, config=prepare.RETENTION_SETTINGS)])[TOPICS[1]].result(30)

@@ -18,6 +18,7 @@ from board_cli.clients import queues
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
 from board_cli.services import SERVICES, Service
+from board_cli.startup.partitions import HISTORY_TOPIC
 
 READ, WRITE, DESCRIBE = AclOperation.READ, AclOperation.WRITE, AclOperation.DESCRIBE
 TOPIC, GROUP = ResourceType.TOPIC, ResourceType.GROUP
@@ -50,6 +51,8 @@ def wanted() -> set[Acl]:
     """The service with the keys has the console, which describes everything and shows the records of the board's topics."""
     found = {_allow(service, right) for service in SERVICES.values() for right in needed_by(service)}
     for service in SERVICES.values():
+        if service.topics or service.writes:
+            found.add(_allow(service, Right(READ, TOPIC, HISTORY_TOPIC)))
         if service.has_queue:
             rights = (*queues.rights_to_use(service.jobs_topic), *queues.rights_to_create(service.jobs_topic))
             found |= {_allow(service, right) for right in rights}

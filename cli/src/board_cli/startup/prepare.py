@@ -4,12 +4,12 @@ import base64
 import tempfile
 import time
 import uuid
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, wait
 from typing import TypeVar
 
 from confluent_kafka import ElectionType, KafkaError, KafkaException, TopicCollection
-from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType, TopicDescription
+from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic, ResourceType, TopicDescription
 
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import Layout
@@ -17,8 +17,9 @@ from board_cli.errors import CliError
 from board_cli.processes.child import LOG_TAIL_LINES
 from board_cli.processes.launching import Fork, launch
 from board_cli.services import GROUPS, SERVICES, TOPICS, Service
+from board_cli.startup import partitions
 
-PARTITIONS = 3
+PARTITIONS = partitions.DEFAULT
 REPLICAS = 3
 # Settings of event topics: projections are rebuilt from the whole log, so only a purge may delete events.
 RETENTION_SETTINGS = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
@@ -50,9 +51,17 @@ def name_cluster(layout: Layout) -> None:
 
 
 def create_topics(
-    bootstrap_servers: str, check: Check, warn: Callable[[str], None] = print, classic_queues: Sequence[str] | None = None
+    bootstrap_servers: str,
+    check: Check,
+    warn: Callable[[str], None] = print,
+    classic_queues: Sequence[str] | None = None,
+    *,
+    is_stopped: bool = False,
 ) -> None:
-    """Create missing topics, and check the others. Raises CliError if that fails, or if a topic does not fit the board.
+    """Create missing topics, check the others, and raise their partitions to BOARD_PARTITIONS.
+
+    Raises CliError if that fails, or if a topic does not fit the board. `is_stopped` promises that no service runs, so that
+    new partitions can be used at once.
 
     Kafka checks the right to create a topic before it looks whether the topic exists, so the topics are described first.
     `classic_queues`: the topics for periodic jobs without share groups, if not all. With them a worker makes its own topics.
@@ -62,12 +71,15 @@ def create_topics(
     while True:
         try:
             brokers = len(_wait(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS), check).nodes)
-            wanted = _wanted_topics(brokers, classic_queues)
+            delay_seconds = 0 if is_stopped else partitions.NOTICE_SECONDS
+            count = _settle_partitions(admin, bootstrap_servers, _replicas(brokers), check, delay_seconds)
+            wanted = _wanted_topics(brokers, classic_queues, count)
             found = _describe(admin, [topic.topic for topic in wanted], check)
             if missing := [topic for topic in wanted if topic.topic not in found]:
                 _create(admin, missing, check)
                 found = _describe(admin, [topic.topic for topic in wanted], check)
-            _check_retention(admin, bootstrap_servers, check, warn)
+            history = [partitions.HISTORY_TOPIC] if count > PARTITIONS else []
+            _check_retention(admin, bootstrap_servers, [*TOPICS, *history], check, warn)
         except KafkaException as error:
             if time.monotonic() > deadline:
                 why = error.args[0].str()
@@ -76,8 +88,8 @@ def create_topics(
         else:
             break
     events = [found[name] for name in TOPICS if name in found]
-    for topic in events:
-        _check_partitions(topic, bootstrap_servers)
+    if count > partitions.configured():
+        warn(f"the topics keep their {count} partitions, because {partitions.VARIABLE} can only raise the number")
     if brokers > 1 and (alone := [topic.name for topic in events if any(len(one.replicas) == 1 for one in topic.partitions)]):
         warn(
             f"warning: topics with one replica on a cluster of {brokers} brokers: {', '.join(alone)}. One lost disk loses the "
@@ -85,10 +97,15 @@ def create_topics(
         )
 
 
-def _wanted_topics(brokers: int, queues: Sequence[str] | None = None) -> list[NewTopic]:
+def _replicas(brokers: int) -> int:
     """Apache Kafka's default is one replica on any cluster. With few brokers the default holds, since more may be starting."""
-    replicas = REPLICAS if brokers >= REPLICAS else -1
-    events = [NewTopic(name, PARTITIONS, replicas, config=dict(RETENTION_SETTINGS)) for name in (*TOPICS, *dead_letter_topics())]
+    return REPLICAS if brokers >= REPLICAS else -1
+
+
+def _wanted_topics(brokers: int, queues: Sequence[str] | None = None, count: int = PARTITIONS) -> list[NewTopic]:
+    replicas = _replicas(brokers)
+    counts = dict.fromkeys(TOPICS, count) | dict.fromkeys(dead_letter_topics(), PARTITIONS)
+    events = [NewTopic(name, number, replicas, config=dict(RETENTION_SETTINGS)) for name, number in counts.items()]
     if queues is None:
         queues = [service.jobs_topic for service in SERVICES.values() if service.jobs]
     return events + [NewTopic(name, 1, replicas, config={"retention.ms": str(JOBS_RETENTION_MS)}) for name in queues]
@@ -128,25 +145,66 @@ def _create(admin: AdminClient, topics: list[NewTopic], check: Check) -> None:
         raise CliError("\n    ".join([remedy, *forbidden]))
 
 
-def _check_partitions(topic: TopicDescription, bootstrap_servers: str) -> None:
-    """Raises CliError if the number of partitions is not PARTITIONS: projections wait for the end of exactly those."""
-    count = len(topic.partitions)
-    if count != PARTITIONS:
-        command = f"kafka-topics.sh --bootstrap-server {bootstrap_servers} --alter --topic {topic.name} --partitions {PARTITIONS}"
-        remedy = (
-            f"Fix it with\n    {command}" if count < PARTITIONS else "Partitions cannot be removed: use a new topic or cluster"
-        )
-        raise CliError(
-            f"{topic.name} on the broker at {bootstrap_servers} needs {PARTITIONS} partitions, and has {count}. {remedy}"
-        )
+def _partition_count(found: Mapping[str, TopicDescription], bootstrap_servers: str) -> int:
+    """Return how many partitions the event topics should have. Raises CliError if one has fewer than any board."""
+    counts = {name: len(found[name].partitions) for name in TOPICS if name in found}
+    for name, count in counts.items():
+        if count < PARTITIONS:
+            raise CliError(
+                f"{name} on the broker at {bootstrap_servers} needs {PARTITIONS} partitions, and has {count}. "
+                f"Fix it with\n    {_alter_command(bootstrap_servers, name, PARTITIONS)}"
+            )
+    return max([partitions.configured(), *counts.values()])
 
 
-def _check_retention(admin: AdminClient, bootstrap_servers: str, check: Check, warn: Callable[[str], None]) -> None:
+def _alter_command(bootstrap_servers: str, topic: str, count: int) -> str:
+    return f"kafka-topics.sh --bootstrap-server {bootstrap_servers} --alter --topic {topic} --partitions {count}"
+
+
+def _raise_partitions(admin: AdminClient, bootstrap_servers: str, names: Sequence[str], count: int, check: Check) -> None:
+    """Give the topics `count` partitions. Raises CliError if the board may not, and KafkaException for any other error."""
+    futures = admin.create_partitions([NewPartitions(name, count) for name in names], request_timeout=REQUEST_TIMEOUT_SECONDS)
+    try:
+        for future in futures.values():
+            _wait(future, check)
+    except KafkaException as error:
+        if error.args[0].code() not in _FORBIDDEN:
+            raise
+        commands = [_alter_command(bootstrap_servers, name, count) for name in names]
+        raise CliError("\n    ".join(["the board may not add partitions; grant it ALTER, or run", *commands])) from error
+
+
+def _settle_partitions(admin: AdminClient, bootstrap_servers: str, replicas: int, check: Check, delay_seconds: float) -> int:
+    """Bring the existing event topics and the history to one number of partitions, and return it.
+
+    The relays use new partitions only when the history names them, so an interrupted call does no harm, and the next finishes it.
+    """
+    found = _describe(admin, list(TOPICS), check)
+    count = _partition_count(found, bootstrap_servers)
+    # This listing leaves out forbidden topics, so a board with the default number needs no right to the history.
+    if partitions.HISTORY_TOPIC in admin.list_topics(timeout=REQUEST_TIMEOUT_SECONDS).topics:
+        recorded = partitions.recorded(bootstrap_servers)
+    else:
+        recorded = PARTITIONS
+        if count > recorded:
+            _create(admin, [NewTopic(partitions.HISTORY_TOPIC, 1, replicas, config=dict(RETENTION_SETTINGS))], check)
+    count = max(count, recorded)
+    if smaller := [name for name, topic in found.items() if len(topic.partitions) < count]:
+        _raise_partitions(admin, bootstrap_servers, smaller, count, check)
+    if count > recorded:
+        # In a new log no key has a partition yet, so old ids, such as those of a backup, are spread as well.
+        partitions.record(bootstrap_servers, count, delay_seconds if found else None)
+    return count
+
+
+def _check_retention(
+    admin: AdminClient, bootstrap_servers: str, topics: Sequence[str], check: Check, warn: Callable[[str], None]
+) -> None:
     """Check the retention of the event topics, which only their creator may change.
 
     Raises CliError if a topic loses old events, and KafkaException if the request fails.
     """
-    resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in TOPICS]
+    resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in topics]
     for resource, future in admin.describe_configs(resources, request_timeout=REQUEST_TIMEOUT_SECONDS).items():
         try:
             found = _wait(future, check)

@@ -195,7 +195,7 @@ class Supervisor:
         servers = self.layout.bootstrap_servers
         self.say(f"creating topics on {servers}")
         classic = queues.classic_topics(servers) if self.layout.external_broker else []
-        prepare.create_topics(servers, self.raise_if_stopped, self.say, classic)
+        prepare.create_topics(servers, self.raise_if_stopped, self.say, classic, is_stopped=True)
         self._security.admit(self.raise_if_stopped)  # rights on topics that are new could not be asked for
         if classic:
             self.say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")

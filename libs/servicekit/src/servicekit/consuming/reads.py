@@ -101,6 +101,8 @@ CACHE_SIZE = 64
 # Longer replies are not cached, because a page of whole texts can have megabytes.
 CACHED_LENGTH_MAX = 1 << 18
 BESIDE_MAX = 20
+# Stored in place of the time at which a partition's end was reached, until that happens for the first time.
+UNREAD = 0
 
 
 @dataclass(frozen=True)
@@ -156,18 +158,23 @@ class ReadResult:
     ends_ms: dict[Partition, int]
     # The first documents of the index that `Ranking.beside` names.
     beside: Sequence[Found] = ()
+    # The topics with a partition that the consumer has begun, but never read to its end.
+    unread_topics: frozenset[str] = frozenset()
 
     def age_ms(self) -> int | None:
         """Return how long ago the last applied event happened, or None if there was none."""
         return None if self.last_event_ms is None else _since(self.last_event_ms)
 
     def has_seen_end(self, partitions: Iterable[Partition]) -> bool:
-        """Return whether the consumer has reached the end of each of these partitions at least once."""
-        return self.ends_ms.keys() >= set(partitions)
+        """Return whether the consumer has reached the end of these partitions, and of the others of their topics."""
+        return all(partition in self.ends_ms and partition[0] not in self.unread_topics for partition in partitions)
 
     def lag_ms(self, partitions: Sequence[Partition]) -> int | None:
-        """Return how long ago the projection last had all events of these partitions, or None if it never had."""
-        return _since(min(map(self.ends_ms.__getitem__, partitions))) if self.has_seen_end(partitions) else None
+        """Return how long ago the projection last had all events of these partitions' topics, or None if it never had."""
+        if not self.has_seen_end(partitions):
+            return None
+        topics = {topic for topic, _ in partitions}
+        return _since(min(moment for (topic, _), moment in self.ends_ms.items() if topic in topics))
 
 
 def now_ms() -> int:
@@ -237,14 +244,16 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         Found(one, complete(document, parts, rest), other, _event(event), int(float(score)))
         for one, document, other, event, score, *rest in rows
     ]
+    ends_ms = {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)}
     # The first `wanted` items are the page. The rest come from the index `Ranking.beside`.
     return ReadResult(
         found[:wanted],
         total,
         Generation.parse(label).shape >= shape,
         int(last_event_ms) if last_event_ms else None,
-        {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)},
+        {partition: moment for partition, moment in ends_ms.items() if moment != UNREAD},
         found[wanted:],
+        frozenset(topic for (topic, _), moment in ends_ms.items() if moment == UNREAD),
     )
 
 

@@ -118,7 +118,9 @@ def require_complete(
     in `replaced` topics belong to the former topic, and are ignored.
     """
     topics = sorted({topic for topic, _ in coverages})
-    lacks = [lack for (topic, _), coverage in coverages.items() if (lack := coverage.lack(is_replaced=topic in replaced))]
+    # Partition 0 tells whether a replaced topic was republished. One that was added since has no marks, and needs none.
+    found = (coverage.lack(is_replaced=topic in replaced and number == 0) for (topic, number), coverage in coverages.items())
+    lacks = [lack for lack in found if lack]
     # Read the positions before the ends. In a log that has lost nothing, no end can then be below its position.
     positions = live.positions([partition for partition in coverages if partition[0] not in replaced]) if live else {}
     with closing(reader(bootstrap_servers, "rebuild")) as consumer:

@@ -58,6 +58,8 @@ CHECK_SECONDS = 1.0
 QUIET_SECONDS = 5.0
 # librdkafka counts whole milliseconds, so a wait may end a little before its time.
 EARLY_SECONDS = 0.01
+# How soon new partitions of a topic are found. librdkafka's default is five minutes.
+METADATA_REFRESH_MS = 20_000
 DEAD_IN_A_ROW_MAX = 20
 DEFAULT_RETRIES = RetryPolicy()
 TRIES_MAX = len(DEFAULT_RETRIES.delays) + 1
@@ -204,6 +206,7 @@ class GroupConsumer:
         overrides = {**self._overrides, **kafka_config.for_consumer()}
         consumer = Consumer(
             {
+                "topic.metadata.refresh.interval.ms": METADATA_REFRESH_MS,
                 **options,
                 "group.id": self._group,
                 "client.id": self._group,

@@ -182,7 +182,17 @@ class ProjectionStore:
             if begun:
                 # After Valkey was emptied, the consumer may have marked these ends before it noticed the loss.
                 self._client.hdel(f"{prefix}:ends", *begun)
+                self._mark_unread(f"{prefix}:ends", begun)
         return {partition: int(position) for partition, position in zip(keys, replies[1::2], strict=True)}
+
+    def _mark_unread(self, ends_key: str, begun: Sequence[str]) -> None:
+        """Tell readers, who do not know how many partitions a topic has, that these have not been read to their ends.
+
+        A partition that is added to a topic that has been read starts empty, so it leaves the projection complete.
+        """
+        for name in begun:
+            if int(cast("str | None", self._client.hget(ends_key, f"{name.rpartition(':')[0]}:0")) or 0) == reads.UNREAD:
+                self._client.hsetnx(ends_key, name, str(reads.UNREAD))
 
     def positions(self, partitions: Sequence[Partition]) -> dict[Partition, int | None]:
         """Return the positions of these partitions without writing anything, with None for those that have none."""

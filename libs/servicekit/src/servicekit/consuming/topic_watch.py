@@ -1,4 +1,4 @@
-"""Checks the topics of a projection in Valkey periodically, and reports one that is missing or has the wrong partition count.
+"""Checks the topics of a projection in Valkey periodically, and reports one that is missing or has too few partitions.
 
 A topic that was deleted and created again is read from its beginning. That repeats no effect, because documents have versions. So
 this check can run beside the consumer, which never has to wait for it.
@@ -58,7 +58,7 @@ class TopicWatch(Periodic):
         for name, topic in found.items():
             if known.get(name, topic.id) != topic.id:
                 self._store.note(REPLACED, (self._store.noted(REPLACED) or {}) | {name: topic.id})
-                self._rewind(name)
+                self._rewind(name, max(topic.partitions, needed[name]))
                 log.error(
                     "the topic %s was replaced, and is read from its beginning; a rebuild would lack its former events", name
                 )
@@ -66,9 +66,9 @@ class TopicWatch(Periodic):
         if ids != known:
             self._store.note(NOTE, ids)
 
-    def _rewind(self, name: str) -> None:
+    def _rewind(self, name: str, partitions: int) -> None:
         """Set the topic's positions to 0. The consumer notices that they have moved, and continues from there."""
-        for partition, position in self._store.positions([one for one in self._partitions if one[0] == name]).items():
+        for partition, position in self._store.positions([(name, number) for number in range(partitions)]).items():
             if position:
                 self._store.skip(Step(*partition, position, 0))
 
@@ -84,7 +84,7 @@ def _fault(name: str, partitions: int, topic: Topic | None) -> str | None:
         return (
             f"the topic {name} does not exist: create it with {partitions} partitions and retention.ms=-1, or restart the board"
         )
-    if topic.partitions != partitions:
+    if topic.partitions < partitions:
         return f"the topic {name} needs {partitions} partitions, and has {topic.partitions}"
     return None
 

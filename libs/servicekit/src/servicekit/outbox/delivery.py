@@ -20,6 +20,8 @@ POLL_SECONDS = 0.05
 # The rows of one topic and key that are not acknowledged yet, oldest first.
 Rows = deque[OutboxEvent]
 MoreHeaders = Callable[[OutboxEvent], list[tuple[str, str]]]
+# Returns the partition for a topic and a key, or None to leave the choice to the client.
+ChoosePartition = Callable[[str, bytes], int | None]
 
 
 class Delivery:
@@ -32,13 +34,19 @@ class Delivery:
     A row that is blocked by a refused or failed row of its key is in none of these, and stays unsent.
     """
 
-    def __init__(self, producer: Any, rows: Sequence[OutboxEvent], headers: MoreHeaders = lambda row: []) -> None:
+    def __init__(
+        self,
+        producer: Any,
+        rows: Sequence[OutboxEvent],
+        headers: MoreHeaders = lambda row: [],
+        choose_partition: ChoosePartition = lambda topic, key: None,
+    ) -> None:
         self.acknowledged: list[int] = []
         self.placed: list[tuple[OutboxEvent, int, int]] = []
         self.refused: dict[OutboxEvent, str] = {}
         self.errors: list[str] = []
         self.failed: list[OutboxEvent] = []
-        self._producer, self._headers = producer, headers
+        self._producer, self._headers, self._choose_partition = producer, headers, choose_partition
         by_key: dict[tuple[str, str], Rows] = defaultdict(deque)
         for row in rows:
             by_key[row.topic, keys.for_order(row)].append(row)
@@ -67,12 +75,15 @@ class Delivery:
     def _produce(self, rows: Rows, *, is_alone: bool) -> None:
         row = rows[0]
         try:
+            key = keys.for_record(row)
+            partition = self._choose_partition(row.topic, key)
             self._producer.produce(
                 row.topic,
-                key=keys.for_record(row),
+                key=key,
                 value=bytes(memoryview(row.value)),
                 headers=[("content-type", CONTENT_TYPE), *self._headers(row)],
                 on_delivery=partial(self._reported, rows, is_alone),
+                **({} if partition is None else {"partition": partition}),
             )
         except KafkaException as error:
             self._failed(rows, error.args[0], is_alone=True)

@@ -175,6 +175,9 @@ def move(seen: LogStanding, partition: Partition, **fields: Any) -> None:
 def start_over(topic_ids: Mapping[Partition, str], begins: Mapping[Partition, int]) -> LogStanding:
     """Reset the positions for a repair that begins at the offsets `begins`. The fault stays recorded until `clear`."""
     with _locked() as present:
+        # The former log may have had more partitions. Their rows would look like a lost log when this one gets as many.
+        for partition in positions().keys() - begins.keys():
+            _position(partition, exists=True).delete()
         for partition, offset in begins.items():
             _position(partition).update(topic_id=topic_ids[partition], sent=0, digest="", examined=offset, covered=0)
         present.revision += 1

@@ -36,6 +36,7 @@ from servicekit.outbox import databases, position_table, refusals, tasks
 from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.lease import RENEW_AFTER_MS, hold, release
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
+from servicekit.outbox.partitioning import Partitioner
 from servicekit.outbox.task_sender import TaskSender
 from servicekit.outbox.waking import WakeupListener, wake_relay
 from servicekit.runtime import crash_points, kafka_config
@@ -105,6 +106,7 @@ class Relay:
         self._alias = using or databases.main()
         self._holder = uuid.uuid4()
         self._sender = TaskSender()
+        self._partitioner = Partitioner()
         self._problem: str | None = None
         self._refused: list[refusals.Refused] = []
         self._failures = 0
@@ -276,7 +278,11 @@ class Relay:
         try:
             if self._producer is None and rows:
                 self._producer = self._producer_factory()
-            delivery = Delivery(self._producer, rows, sending.headers) if sending is not None else Delivery(self._producer, rows)
+            if sending is None:
+                delivery = Delivery(self._producer, rows)
+            else:
+                self._partitioner.refresh(self._producer, {row.topic for row in rows})
+                delivery = Delivery(self._producer, rows, sending.headers, self._partitioner.choose)
             self._wait_for(delivery)
         except (KafkaException, ImproperlyConfigured) as error:
             delivery.errors.append(str(error))

@@ -8,14 +8,14 @@ from datetime import datetime
 from functools import lru_cache
 
 from board_events import article as article_types
-from board_events.topics import ARTICLE_TOPIC
+from board_events.topics import ARTICLE_TOPIC, PARTITIONS
 from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from servicekit.outbox.partition_history import HISTORY_TOPIC, Period, parse_period, partition_of
 from tinykraft_cluster.connection import Connection
 from tinykraft_cluster.records import offset_at, since
 from tinykraft_cluster.values import Cluster, Partition, Position, TopicPartition
-from tinykraft_wire.client.partitioner import partition_for_key
 from tinykraft_wire.record.records import Record
 
 from board_web.clients import board
@@ -88,9 +88,17 @@ def _ms(time: str) -> int:
 
 
 def _partition(cluster: Cluster, article_id: int) -> Partition | None:
-    """Its key chooses it."""
+    """Return the partition that the relay chooses for this article, or None if the brokers do not tell."""
     count = sum(topic == ARTICLE_TOPIC for topic, _ in cluster.partitions)
-    return cluster.partitions.get((ARTICLE_TOPIC, partition_for_key(str(article_id).encode(), count))) if count else None
+    stored = cluster.partitions.get((HISTORY_TOPIC, 0))
+    history = ask_leader(cluster, stored, _history) if stored is not None else []
+    if not count or history is None:
+        return None
+    return cluster.partitions.get((ARTICLE_TOPIC, partition_of(str(article_id).encode(), history, min(count, PARTITIONS))))
+
+
+async def _history(connection: Connection) -> list[Period]:
+    return [period async for record in since(connection, (HISTORY_TOPIC, 0), 0) if (period := parse_period(record.value))]
 
 
 async def _find(connection: Connection, partition: Partition, article_id: int, began_ms: int) -> tuple[Record, ...]:

@@ -1,0 +1,44 @@
+"""Chooses partitions so that a key stays in its partition when its topic gets more of them (ADR 0094).
+
+Kafka's clients hash a key modulo the present number of partitions, so adding partitions moves most keys. Here a key is a
+snowflake id, and is hashed modulo the number that was in force when the id was made. The topic HISTORY_TOPIC lists those numbers.
+A new one takes effect a minute after it was written, and by then every relay has read it.
+"""
+
+import json
+import time
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from tinykraft_wire.client.partitioner import partition_for_key
+
+from servicekit.ids import made_at
+
+HISTORY_TOPIC = "partition-history"
+# An id that is further ahead of the clock was not made by a generator, so its time means nothing.
+FUTURE_SECONDS = 24 * 3600
+_ID_DIGITS_MAX = 19
+
+
+class Period(NamedTuple):
+    """A record of the history: ids that are made from `from_ms` on, in Unix time, are spread over so many partitions."""
+
+    from_ms: int
+    partitions: int
+
+
+def partition_of(key: bytes, history: Sequence[Period], initial: int) -> int:
+    """Return the key's partition. `initial` is the number of partitions before the first period."""
+    made = made_at(int(key)).timestamp() if key.isdigit() and len(key) <= _ID_DIGITS_MAX else 0
+    made_ms = round(made * 1000) if made < time.time() + FUTURE_SECONDS else 0
+    return partition_for_key(key, next((one.partitions for one in reversed(history) if one.from_ms <= made_ms), initial))
+
+
+def parse_period(value: bytes | None) -> Period | None:
+    """Return None for a record that is not a period. All readers skip it, so they still agree."""
+    try:
+        fields = json.loads(value or b"")
+        period = Period(int(fields["from_ms"]), int(fields["partitions"]))
+    except (ValueError, LookupError, TypeError, OverflowError):
+        return None
+    return period if period.partitions > 0 else None
