@@ -13,6 +13,7 @@ from django.conf import settings
 from django.db import transaction
 from django.db.models import QuerySet
 from redis import Redis, RedisError
+from servicekit.runtime.valkey import client_for
 
 from notification import selectors
 from notification.models import Notification
@@ -94,7 +95,7 @@ def touch_recipients(notifications: QuerySet[Notification]) -> None:
 
 @cache
 def _client(url: str) -> Redis:
-    return Redis.from_url(url, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS)
+    return client_for(url, TIMEOUT_SECONDS)
 
 
 def valkey() -> Redis:

@@ -25,6 +25,7 @@ from servicekit.consuming import reads
 from servicekit.consuming.generations import LABEL, OLDEST_SHAPE, Generation
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull
 from servicekit.consuming.reads import Ranking, ReadResult, Reference
+from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 2.0
 # How many times a change is tried while other writers keep changing the keys that it watches.
@@ -67,9 +68,7 @@ def replace_document(change: Callable[[Document], Change], before: Document | No
 
 def connect(url: str) -> "Redis":
     """Create a Valkey client with short timeouts, because the callers handle an outage themselves."""
-    return Redis.from_url(
-        url, decode_responses=True, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS, retry_on_timeout=False
-    )
+    return client_for(url, TIMEOUT_SECONDS, decode_responses=True)
 
 
 @contextmanager
