@@ -17,6 +17,7 @@ import console as console_bench  # noqa: E402
 import document  # noqa: E402
 import pages  # noqa: E402
 import since  # noqa: E402
+import size  # noqa: E402
 import table  # noqa: E402
 import tasks  # noqa: E402
 from peers.java import PeerMissing, libs  # noqa: E402
@@ -24,13 +25,14 @@ from rich.console import Console  # noqa: E402
 from rich.table import Table  # noqa: E402
 from rows import KINDS, MEASUREMENTS, Side  # noqa: E402
 
+PARTS = {"pages": pages, "size": size, "console": console_bench, "tasks": tasks, "since": since}
 TITLES = {1: "One broker", 3: "Three brokers, replication factor 3, acks=all, min.insync.replicas 2"}
 
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board bench",
-        description="Compare the broker with Apache Kafka 4.3.1. See also `./board bench pages`, `console`, `tasks` and `since`.",
+        description="Compare with Apache Kafka 4.3.1. See also `./board bench pages`, `size`, `console`, `tasks` and `since`.",
     )
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
     parser.add_argument(
@@ -108,14 +110,8 @@ def separate_run(name: str, options: argparse.Namespace) -> str:
 
 
 def main() -> int:
-    if sys.argv[1:2] == ["pages"]:
-        return pages.main(sys.argv[2:])
-    if sys.argv[1:2] == ["console"]:
-        return console_bench.main(sys.argv[2:])
-    if sys.argv[1:2] == ["tasks"]:
-        return tasks.main(sys.argv[2:])
-    if sys.argv[1:2] == ["since"]:
-        return since.main(sys.argv[2:])
+    if sys.argv[1:] and sys.argv[1] in PARTS:
+        return PARTS[sys.argv[1]].main(sys.argv[2:])
     options = arguments()
     console = Console(highlight=False)
     if not options.ours_only:

@@ -36,7 +36,7 @@ def binaries() -> Path:
 
 
 @contextlib.contextmanager
-def postgresql(database: str) -> Iterator[str]:
+def postgresql(database: str, connections: int = 50) -> Iterator[str]:
     """The URL of an empty database on a server that lives as long as the block."""
     bin_directory = binaries()
     account = ACCOUNT if os.geteuid() == 0 else None
@@ -48,7 +48,7 @@ def postgresql(database: str) -> Iterator[str]:
             os.chown(directory, entry.pw_uid, entry.pw_gid)
         port = free_ports(1)[0]
         _run(account, bin_directory / "initdb", "-D", data, "-U", USER, "--auth=trust", "--encoding=UTF8", "--locale=C.UTF-8")
-        options = f"-c listen_addresses=127.0.0.1 -p {port} -k {directory} -c fsync=off -c max_connections=50"
+        options = f"-c listen_addresses=127.0.0.1 -p {port} -k {directory} -c fsync=off -c max_connections={connections}"
         _run(account, bin_directory / "pg_ctl", "-D", data, "-w", "-l", directory / "log", "-o", options, "start")
         try:
             _run(account, bin_directory / "createdb", "-h", "127.0.0.1", "-p", port, "-U", USER, database)
