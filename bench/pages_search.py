@@ -53,6 +53,7 @@ QUERIES = {
     "a word of one post in 500": {"q": WORDS[3000]},
     "two common words": {"q": f"{WORDS[1]} {WORDS[20]}"},
     "a phrase of common words": {"q": f'"{WORDS[0]} {WORDS[1]}"'},
+    "a phrase of common words without a match": {"q": f'"{" ".join(WORDS[:3] * 3)}"'},
     "a common word with filters": {"q": WORDS[0], "board_id": 2, "writer_id": 7, "since": BEGIN.isoformat()},
 }
 GROWTH, OF_RARE = "CPU of a search for {}, large index x small one", "CPU of a search for a rare word, x /livez"
@@ -152,7 +153,7 @@ def _costs(web: ServiceProcess) -> Figures:
         before = cpu_seconds(pids)
         for _ in range(REQUESTS):
             answer = session.get(web.url + path, timeout=TIMEOUT_SECONDS)
-        assert answer.json().get("items", answer.ok), f"nothing is found at {path}"
+        assert answer.json().get("items", answer.ok) or answer.json().get("partial"), f"nothing is found at {path}"
         return cpu_seconds(pids) - before
 
     wait_until(lambda: session.get(f"{web.url}/v1/search?q=").json()["index"]["state"] == "current", "a current index")

@@ -88,7 +88,8 @@ class SearchOutput(serializers.Serializer[Any]):
     items = HitOutput(many=True)
     next_cursor = serializers.CharField(allow_null=True, help_text="Also a page with few or no items may have one.")
     count = serializers.IntegerField(help_text=f"Of all pages, up to {BLOCK}; of this page while the index is not up to date.")
-    has_more = serializers.BooleanField(help_text="Whether there are more than `count`.")
+    has_more = serializers.BooleanField(help_text="Whether there are more than `count`; with `partial`, there may be.")
+    partial = serializers.BooleanField(help_text="One request could not check all texts. `next_cursor` continues the search.")
     index = IndexOutput()
     query = serializers.CharField(allow_blank=True, help_text="The query that was used: `q`, unless `without_particles`.")
     without_particles = serializers.BooleanField(help_text="`q` found nothing, and these are the results of its words' stems.")
@@ -142,7 +143,7 @@ class SearchView(APIView):
         next_cursor = "-".join(map(str, found.next_cursor)) + (BY_STEMS if found.stems else "") if found.next_cursor else None
         body = listed(list(map(_hit, found.hits)), next_cursor)
         body |= {"query": found.stems or query["q"], "without_particles": found.stems is not None}
-        counts = {"count": found.count, "has_more": found.has_more}
+        counts = {"count": found.count, "has_more": found.has_more, "partial": found.is_partial}
         return Response({**body, **counts, "index": {"state": selectors.state_of(found.standing), **vars(found.standing)}})
 
 

@@ -4,15 +4,16 @@ Neither engine reads words itself (`text` does), and neither ranks: both would l
 """
 
 import fcntl
+import itertools
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 from zlib import crc32
 
-from django.db import connection, transaction
+from django.db import OperationalError, connection, transaction
 from servicekit.db.sqlite_lock import write_lock
 
 from search.text import SYMBOLS
@@ -21,6 +22,13 @@ from search.text import SYMBOLS
 RESERVED = ":^|"
 # How much one transaction of a long task does, so that the consumer gets the write lock between two.
 STEP_PAGES = 500
+# FTS5's distance for terms that may stand anywhere in a text.
+ANYWHERE = 100_000_000
+NO_LIMIT = -1
+# FTS5 may take so many times the steps for a phrase that it took for the phrase's candidates, and so many more.
+STEPS_FACTOR, STEPS_SPARE = 2, 100
+# On PostgreSQL, terms that so many of the newest texts have are looked for by reading at most WALK_MAX rows in order.
+SAMPLE_HITS_MIN, SAMPLE_ROWS, WALK_MAX = 3, 500, 50_000
 Terms = Sequence[str]
 
 
@@ -67,6 +75,10 @@ class Engine(ABC):
         return [number for (number,) in run(f"{statement} ORDER BY 1 DESC LIMIT {limit:d}", values)]
 
     @abstractmethod
+    def candidates(self, match: Match, limit: int) -> list[tuple[int, bool]]:
+        """Return the highest numbers that have the terms of `match.phrases` in any order, and whether each is a match."""
+
+    @abstractmethod
     @contextmanager
     def writing(self) -> Iterator[None]:
         """A transaction beside which nobody else writes this index."""
@@ -108,6 +120,47 @@ class Fts5(Engine):
         query = f"({self._all(match.phrases)}) NOT ({self._all(match.without)})" if match.without else self._all(match.phrases)
         statement = f"SELECT rowid FROM {self._name} WHERE {self._name} MATCH %s AND rowid BETWEEN %s AND %s"  # noqa: S608 - fixed names
         return statement, [query, match.lowest, match.highest]
+
+    def candidates(self, match: Match, limit: int) -> list[tuple[int, bool]]:
+        """FTS5 tests a bound on the rowid only at a match, so a phrase without one would be looked for in the whole index.
+
+        A NEAR group reads the same index pages whether its terms form phrases or not. So when the query for the phrases has
+        taken more steps than the query for the candidates, it has passed the last of them, and is interrupted.
+        """
+        numbers, steps = self._near(replace(match, phrases=[[term] for terms in match.phrases for term in terms]), limit)
+        if not numbers:
+            return []
+        match = replace(match, lowest=numbers[-1])
+        matches = set(self._near(match, NO_LIMIT, STEPS_FACTOR * steps + STEPS_SPARE)[0])
+        if matches and match.without:
+            unwanted = Match([*match.phrases, *match.without], (), min(matches), max(matches))
+            matches -= {number for number, is_match in self.candidates(unwanted, limit) if is_match}
+        return [(number, number in matches) for number in numbers]
+
+    def _near(self, match: Match, limit: int, steps_max: float = float("inf")) -> tuple[list[int], int]:
+        """Return the highest numbers with `match.phrases` that SQLite finds within `steps_max`, and the steps that it took."""
+        numbers, steps = list[int](), itertools.count()
+        phrases = " ".join(f'"{" ".join(terms)}"' for terms in match.phrases)
+        rows = f"SELECT keep(rowid) AS kept FROM {self._name} WHERE {self._name} MATCH counted(%s) AND rowid BETWEEN %s AND %s"  # noqa: S608 - fixed names
+        statement = f"SELECT count(kept) FROM ({rows} ORDER BY rowid DESC LIMIT {limit:d})"  # noqa: S608 - fixed names
+
+        def counted(query: str) -> str:
+            # A handler that is set while a statement runs sees only the nested statements, with which FTS5 reads its pages.
+            connection.connection.set_progress_handler(lambda: next(steps) > steps_max, 1)
+            return query
+
+        connection.ensure_connection()
+        connection.connection.create_function("counted", 1, counted)
+        # A function collects the rows, because an interrupted statement returns none.
+        connection.connection.create_function("keep", 1, numbers.append)
+        try:
+            run(statement, [f"NEAR({phrases}, {ANYWHERE})", match.lowest, match.highest])
+        except OperationalError:
+            if next(steps) <= steps_max:
+                raise
+        finally:
+            connection.connection.set_progress_handler(None, 0)
+        return numbers, next(steps)
 
     @staticmethod
     def _all(phrases: Sequence[Terms]) -> str:
@@ -167,13 +220,37 @@ class Gin(Engine):
     def remove(self, number: int, terms: Terms) -> None:
         run(f"DELETE FROM {self._name} WHERE number = %s", [number])  # noqa: S608 - fixed names
 
-    def _select(self, match: Match) -> tuple[str, list[Any]]:
+    def _condition(self, match: Match) -> tuple[str, list[str]]:
         condition, values = self._all(match.phrases)
         if match.without:
             unwanted, more = self._all(match.without)
             condition, values = f"{condition} AND NOT ({unwanted})", values + more
+        return condition, values
+
+    def _select(self, match: Match) -> tuple[str, list[Any]]:
+        condition, values = self._condition(match)
         statement = f"SELECT number FROM {self._name} WHERE number BETWEEN %s AND %s AND {condition}"  # noqa: S608 - a fixed table; values are parameters
         return statement, [match.lowest, match.highest, *values]
+
+    def candidates(self, match: Match, limit: int) -> list[tuple[int, bool]]:
+        """The planner takes terms for independent, which those of a phrase or of a Korean word are not.
+
+        It would expect few candidates of a common word, and fetch and sort them all. So a sample decides whether they are common.
+        """
+        found = self._candidates_among(match, limit, SAMPLE_ROWS)
+        if SAMPLE_HITS_MIN <= len(found) < limit:
+            found = self._candidates_among(match, limit, WALK_MAX)
+        return found if len(found) == limit else self._candidates_among(match, limit, None)
+
+    def _candidates_among(self, match: Match, limit: int, newest: int | None) -> list[tuple[int, bool]]:
+        """Look at so many of the newest rows, or with None at all rows in the way that the planner chooses."""
+        is_match, values = self._condition(match)
+        has_terms, query = self._all([[term] for terms in match.phrases for term in terms])
+        rows = f"SELECT * FROM {self._name} WHERE number BETWEEN %s AND %s"  # noqa: S608 - a fixed table
+        rows += f" ORDER BY number DESC LIMIT {newest:d}" if newest else ""
+        found = f"SELECT * FROM ({rows}) AS texts WHERE {has_terms} ORDER BY number DESC LIMIT {limit:d}"  # noqa: S608 - values are parameters
+        statement = f"SELECT number, {is_match} FROM ({found}) AS candidates ORDER BY number DESC"  # noqa: S608 - values are parameters
+        return run(statement, [*values, match.lowest, match.highest, *query])
 
     @staticmethod
     def _all(phrases: Sequence[Terms]) -> tuple[str, list[str]]:

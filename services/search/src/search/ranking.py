@@ -2,7 +2,7 @@
 
 By relevance, articles that have all phrases in their titles come first, then everything else. Both tiers are read from the
 newest on, in blocks, and a block is sorted by how often its texts have the phrases. So paging reaches every match.
-Matches that fit into one block need no tiers.
+Matches that fit into one block need no tiers. A scan that was cut (see `scanning`) ends its block and the page.
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,6 +15,7 @@ from servicekit.rest.pagination import PAGE_SIZE_MAX
 from search.engines import Match
 from search.entries import PLACE_MAX, Entries, in_title
 from search.queries import Phrase
+from search.scanning import Scan, scan
 from search.tables import LIVE
 from search.text import fold, singular
 
@@ -28,32 +29,35 @@ TITLE_WEIGHT = 3
 
 
 class Cursor(NamedTuple):
-    """Where a page begins: behind the first `skipped` of the block whose newest match is at `place`."""
+    """Where a page begins: behind the first `skipped` of the block whose scan starts at `place`."""
 
     tier: int
     place: int
     skipped: int = 0
 
 
-# The place of a match, and the cursor of a page that begins with it.
-Ranked = Iterator[tuple[int, Cursor]]
+# The place of a match, and the cursor of a page that begins with it. A last item without a place continues a cut scan.
+Ranked = Iterator[tuple[int | None, Cursor]]
 
 
-def newest(match: Match) -> list[int]:
+def newest(match: Match) -> Scan:
     """One more than a block, if there are so many: enough to count, and to begin either order."""
-    return LIVE.engine.find(match, BLOCK + 1)
+    return scan(LIVE.engine, match, BLOCK + 1)
 
 
-def by_date(match: Match, first: list[int], start: Cursor | None) -> Ranked:
+def by_date(match: Match, first: Scan, start: Cursor | None) -> Ranked:
     """`first`: what `newest` has returned. Enough for the largest page."""
-    for place in first if start is None else newest(replace(match, highest=min(match.highest, start.place))):
+    found = first if start is None else newest(replace(match, highest=min(match.highest, start.place)))
+    for place in found.places:
         yield place, Cursor(ALL, place)
+    if found.resume_at is not None:
+        yield None, Cursor(ALL, found.resume_at)
 
 
-def by_relevance(match: Match, phrases: Sequence[Phrase], first: list[int], start: Cursor | None) -> Ranked:
+def by_relevance(match: Match, phrases: Sequence[Phrase], first: Scan, start: Cursor | None) -> Ranked:
     """`match.phrases` begins with the terms of `phrases`; its others are filters."""
     words = [singular(word) for phrase in phrases for word in phrase.folded.split()]
-    if start is None and len(first) <= BLOCK:
+    if start is None and len(first.places) <= BLOCK:
         yield from _sorted(first, ALL, words)
         return
     titled = [in_title(terms) for terms in match.phrases[: len(phrases)]]
@@ -64,19 +68,24 @@ def by_relevance(match: Match, phrases: Sequence[Phrase], first: list[int], star
     }
     begun, highest, skipped = start or Cursor(TITLES, PLACE_MAX)
     for tier in (TITLES, OTHERS) if begun == TITLES else (begun,):
-        while block := LIVE.engine.find(replace(tiers[tier], highest=min(match.highest, highest)), BLOCK):
-            yield from islice(_sorted(block, tier, words), skipped, None)
-            highest, skipped = block[-1] - 1, 0
-            if len(block) < BLOCK:
+        while True:
+            block = scan(LIVE.engine, replace(tiers[tier], highest=min(match.highest, highest)), BLOCK)
+            yield from _sorted(block, tier, words, skipped)
+            if block.resume_at is not None:
+                return
+            if len(block.places) < BLOCK:
                 break
+            highest, skipped = block.places[-1] - 1, 0
         highest, skipped = PLACE_MAX, 0
 
 
-def _sorted(block: list[int], tier: int, words: Sequence[str]) -> Ranked:
-    found = Entries(LIVE).beginnings(block, READ_MAX) if block else []
+def _sorted(block: Scan, tier: int, words: Sequence[str], skipped: int = 0) -> Ranked:
+    found = Entries(LIVE).beginnings(block.places, READ_MAX) if block.places else []
     scored = sorted(((_score(fold(title), content.lower(), words), place) for place, title, content in found), reverse=True)
-    for rank, (_, place) in enumerate(scored):
-        yield place, Cursor(tier, block[0], rank)
+    for rank, (_, place) in islice(enumerate(scored), skipped, None):
+        yield place, Cursor(tier, block.start, rank)
+    if block.resume_at is not None:
+        yield None, Cursor(tier, block.resume_at)
 
 
 def _score(title: str, content: str, words: Sequence[str]) -> float:

@@ -17,6 +17,7 @@ from search.entries import PLACE_MAX, Entries, Entry, first_place
 from search.marking import Marked, Marker
 from search.positions import IndexPositions, Standing
 from search.ranking import Cursor
+from search.scanning import Scan
 from search.tables import LIVE
 
 # The consumer says about once a second that it is at the end. Without that for so long, results are checked.
@@ -42,6 +43,7 @@ class Page:
     """`count`: of all pages, or of this one while the index is behind; `has_more`: there are more than that.
 
     `stems`: the query without its particles, if that is what found them.
+    `is_partial`: a scan was cut, so there may be more than `count`, and a short page may have a `next_cursor`.
     """
 
     hits: list[Hit]
@@ -50,6 +52,7 @@ class Page:
     has_more: bool
     standing: Standing
     stems: str | None = None
+    is_partial: bool = False
 
 
 def state_of(standing: Standing) -> str:
@@ -78,21 +81,24 @@ def search(
     if not phrases or (state_of(standing) == BUILDING and not positions.has_current_shape()):
         return Page([], None, 0, False, standing)
     match, stems = _match(phrases, filters, since, until), None
-    first = [] if by_stems else ranking.newest(match)
-    if by_stems or (not first and cursor is None):
+    first = Scan([]) if by_stems else ranking.newest(match)
+    if by_stems or (first.has_no_match and cursor is None):
         shorter = queries.without_particles(typed)
         if (others := queries.parse(shorter)) and (by_stems or others != phrases):
             phrases, match = others, _match(others, filters, since, until)
             first = ranking.newest(match)
-            stems = shorter if first else None
+            stems = None if first.has_no_match else shorter
     ordered = ranking.by_date(match, first, cursor) if sort == NEWEST else ranking.by_relevance(match, phrases, first, cursor)
     ranked = list(islice(ordered, size + 1))
-    places, next_cursor = [place for place, _ in ranked[:size]], ranked[size][1] if len(ranked) > size else None
+    places = [place for place, _ in ranked[:size] if place is not None]
+    next_cursor = ranked[-1][1] if len(ranked) > len(places) else None
+    is_partial = first.resume_at is not None or any(place is None for place, _ in ranked)
     hits = _hits(places, phrases, standing) if places else []
     if not _is_trusted(standing):
         # Matches on other pages are not confirmed, and may be hidden by now.
-        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), standing, stems)
-    return Page(hits, next_cursor, min(len(first), ranking.BLOCK), len(first) > ranking.BLOCK, standing, stems)
+        return Page(hits, next_cursor, len(hits), bool(cursor or next_cursor), standing, stems, is_partial)
+    has_more = is_partial or len(first.places) > ranking.BLOCK
+    return Page(hits, next_cursor, min(len(first.places), ranking.BLOCK), has_more, standing, stems, is_partial)
 
 
 def _match(phrases: Sequence[queries.Phrase], filters: Sequence[str], since: datetime | None, until: datetime | None) -> Match:

@@ -99,3 +99,12 @@ def test_it_says_when_the_particles_were_left_out(guest: Visitor, services: Boar
     services.found |= {"query": "<i>서울", "without_particles": True, "next_cursor": "1-5-2-s"}
     html = guest.get("/search?q=<i>서울을").html
     assert "조사를 뺀 “&lt;i&gt;서울”" in html and "<i>" not in html and 'after=1-5-2-s" rel="next"' in html
+
+
+def test_a_partial_search_says_so_and_claims_no_total(guest: Visitor, services: BoardServices) -> None:
+    services.found |= {"partial": True, "has_more": True, "next_cursor": "2-5-0"}
+    page = guest.get("/search?q=a")
+    assert "일부 글만 검색했습니다" in page.text and "검색한 범위에는" in page.text and 'after=2-5-0" rel="next"' in page.html
+    services.found |= {"items": [hit()], "next_cursor": None}
+    page = guest.get("/search?q=a&after=2-5-0")
+    assert "이 페이지의 결과 1개" in page.text and "일부 글만" not in page.text

@@ -1,0 +1,47 @@
+"""Finding matches with a bound on the texts that are checked for the order of their terms.
+
+An index finds candidates, which are the texts that have all terms. A phrase of common words has nearly every text as a candidate,
+and perhaps no match. So a scan stops after CANDIDATES_MAX of them, and says where the next scan continues.
+"""
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from search.engines import Engine, Match
+
+CANDIDATES_MAX = 5000
+# Nearly every candidate of a Korean word is a match, so the first batch is small. Each further one is so many times as large.
+BATCH_GROWTH = 4
+
+
+class Scan(NamedTuple):
+    """The `places` of matches, newest first. A scan from `start` on finds the same ones, whatever is written meanwhile.
+
+    `resume_at` is the first candidate that was not checked if the scan was cut, and otherwise None.
+    """
+
+    places: list[int]
+    start: int = 0
+    resume_at: int | None = None
+
+    @property
+    def has_no_match(self) -> bool:
+        """Whether it is certain that nothing matches."""
+        return not self.places and self.resume_at is None
+
+
+def scan(engine: Engine, match: Match, limit: int) -> Scan:
+    """Return the newest `limit` matches. There are fewer only if no more exist, or if the scan was cut."""
+    if all(len(terms) == 1 for terms in match.phrases):
+        places = engine.find(match, limit)
+        return Scan(places, max(places, default=0))
+    places, start, left, size = [], 0, CANDIDATES_MAX, limit + limit // 4
+    while left:
+        size = min(size, left)
+        batch = engine.candidates(match, size + 1)
+        places += [place for place, is_match in batch[:size] if is_match]
+        if len(places) >= limit or len(batch) <= size:
+            return Scan(places[:limit], max(places, default=0))
+        start = max(start, batch[0][0])
+        match, left, size = replace(match, highest=batch[size][0]), left - size, size * BATCH_GROWTH
+    return Scan(places, start, match.highest)

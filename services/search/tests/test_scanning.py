@@ -1,0 +1,53 @@
+"""A search for a phrase checks a bounded number of texts, says when it was cut, and loses no match."""
+
+import pytest
+from search import selectors
+from search.engines import Match
+from search.tables import LIVE
+from searching import Index, post
+
+pytestmark = pytest.mark.full
+
+
+def test_a_cut_search_says_so_and_can_be_continued(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("search.scanning.CANDIDATES_MAX", 3)
+    old = index.write(content="red fox")
+    index.take(*(post(content=text)[1] for text in ("fox red", "fox red", "red", "fox")))
+    whole = index.ask('"red fox"')
+    assert (whole["count"], whole["partial"], whole["has_more"], whole["next_cursor"]) == (1, False, False, None)
+    index.write(content="fox red")
+    cut = index.ask('"red fox"')
+    assert (cut["items"], cut["partial"], cut["has_more"]) == ([], True, True)
+    assert index.found('"red fox"', cursor=cut["next_cursor"]) == [old.article_id]
+    assert len(index.found("red fox")) == 4
+
+
+@pytest.mark.parametrize("sort", selectors.SORTS)
+@pytest.mark.parametrize("newest", ["x--x-x-", "xxxxxx"])
+def test_pages_have_every_match_once(index: Index, monkeypatch: pytest.MonkeyPatch, sort: str, newest: str) -> None:
+    monkeypatch.setattr("search.scanning.CANDIDATES_MAX", 7)
+    monkeypatch.setattr("search.ranking.BLOCK", 4)
+    wanted, events = [], []
+    for number, mark in enumerate("xx-x" + "-" * 16 + "xxxxx-x--xx" + newest):
+        text = "red fox " * (1 + number % 3) if mark == "x" else "fox red"
+        history, event = post(text if number % 2 else "title", text)
+        events.append(event)
+        wanted += [history.article_id] * (mark == "x")
+    index.take(*events)
+    pages = [index.ask('"red fox"', sort=sort, page_size=2)]
+    while cursor := pages[-1]["next_cursor"]:
+        index.write(content="fox red")
+        pages.append(index.ask('"red fox"', sort=sort, page_size=2, cursor=cursor))
+    assert sorted(one["article_id"] for page in pages for one in page["items"]) == sorted(wanted)
+    assert {page["partial"] for page in pages[:-1] if len(page["items"]) < 2} == {True}
+
+
+def test_no_match_is_lost_in_an_index_of_many_pages(index: Index) -> None:
+    """On SQLite the query for the newest texts is interrupted long before it reaches the oldest match."""
+    engine, matches = LIVE.engine, {1, 1901, 1950}
+    with engine.writing():
+        for number in range(1, 2001):
+            engine.add(number, ["fox"] * 200 + ["red"] * 200 + ["fox"] * (number in matches))
+    for limit in (99, 100, 2000):
+        found = engine.candidates(Match([["red", "fox"]], (), 0, 2000), limit)
+        assert found == [(number, number in matches) for number in range(2000, 2000 - limit, -1)]
