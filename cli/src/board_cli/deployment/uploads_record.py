@@ -5,6 +5,7 @@ A board that has never used a bucket has no record. The record holds no credenti
 
 import json
 import os
+import re
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -69,7 +70,7 @@ def original_of(data: Path) -> str | None:
 def bucket_in(value: str) -> str:
     """Return a value of BOARD_UPLOADS if it is meant as a URL, which web validates, and otherwise an empty string."""
     value = value.strip()
-    return value.removesuffix("/") if "://" in value or value.lower().startswith("s3:") else ""
+    return re.sub(r"(?<=[^:/])/+$", "", value) if "://" in value or value.lower().startswith("s3:") else ""
 
 
 def bucket_of_shell() -> str:
