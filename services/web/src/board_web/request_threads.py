@@ -7,6 +7,7 @@ views that are plain functions that is most of the work of a small page.
 import asyncio
 import io
 import json
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
@@ -25,6 +26,9 @@ T = TypeVar("T")
 REQUESTS_MAX = 32
 BODY_SECONDS = 30.0
 TOO_SLOW = "요청이 너무 느립니다. This request took too long."
+# A request that has waited this long for a thread gets 503.
+QUEUE_SECONDS = 10.0
+OVERLOADED = "요청이 너무 많습니다. 잠시 후 새로 고쳐 주세요. The board is busy. Please reload in a moment."
 Headers = list[tuple[str, str]]
 Environ = dict[str, Any]
 Response = tuple[int, Headers, bytes]
@@ -55,7 +59,7 @@ class RequestThreads:
 
     async def respond(self, environ: Environ, send: Send) -> None:
         """To a request whose body has been read."""
-        status, headers, content = await self.in_thread(self._begin, environ)
+        status, headers, content = await self.in_thread(self._begin_before, time.monotonic() + QUEUE_SECONDS, environ)
         encoded = [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers]
         await send({"type": "http.response.start", "status": status, "headers": encoded})
         if isinstance(content, bytes):
@@ -70,6 +74,10 @@ class RequestThreads:
 
     async def in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
+
+    def _begin_before(self, deadline: float, environ: Environ) -> tuple[int, Headers, bytes | StreamingHttpResponse]:
+        path = environ["PATH_INFO"]
+        return self._begin(environ) if time.monotonic() < deadline or path == "/livez" else _overloaded(path)
 
     def _begin(self, environ: Environ) -> tuple[int, Headers, bytes | StreamingHttpResponse]:
         started: list[tuple[str, Headers]] = []
@@ -87,6 +95,13 @@ class RequestThreads:
             await send({"type": "http.response.body", "body": b""})
         finally:
             await self.in_thread(response.close)
+
+
+def _overloaded(path: str) -> Response:
+    content_type, text = "text/plain; charset=utf-8", OVERLOADED
+    if path.startswith("/v1/"):
+        content_type, text = problems.CONTENT_TYPE, json.dumps(problems.as_json(503, "unavailable", problems.OVERLOADED))
+    return 503, [("Content-Type", content_type), ("Retry-After", str(problems.RETRY_AFTER_SECONDS))], text.encode()
 
 
 def _whole(response: Any) -> bytes:

@@ -69,6 +69,17 @@ def is_held() -> bool:
     return RelayLease.objects.filter(name=NAME, expires_ms__gte=time.time_ns() // 1_000_000).exists()
 
 
+def is_held_here() -> bool:
+    """Return whether a relay of this process holds the lease. This needs no query."""
+    now = time.time_ns() // 1_000_000
+    return any(0 <= now - renewed < LEASE_MS for renewed in list(_renewed_ms.values()))
+
+
+def is_held_elsewhere() -> bool:
+    """Return whether a relay of another process holds the lease."""
+    return not is_held_here() and is_held()
+
+
 def release(holder: uuid.UUID, using: str | None = None) -> None:
     """Give the lease up, so that another relay need not wait for it to expire."""
     _renewed_ms.pop(holder, None)

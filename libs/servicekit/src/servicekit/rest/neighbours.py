@@ -1,5 +1,6 @@
 """HTTP requests to other services: with a time-out and the correlation id, without the environment's proxies."""
 
+from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
@@ -7,6 +8,7 @@ import urllib3
 
 from servicekit.correlation import HEADER, require_id
 from servicekit.rest.problems import Unavailable
+from servicekit.rest.retrying import with_reconnect
 
 # The time-out of a connection attempt, or of one read.
 TIMEOUT_SECONDS = 2.0
@@ -30,8 +32,9 @@ class Neighbours:
         """
         headers = {HEADER: require_id()} | ({"Authorization": authorization} if authorization is not None else {})
         address, timeout = f"{url}?{urlencode(query)}" if query else url, self._timeout_seconds or TIMEOUT_SECONDS
+        send = partial(self._http.urlopen, "GET", address, headers=headers, timeout=timeout, redirect=False)
         try:
-            response = self._http.urlopen("GET", address, headers=headers, timeout=timeout, redirect=False)
+            response = with_reconnect(send, is_idempotent=True)
             if response.status == NOT_FOUND:
                 return None
             if response.status != OK:

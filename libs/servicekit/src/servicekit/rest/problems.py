@@ -15,9 +15,12 @@ from rest_framework import exceptions, status
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from servicekit.db.pooled import PoolExhausted
+
 log = logging.getLogger("servicekit.problems")
 CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 1
+OVERLOADED = "the server is overloaded and has not handled the request, please try again"
 IDEMPOTENCY_HEADER = "Idempotency-Key"
 # Of a sentence, which may repeat what was sent.
 TEXT_MAX = 500
@@ -85,7 +88,7 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
         return _problem(*refusal, what_is_allowed(error) or str(error) or refusal[1], **getattr(error, "members", {}))
     if isinstance(error, Unavailable | OperationalError | InterfaceError):
         log.warning("answered 503: %s", error)
-        return _unavailable(context["request"])
+        return _unavailable(context["request"], error)
     if isinstance(error, exceptions.APIException):
         return _from_framework(error)
     log.exception("answered 500")
@@ -101,13 +104,14 @@ def what_is_allowed(error: Exception) -> str | None:
     return None
 
 
-def _unavailable(request: Request) -> Response:
+def _unavailable(request: Request, error: Exception) -> Response:
     """A POST may have taken effect before its response was lost: only with a key is it safe to retry."""
-    if request.method == "POST" and IDEMPOTENCY_HEADER not in request.headers:
-        title = f"not available right now; without {IDEMPOTENCY_HEADER}, check whether it took effect before you send it again"
-        return _problem(status.HTTP_503_SERVICE_UNAVAILABLE, "unavailable", title)
-    response = _problem(status.HTTP_503_SERVICE_UNAVAILABLE, "unavailable", "not available right now, please try again")
-    response["Retry-After"] = str(RETRY_AFTER_SECONDS)
+    is_safe = request.method != "POST" or IDEMPOTENCY_HEADER in request.headers
+    caution = f"not available right now; without {IDEMPOTENCY_HEADER}, check whether it took effect before you send it again"
+    title = "not available right now, please try again" if is_safe else caution
+    response = _problem(status.HTTP_503_SERVICE_UNAVAILABLE, "unavailable", title)
+    if is_safe or isinstance(error, PoolExhausted):
+        response["Retry-After"] = str(RETRY_AFTER_SECONDS)
     return response
 
 

@@ -1,15 +1,21 @@
 """The web process of a service: its Django application, served by waitress."""
 
+import json
 import logging
 import signal
+import time
 from types import FrameType
+from typing import Any
 
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
-from waitress.server import create_server
+from waitress import wasyncore
+from waitress.channel import HTTPChannel
+from waitress.server import BaseWSGIServer, create_server
+from waitress.task import WSGITask
 
-from servicekit.rest import headers
-from servicekit.runtime.processes import bound
+from servicekit.rest import headers, problems
+from servicekit.runtime.processes import STOP_TIMEOUT_SECONDS, bound
 from servicekit.runtime.project import service_name
 
 log = logging.getLogger("servicekit.processes")
@@ -20,28 +26,88 @@ WEB_BACKLOG = 512
 WEB_IDLE_SECONDS = 10
 # Above Django's own bound, whose error has our format; the server's own error appears only beyond this multiple.
 WEB_BODY_BOUNDS = 16
+# A request that has waited this long for a thread gets 503, so that an overloaded server works for clients that still wait.
+QUEUE_SECONDS = 5.0
+# Load is balanced by connection, so a new replica gets requests only when clients reconnect.
+KEEP_ALIVE_SECONDS = 60.0
+DRAIN_POLL_SECONDS = 0.05
+
+
+class _Task(WSGITask):
+    """One request, in its thread."""
+
+    channel: Any
+    request: Any
+
+    def execute(self) -> None:
+        if time.time() - self.channel.last_activity < QUEUE_SECONDS or self.request.path == "/livez":
+            super().execute()
+            return
+        log.warning("answered 503: no thread was free for %g s", QUEUE_SECONDS)
+        body = json.dumps(problems.as_json(503, "unavailable", problems.OVERLOADED)).encode()
+        self.status, self.content_length = "503 Service Unavailable", len(body)
+        self.response_headers = [("Content-Type", problems.CONTENT_TYPE), ("Retry-After", str(problems.RETRY_AFTER_SECONDS))]
+        self.write(b"" if self.request.command == "HEAD" else body)
+
+    def build_response_header(self) -> bytes:
+        if not self.channel.server.accepting or time.time() - self.channel.creation_time > KEEP_ALIVE_SECONDS:
+            # Waitress then answers with the same header, and closes the connection after the response.
+            self.request.headers["CONNECTION"] = "close"
+        return super().build_response_header()
+
+
+class _Channel(HTTPChannel):
+    task_class = _Task
 
 
 def serve_web(host: str, port: int) -> None:
     """Serve the Django application until SIGTERM or SIGINT; requests that have begun are finished."""
     application = headers.bounded(get_wsgi_application())
+    sockets: dict[int, Any] = {}
     with bound(host, port):
-        server = create_server(
+        create_server(
             application,
+            map=sockets,
             host=host,
             port=port,
             threads=WEB_THREADS,
             connection_limit=WEB_CONNECTIONS_MAX,
             backlog=WEB_BACKLOG,
             max_request_body_size=WEB_BODY_BOUNDS * settings.DATA_UPLOAD_MAX_MEMORY_SIZE,
-            asyncore_loop_timeout=WEB_IDLE_SECONDS,
             ident=None,
         )
+    # A host name may have several addresses.
+    listeners: list[Any] = [one for one in sockets.values() if isinstance(one, BaseWSGIServer)]
+    for listener in listeners:
+        listener.channel_class = _Channel
+    is_stopping = False
 
     def end(number: int, frame: FrameType | None) -> None:
-        raise SystemExit(0)
+        nonlocal is_stopping
+        is_stopping = True
+        listeners[0].pull_trigger()
 
     signal.signal(signal.SIGTERM, end)
     signal.signal(signal.SIGINT, end)
     log.info("%s serves http://%s:%d", service_name(), host, port)
-    server.run()
+    while not is_stopping:
+        wasyncore.loop(WEB_IDLE_SECONDS, map=sockets, count=1)
+    _drain(listeners, sockets)
+
+
+def _drain(listeners: list[Any], sockets: dict[int, Any]) -> None:
+    """Stop listening, serve the open connections for DRAIN_SECONDS at most, and finish the requests that have begun."""
+    for listener in listeners:
+        # Closing would reset the connections that the kernel has accepted already.
+        for _ in range(WEB_CONNECTIONS_MAX - len(sockets)):
+            listener.handle_accept()
+        # The listener's own `close` also closes the pipe by which the threads wake this loop.
+        wasyncore.dispatcher.close(listener)
+    idle_deadline = time.monotonic() + getattr(settings, "DRAIN_SECONDS", 0)
+    while time.monotonic() < idle_deadline + STOP_TIMEOUT_SECONDS:
+        wasyncore.loop(DRAIN_POLL_SECONDS, map=sockets, count=1)
+        channels = [one for one in sockets.values() if isinstance(one, HTTPChannel)]
+        is_busy = any(one.request or one.requests or one.total_outbufs_len for one in channels)
+        if not channels or (not is_busy and time.monotonic() >= idle_deadline):
+            return
+    log.warning("requests that did not finish within %g s were abandoned", STOP_TIMEOUT_SECONDS)

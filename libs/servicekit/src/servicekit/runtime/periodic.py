@@ -8,6 +8,8 @@ from django.db import Error, connections
 
 # A component that pauses at least this long closes its database connections first, so that they do not sit idle.
 LONG_PAUSE_SECONDS = 60.0
+# How often a component that stands by checks whether it has to take over.
+STANDBY_SECONDS = 3.0
 
 
 class Periodic(ABC):
@@ -38,11 +40,18 @@ class Periodic(ABC):
         """Return why the worker is not ready. By default, failures of periodic work leave it ready."""
         return None
 
+    def is_standby(self) -> bool:
+        """Return whether another replica does this work at present. By default, every replica does it."""
+        return False
+
     def run(self, stop: threading.Event) -> None:
         """Run until `stop` is set."""
         pause_seconds = self._initial_delay_seconds
         while not stop.wait(pause_seconds):
             try:
+                if self.is_standby():
+                    pause_seconds = STANDBY_SECONDS
+                    continue
                 pause_seconds = 0.0 if self.run_once(stop) else self._interval_seconds
             except self._errors as error:
                 self.on_error(error)

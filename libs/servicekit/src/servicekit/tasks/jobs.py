@@ -7,9 +7,11 @@ never use this path.
 """
 
 import logging
+import math
 import os
 import signal
 import threading
+import uuid
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import cache
@@ -22,12 +24,14 @@ from celery.exceptions import WorkerShutdown
 from confluent_kafka import KafkaException
 from django.conf import settings
 from kombu.exceptions import OperationalError
+from redis import RedisError
 from tinykraft_celery.errors import TransportError
 
 from servicekit.runtime import kafka_config
 from servicekit.runtime.health import HealthServer, Problems, check_valkey
 from servicekit.runtime.processes import Component, access_to, bound
 from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_options
+from servicekit.runtime.valkey import client_for
 from servicekit.tasks import queues
 from servicekit.tasks.queues import queue
 
@@ -50,6 +54,14 @@ WAIT_SECONDS = 2.0
 SESSION_TIMEOUT_MS = 6000
 # And how long the client keeps a job while there is no broker for it.
 DELIVERY_TIMEOUT_MS = 60_000
+VALKEY_TIMEOUT_SECONDS = 2.0
+# Takes or renews a lease. The flag lets it work while Valkey is full, when the jobs that prune are needed most.
+_HOLD_LEASE = """#!lua flags=allow-oom
+local holder = redis.call('GET', KEYS[1])
+if holder and holder ~= ARGV[1] then return 0 end
+redis.call('SET', KEYS[1], ARGV[1], 'EX', ARGV[2])
+return 1
+"""
 _fitting = threading.Lock()
 
 
@@ -192,6 +204,23 @@ class _Scheduler(Scheduler):  # type: ignore[misc]
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options | {"max_interval": None})
+        self._holder = uuid.uuid4().hex
+
+    def apply_entry(self, entry: Any, producer: Any = None) -> None:
+        # Celery may add an entry of its own, which has no interval.
+        if entry.name not in settings.JOBS or _hold_lease(entry.name, self._holder, settings.JOBS[entry.name]):
+            super().apply_entry(entry, producer)
+
+
+def _hold_lease(job: str, holder: str, seconds: int) -> bool:
+    """Return whether this replica sends the job. The lease lasts one interval, so another takes over if a run is missed."""
+    try:
+        with client_for(settings.VALKEY_URL, VALKEY_TIMEOUT_SECONDS) as valkey:
+            return bool(valkey.eval(_HOLD_LEASE, 1, f"scheduler:{job}", holder, str(math.ceil(seconds))))
+    except RedisError as error:
+        # A job that runs twice is harmless, unlike one that never runs.
+        log.warning("sending %s without the scheduler's lease: %s", job, error)
+        return True
 
 
 class JobWorker:

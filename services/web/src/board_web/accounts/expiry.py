@@ -4,8 +4,8 @@ import threading
 from importlib import import_module
 
 from django.conf import settings
+from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now
-from servicekit.runtime.periodic import Periodic
 
 from board_web.accounts import revoking
 from board_web.accounts.models import Attempts, Invitation
@@ -13,7 +13,7 @@ from board_web.accounts.models import Attempts, Invitation
 INTERVAL_SECONDS = 3600.0
 
 
-class Sweeper(Periodic):
+class Sweeper(LeaderPeriodic):
     """Deletes expired rows once an hour. One that stays longer does no harm: nobody can use it."""
 
     name = "sweeper"

@@ -11,6 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 from http import HTTPStatus
 from typing import Any, TypeVar
 from urllib.parse import urlencode
@@ -18,7 +19,8 @@ from urllib.parse import urlencode
 import urllib3
 from servicekit.correlation import HEADER, require_id
 from servicekit.rest.identity import KEYWORD
-from servicekit.rest.problems import Unavailable
+from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
+from servicekit.rest.retrying import IDEMPOTENT_METHODS, with_reconnect
 
 from board_web.accounts import keys
 from board_web.accounts.models import User
@@ -115,8 +117,9 @@ def ask(
     if user is not None:
         sent["Authorization"] = f"{KEYWORD} {keys.recent_token_for(user, TOKEN_LIFETIME)}"
     parameters = urlencode({name: value for name, value in (query or {}).items() if value is not None})
+    send = partial(_http.request, method, f"{url}?{parameters}" if parameters else url, json=body, headers=sent)
     try:
-        response = _http.request(method, f"{url}?{parameters}" if parameters else url, json=body, headers=sent)
+        response = with_reconnect(send, is_idempotent=method in IDEMPOTENT_METHODS or IDEMPOTENCY_HEADER in sent)
     except urllib3.exceptions.HTTPError as error:
         _breaker.record_failure(service)
         log.warning("no answer: %s at %s %s", type(error).__name__, method, url)

@@ -13,7 +13,9 @@ from contextlib import suppress
 
 import uvloop
 from django.conf import settings
+from django.db import Error
 from redis import Redis, RedisError
+from servicekit.outbox import lease
 from tinykraft_cluster.snapshots import NoResponse, Watch
 from tinykraft_cluster.values import Cluster
 
@@ -39,7 +41,8 @@ class Sampler:
 
     name = "cluster sampler"
 
-    def __init__(self) -> None:
+    def __init__(self, *, leader_only: bool = False) -> None:
+        self._leader_only = leader_only
         self._valkey: Redis = snapshot_store.connect(settings.VALKEY_URL)
         self._last: Snapshot | None = None
         self._stored_ms = 0
@@ -58,11 +61,25 @@ class Sampler:
         is_wanted = False
         async with Watch(settings.KAFKA_BOOTSTRAP_SERVERS, security=security()) as watch:
             while not stop.is_set():
+                if await self._is_standby():
+                    # After a takeover, the history continues from the leader's last snapshot.
+                    self._last = None
+                    await asyncio.sleep(IDLE_SECONDS)
+                    continue
                 try:
                     is_wanted = await (self._sample(watch) if is_wanted else self._idle(watch))
                 except RedisError as error:
                     log.debug("looks cannot be kept: %s", error)
                     await asyncio.sleep(IDLE_SECONDS)
+
+    async def _is_standby(self) -> bool:
+        """Return whether another replica samples. Without the database every replica does, so that the console goes on."""
+        if not self._leader_only or lease.is_held_here():
+            return False
+        try:
+            return await asyncio.to_thread(lease.is_held_elsewhere)
+        except Error:
+            return False
 
     async def _idle(self, watch: Watch) -> bool:
         """Whether somebody wants a snapshot. The next one is stored, whatever it shows: somebody waits for it."""
@@ -117,4 +134,4 @@ class Sampler:
 
 
 def make_sampler() -> Sampler:
-    return Sampler()
+    return Sampler(leader_only=True)

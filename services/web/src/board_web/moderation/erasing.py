@@ -7,8 +7,8 @@ database's files still have of the text.
 import threading
 from datetime import datetime
 
+from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import unit_of_work
-from servicekit.runtime.periodic import Periodic
 
 from board_web.moderation import reports
 from board_web.moderation.models import ReportedPicture, ReportedText
@@ -47,7 +47,7 @@ def purge_expired(began: datetime) -> None:
         ReportedText.objects.filter(is_erased=True).delete()
 
 
-class Sweeper(Periodic):
+class Sweeper(LeaderPeriodic):
     """Erases the expired copies once an hour."""
 
     name = "reported texts"

@@ -13,7 +13,7 @@ from django.db.models import F, Q
 from django.utils import timezone
 from redis import RedisError
 from servicekit.db import plain_sql
-from servicekit.runtime.periodic import Periodic
+from servicekit.outbox.leadership import LeaderPeriodic
 
 from board_web.accounts import revoking
 from board_web.accounts.models import User
@@ -83,7 +83,7 @@ def resume_all() -> bool:
     return has_more
 
 
-class Remover(Periodic):
+class Remover(LeaderPeriodic):
     """Finishes the removals that the requests of staff have begun."""
 
     name = "removals"

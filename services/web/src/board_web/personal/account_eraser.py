@@ -15,9 +15,9 @@ from django.conf import settings
 from django.contrib.auth import SESSION_KEY
 from django.contrib.sessions.models import Session
 from servicekit.db import plain_sql
+from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime.periodic import Periodic
 
 from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User
@@ -35,7 +35,7 @@ PAUSE = timedelta(seconds=5)
 WARN_AFTER = timedelta(minutes=10)
 
 
-class AccountEraser(Periodic):
+class AccountEraser(LeaderPeriodic):
     """Works through the departures that are due, the longest waiting first."""
 
     name = "departures"
@@ -69,6 +69,8 @@ class AccountEraser(Periodic):
             departure.save()
 
     def warning(self) -> str | None:
+        if self.has_handed_over:
+            return None
         return next(filter(None, list(self._failing.values())), None)
 
 

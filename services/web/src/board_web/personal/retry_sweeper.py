@@ -5,8 +5,8 @@ import threading
 from datetime import timedelta
 
 from servicekit.outbox import tasks
+from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
-from servicekit.runtime.periodic import Periodic
 
 from board_web.personal import export_files
 from board_web.personal.export_files import EXPORTS
@@ -20,7 +20,7 @@ OVERDUE = timedelta(minutes=15)
 KINDS = (RESET_MAILS, EXPORTS)
 
 
-class RetrySweeper(Periodic):
+class RetrySweeper(LeaderPeriodic):
     """It waits before its first sweep, so that a worker that was stopped for long first does the tasks that it finds."""
 
     name = "errands"
@@ -46,6 +46,8 @@ class RetrySweeper(Periodic):
         export_files.remove_expired()
 
     def warning(self) -> str | None:
+        if self.has_handed_over:
+            return None
         return f"{self._late_mails} reset mails are late; see the log of this worker" if self._late_mails else None
 
 

@@ -12,9 +12,9 @@ from django.core.files.storage import default_storage
 from django.db import transaction
 from django.db.models import Q
 from servicekit.outbox.faults import NOT_EXAMINED, Fault
+from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
-from servicekit.runtime.periodic import Periodic
 from servicekit.upkeep.erasing.waiting import NotErased
 
 from board_web.accounts.models import Departure, User
@@ -133,7 +133,7 @@ def erase_unused(began: datetime) -> None:
         raise NotErased(f"the pictures of deleted texts were not removed: {error}") from error
 
 
-class Sweeper(Periodic):
+class Sweeper(LeaderPeriodic):
     """Removes unused pictures once an hour. One that stays longer takes room, but is not served."""
 
     name = "pictures"

@@ -8,6 +8,7 @@ import logging
 import shutil
 import signal
 import socket
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from types import FrameType
@@ -18,6 +19,7 @@ from django.core.management import call_command
 from django.core.wsgi import get_wsgi_application
 from servestatic import ServeStaticASGI
 from servicekit.rest import headers
+from servicekit.rest.server import DRAIN_POLL_SECONDS
 from servicekit.runtime.processes import bound
 
 from board_web.live.feed import Feed
@@ -71,11 +73,21 @@ class _Server(uvicorn.Server):
         await super().startup(sockets)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        await self._drain()
         for task in self._following:
             task.cancel()
         for one in self._followers:
             one.end()
         await super().shutdown(sockets)
+
+    async def _drain(self) -> None:
+        """Serve the open connections for DRAIN_SECONDS at most. Uvicorn would close idle ones while a request is on its way."""
+        for server in self.servers:
+            server.close()
+        self.server_state.default_headers.append((b"connection", b"close"))
+        deadline = time.monotonic() + settings.DRAIN_SECONDS
+        while self.server_state.connections and time.monotonic() < deadline:  # noqa: ASYNC110 - uvicorn has no event for this
+            await asyncio.sleep(DRAIN_POLL_SECONDS)
 
 
 def serve(host: str, port: int) -> None:

@@ -6,6 +6,7 @@ would keep everybody else out.
 
 import asyncio
 
+from servicekit.rest.problems import RETRY_AFTER_SECONDS
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 HEAD_SECONDS = 10.0
@@ -35,7 +36,12 @@ class BoundedHeadProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._end_head()
+        limit = self.limit_concurrency
+        is_refused = limit is not None and max(len(self.connections), len(self.tasks)) >= limit
         super().on_headers_complete()
+        if is_refused:
+            # Uvicorn answers with 503, but does not say when to come back.
+            self.cycle.default_headers = [*self.cycle.default_headers, (b"retry-after", b"%d" % RETRY_AFTER_SECONDS)]
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._end_head()

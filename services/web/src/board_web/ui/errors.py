@@ -1,12 +1,14 @@
 """Pages for what went wrong: what happened, what is kept, and the way on."""
 
 import logging
+import sys
 from http import HTTPStatus
 from typing import Any
 
 from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX
 from django.conf import settings
 from django.core.exceptions import DisallowedHost, RequestDataTooBig, TooManyFieldsSent
+from django.db import OperationalError
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.middleware.csrf import get_token
 from django.template.loader import render_to_string
@@ -105,8 +107,15 @@ def unavailable(request: HttpRequest) -> HttpResponse:
     return response
 
 
+def _is_database_outage(error: BaseException | None) -> bool:
+    """For errors in middleware. Django reports a session that it cannot save as a bad request, with the cause as its context."""
+    return error is not None and (isinstance(error, OperationalError) or _is_database_outage(error.__context__))
+
+
 def bad_request(request: HttpRequest, exception: Exception) -> HttpResponse:
     """Django's handler400. The request itself may be unreadable, so nothing here looks at it again."""
+    if _is_database_outage(exception):
+        return unavailable(request)
     text = _("Please go back and try again.")
     if isinstance(exception, DisallowedHost):
         text = _("%(host)s is not an allowed host name. Set BOARD_PUBLIC_URL, or ALLOWED_HOSTS for a service run by hand.")
@@ -152,6 +161,8 @@ def server_error(request: HttpRequest) -> HttpResponse:
     """Django's handler500."""
     if request.path.startswith(API):
         return problems.server_error(request)
+    if _is_database_outage(sys.exception()):
+        return unavailable(request)
     return _page(
         request, 500, _("Something went wrong."), _("The error has been logged. Please try again in a moment."), alone=True
     )
