@@ -24,17 +24,18 @@ from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
 from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import databases, destination, places
-from board_cli.upkeep.backups.archive import DATABASES, UPLOADS, Archive, database_member
+from board_cli.upkeep.backups.archive import DATABASES, KEYS, UPLOADS, Archive, database_member
 
 # Bytes of a database, with its indexes, for one byte of its rows.
 GROWTH = 2
 COMPOSE_COMMAND = "docker compose run --rm -T restore - < FILE"
+FROM_INPUT = "restore - < FILE"
 
 
 def run(arguments: argparse.Namespace) -> int:
     layout, terminal = places.layout_of(arguments.data), Terminal()
     try:
-        if containers.is_inside():
+        if containers.is_inside() and not containers.helm_release():
             _check_container(layout)
         destination.check(layout)
         with ExitStack() as stack:
@@ -43,6 +44,8 @@ def run(arguments: argparse.Namespace) -> int:
                 may_have_files = arguments.reuse_bucket or layout.restore_marker.exists()
                 uploads.check(layout, bucket, if_used="" if may_have_files else "add --reuse-bucket")
             _restore(layout, archive, bucket, terminal)
+            if containers.helm_release():
+                _compare_keys(layout, archive, terminal)
     except OSError as error:
         raise CliError(
             f"nothing was restored: {error.filename or layout.data}: {error.strerror}; fix that, and restore again"
@@ -50,7 +53,9 @@ def run(arguments: argparse.Namespace) -> int:
     if archive.missing:
         terminal.say(f"warning: {uploads.describe_missing(archive.missing)}; {uploads.LOSS_REMEDY}")
     terminal.say(f"restored the backup of {archive.created}; start the board with")
-    if containers.is_inside():
+    if release := containers.helm_release():
+        terminal.say(f"    helm upgrade {release} CHART --reuse-values --set restoring=false --wait --timeout 1h")
+    elif containers.is_inside():
         terminal.say("    docker compose up --wait")
     else:
         option = "" if layout.data == default_data().resolve() else f" --data {shlex.quote(str(layout.data))}"
@@ -65,14 +70,25 @@ def _check_container(layout: Layout) -> None:
         raise CliError(f"this container cannot write the keys; use: {COMPOSE_COMMAND}")
 
 
+def _compare_keys(layout: Layout, archive: Archive, terminal: Terminal) -> None:
+    """In Kubernetes the keys are a Secret, which only the operator can replace."""
+    names = archive.sizes.keys() & {f"{KEYS}/{path.name}" for path in layout.private_key_files.values()}
+    if any(b"".join(archive.chunks(name)) != places.path_of(layout, name).read_bytes() for name in names):
+        terminal.say(
+            "warning: this release has other keys than the backup, so sessions, tokens and reset links end. To keep them, "
+            "make a Secret of the backup's directory `keys`, and name it in the value keys.existingSecret"
+        )
+
+
 def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
     """The archive as a file that can be read twice: what comes through a pipe is kept in a temporary one."""
+    piped = containers.piped_command(FROM_INPUT) if containers.is_inside() else FROM_INPUT
     if path is None and sys.stdin.isatty():
-        raise CliError(f"standard input is a terminal; use: {COMPOSE_COMMAND if containers.is_inside() else 'restore - < FILE'}")
+        raise CliError(f"standard input is a terminal; use: {piped}")
     try:
         file = stack.enter_context(path.open("rb")) if path else sys.stdin.buffer
     except OSError as error:
-        remedy = f"use: {COMPOSE_COMMAND}" if containers.is_inside() else "name a file that the command backup has written"
+        remedy = f"use: {piped}" if containers.is_inside() else "name a file that the command backup has written"
         raise CliError(f"{path} cannot be read: {error.strerror}; {remedy}") from error
     if file.seekable():
         return file
@@ -144,7 +160,7 @@ def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance
     """Keys and uploads, for their owner alone."""
     directories = set()
     for name in names:
-        if name.startswith(f"{DATABASES}/"):
+        if name.startswith(f"{DATABASES}/") or (containers.helm_release() and name.startswith(f"{KEYS}/")):
             continue
         path = places.path_of(layout, name)
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -11,7 +11,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, TypeVar
 
-from board_cli.deployment import lock
+from board_cli.deployment import containers, lock
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
@@ -104,6 +104,8 @@ class Record:
         if not self.schedule().first_start and not history.erased_until:
             return "", False
         done = f"what was deleted before {_shown(history.erased_until)} is erased" if history.erased_until else "none yet"
+        if release := containers.helm_release():
+            return f"purge: {done}; the CronJob {release}-purge starts the next", False
         following = f"the next is due at {_shown(due_at)}" if due_at is not None else f"the job is off ({VARIABLE}=0)"
         return f"purge: {done}; {following}", False
 

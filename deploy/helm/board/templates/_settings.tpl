@@ -131,6 +131,7 @@ Arguments: root, component, the list of claims to mount, the command.
 */}}
 {{- define "board.commandPod" -}}
 {{- $ := first . }}
+{{- $component := index . 1 }}
 {{- $claims := index . 2 -}}
 metadata:
   labels:
@@ -145,7 +146,7 @@ spec:
   {{- end }}
   {{- include "board.volumes" (list $ "web" $claims) | nindent 2 }}
   containers:
-    - name: {{ index . 1 }}
+    - name: {{ $component }}
       {{- include "board.container" (list $ "web") | nindent 6 }}
       command: {{- toYaml (last .) | nindent 8 }}
       resources: {{ toJson $.Values.workerResources }}
@@ -155,7 +156,8 @@ spec:
         - { name: BOARD_DATA, value: /data }
         - { name: BOARD_PARTITIONS, value: {{ quote $.Values.partitions }} }
         {{- range $name, $service := $.Values.services }}
-        {{- if $service.database }}
+        {{- /* Before an upgrade, the password of a service that it adds does not exist yet. */}}
+        {{- if and $service.database (ne $component "before-upgrade") }}
         {{- include "board.databaseUrl" (list $ $name (print (upper $name | replace "-" "_") "_DATABASE_URL")) | nindent 8 }}
         {{- end }}
         {{- end }}

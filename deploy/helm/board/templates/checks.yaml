@@ -17,11 +17,12 @@
   {{- if $service.database }}
     {{- $web := ($service.autoscaling).maxReplicas | default $service.replicas }}
     {{- $workers := ($service.workerAutoscaling).maxReplicas | default $service.workers }}
-    {{- /* During an upgrade old and new pods overlap, and one more pool is for commands and Jobs. */}}
-    {{- $pools = add $pools (mul 2 (add $web $workers)) 1 }}
+    {{- /* During an upgrade old and new pods overlap. */}}
+    {{- $pools = add $pools (mul 2 (add $web $workers)) }}
   {{- end }}
 {{- end }}
-{{- $connections := mul $pools .Values.postgresql.poolSize }}
+{{- /* Commands and Jobs open up to 12 connections, and PostgreSQL reserves 3. */}}
+{{- $connections := add (mul $pools .Values.postgresql.poolSize) 12 3 }}
 {{- if and (not .Values.postgresql.external.existingSecret) (gt $connections (int .Values.postgresql.maxConnections)) }}
   {{- fail (printf "these replicas may open %d connections: raise postgresql.maxConnections, or lower postgresql.poolSize" $connections) }}
 {{- end }}

@@ -66,6 +66,7 @@ spec:
           {{- $container | nindent 10 }}
             - { name: BOARD_METRICS, value: ":9100" }
           {{- if $isWeb }}
+            - { name: BOARD_DRAIN_SECONDS, value: "10" }
           args: [web, --host, 0.0.0.0, --port, "8000"]
           {{- /* New connections arrive until every node has learnt that the pod is ending. */}}
           lifecycle:

@@ -26,6 +26,7 @@ COMPOSE_REMEDIES = {
     "resolve host": "start PostgreSQL with: docker compose up --wait postgres",
     "is not empty": "restore into another project, or delete all data of this one with: docker compose down --volumes",
 }
+KUBERNETES_REMEDIES = {"is not empty": "restore into a new release that is installed with --set restoring=true"}
 
 
 class Database:
@@ -88,7 +89,8 @@ class Database:
         self._errors.seek(0)
         said = self._errors.read().decode(errors="replace").strip().splitlines()
         why = said[-1].removeprefix("CommandError: ") if said else f"its process ended with status {status}"
-        remedies = [remedy for words, remedy in COMPOSE_REMEDIES.items() if words in why and containers.is_inside()]
+        known = KUBERNETES_REMEDIES if containers.helm_release() else COMPOSE_REMEDIES
+        remedies = [remedy for words, remedy in known.items() if words in why and containers.is_inside()]
         return CliError("; ".join([f"{self.subject}: {why}", *remedies]))
 
 

@@ -55,7 +55,9 @@ class Purge:
         valkey.rewrite(env["VALKEY_URL"], self._layout.data / "valkey", self._terminal, env.get("VALKEY_PASSWORD_FILE", ""))
         files.empty_logs(self._layout)
         files.remove_drill_report(self._layout)
-        if containers.is_inside():
+        if containers.helm_release():
+            self.remains.append("what errors have quoted in the pods' logs, and the volumes of brokers that were removed")
+        elif containers.is_inside():
             self.remains.append("what errors have quoted in the containers' logs; docker compose up --force-recreate --wait")
 
     def _complete_deletions(self) -> Offsets:
