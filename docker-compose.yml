@@ -9,6 +9,7 @@
 # The pages for other machines as well: WEB_ADDRESS=0.0.0.0. The console is then for staff alone.
 # Behind a proxy on this machine (docs/Caddyfile): BOARD_PUBLIC_URL=https://board.example.org, best in the file .env.
 # TLS, a user for each service, ACLs and a password for Valkey: BOARD_SECURE=on. It is remembered, and the default for a new public board.
+# Several replicas of a service: see docker-compose.scale.yml.
 # Apache Kafka as the brokers, and nothing else changed: BROKER_IMAGE=apache/kafka:4.3.1 docker compose up --build --wait
 
 name: board
@@ -54,10 +55,33 @@ x-service-environment: &service-environment
   BOARD_COOKIE_SUFFIX: ${BOARD_COOKIE_SUFFIX:-}
   BOARD_SIGN_UP: ${BOARD_SIGN_UP:-}
   BOARD_POSTING_LIMITS: ${BOARD_POSTING_LIMITS:-}
-  BOARD_UPLOADS: /data/uploads
+  BOARD_UPLOADS: ${BOARD_UPLOADS:-/data/uploads}
   BOARD_PICTURE_QUOTA_MB: ${BOARD_PICTURE_QUOTA_MB:-}
   BOARD_ZONE: ${BOARD_ZONE:-Asia/Seoul}
   LOG_LEVEL: ${LOG_LEVEL:-INFO}
+  BOARD_DB_POOL_SIZE: ${BOARD_DB_POOL_SIZE:-}
+  BOARD_DRAIN_SECONDS: ${BOARD_DRAIN_SECONDS:-2}
+  # This port is not published, so only containers on the project's network reach it.
+  BOARD_METRICS: ${BOARD_METRICS-:9100}
+  # A variable without a value is passed on only if it is set.
+  OTEL_SDK_DISABLED:
+  OTEL_TRACES_EXPORTER:
+  OTEL_TRACES_SAMPLER:
+  OTEL_TRACES_SAMPLER_ARG:
+  OTEL_RESOURCE_ATTRIBUTES:
+  OTEL_BSP_SCHEDULE_DELAY:
+  OTEL_EXPORTER_OTLP_ENDPOINT:
+  OTEL_EXPORTER_OTLP_TRACES_ENDPOINT:
+  OTEL_EXPORTER_OTLP_HEADERS:
+  OTEL_EXPORTER_OTLP_PROTOCOL:
+
+# For the containers that read or write uploads, when BOARD_UPLOADS names a bucket.
+x-s3: &s3
+  AWS_ACCESS_KEY_ID:
+  AWS_SECRET_ACCESS_KEY:
+  AWS_SESSION_TOKEN:
+  AWS_ENDPOINT_URL:
+  AWS_DEFAULT_REGION:
 
 # Of the one service that signs tokens and cookies.
 x-private-keys: &private-keys
@@ -76,10 +100,19 @@ x-states:
   secrets: &secrets { secrets: { condition: service_healthy, restart: true } }
   completed: &completed { condition: service_completed_successfully }
 
-# Asked by a shell: a Python for every container every few seconds would keep a core busy.
+# Each check costs the engine a new process. A long interval would slow the start down, and `start_interval` needs Docker 25.
+# So a check that follows a success first sleeps for a minute. /dev/shm is empty again whenever a container starts.
+x-probe: &probe |-
+  if [ -e /dev/shm/healthy ]; then sleep 60; rm /dev/shm/healthy; fi
+  timeout 5 "$$@" && : >/dev/shm/healthy
+
+# A shell sends the request, because starting Python would cost several times as much.
+x-readyz: &readyz |-
+  exec 3<>/dev/tcp/127.0.0.1/$$1 && printf 'GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3 && grep -q '^HTTP/1.. 200' <&3
+
 x-health: &health
   interval: 3s
-  timeout: 5s
+  timeout: 90s
   retries: 40
   start_period: 60s
 
@@ -101,14 +134,10 @@ x-web: &web
   <<: *ours
   command: [web, --host, 0.0.0.0, --port, "8000"]
   restart: unless-stopped
+  stop_grace_period: 15s
   healthcheck:
     <<: *health
-    test:
-      - CMD
-      - bash
-      - -c
-      - |-
-        exec 3<>/dev/tcp/127.0.0.1/8000 && printf 'GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3 && grep -q '^HTTP/1.. 200' <&3
+    test: [CMD, sh, -c, *probe, probe, bash, -c, *readyz, readyz, "8000"]
 
 x-worker: &worker
   <<: *ours
@@ -117,12 +146,7 @@ x-worker: &worker
   stop_grace_period: 15s
   healthcheck:
     <<: *health
-    test:
-      - CMD
-      - bash
-      - -c
-      - |-
-        exec 3<>/dev/tcp/127.0.0.1/8010 && printf 'GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3 && grep -q '^HTTP/1.. 200' <&3
+    test: [CMD, sh, -c, *probe, probe, bash, -c, *readyz, readyz, "8010"]
 
 # Celery's worker and its beat, in one process. Their queue is a topic.
 x-jobs: &jobs
@@ -178,7 +202,7 @@ x-broker: &broker
   stop_grace_period: 15s
   healthcheck:
     <<: *health
-    test: [CMD, bash, -c, "</dev/tcp/127.0.0.1/19092"]
+    test: [CMD, sh, -c, *probe, probe, bash, -c, "</dev/tcp/127.0.0.1/19092"]
 
 services:
   broker-1:
@@ -216,7 +240,7 @@ services:
     logging: *logging
     restart: unless-stopped
     # The WAL has deleted texts: a file of it is closed every hour, and then removed instead of being kept for reuse.
-    command: [postgres, -c, wal_recycle=off, -c, archive_timeout=3600]
+    command: [postgres, -c, wal_recycle=off, -c, archive_timeout=3600, -c, "max_connections=${BOARD_POSTGRES_CONNECTIONS:-200}"]
     environment:
       POSTGRES_USER: board
       # The image demands one. `databases` removes it before any service starts: the superuser connects by the socket alone.
@@ -224,7 +248,7 @@ services:
     volumes: [postgres:/var/lib/postgresql/data, postgres-socket:/run/postgresql]
     healthcheck:
       <<: *health
-      test: [CMD, pg_isready, --host, 127.0.0.1, --username, board, --dbname, postgres]
+      test: [CMD, sh, -c, *probe, probe, pg_isready, --host, 127.0.0.1, --username, board, --dbname, postgres]
 
   valkey:
     <<: *ours
@@ -237,7 +261,7 @@ services:
     depends_on: *secrets
     healthcheck:
       <<: *health
-      test: [CMD, valkey-cli, ping]
+      test: [CMD, sh, -c, *probe, probe, valkey-cli, ping]
 
   # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.
 
@@ -260,14 +284,19 @@ services:
     volumes: [private-keys:/keys/private, broker-1:/brokers/broker-1:ro, authority-secrets:/secrets/authority, brokers-secrets:/secrets/brokers, valkey-secrets:/secrets/valkey, admin-secrets:/secrets/admin, web-client:/secrets/services/web, article-client:/secrets/services/article, comment-client:/secrets/services/comment, popular-client:/secrets/services/popular, read-view-client:/secrets/services/read-view, search-client:/secrets/services/search, notification-client:/secrets/services/notification]
     healthcheck:
       <<: *health
-      test: [CMD, test, -e, /tmp/written]
+      test: [CMD, sh, -c, *probe, probe, test, -e, /tmp/written]
 
   acls:
     <<: *ours
     image: board/secrets
     entrypoint: [sh, -ec]
-    command: ["[ ! -s $$BOARD_KAFKA_CONFIG ] || exec python3 -m board_cli.compose.security acls"]
-    environment: *service-environment
+    command:
+      - |
+        [ ! -s $$BOARD_KAFKA_CONFIG ] || python3 -m board_cli.compose.security acls
+        [ -z "$$BOARD_PARTITIONS" ] || python3 -m board_cli.compose.partitions
+    environment:
+      <<: *service-environment
+      BOARD_PARTITIONS: ${BOARD_PARTITIONS:-}
     volumes: [admin-secrets:/secrets:ro]
     depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 
@@ -354,7 +383,7 @@ services:
     build: { context: ., target: service, args: { MEMBER: web } }
     image: board/web
     environment: &web-environment
-      <<: [*service-environment, *private-keys]
+      <<: [*service-environment, *private-keys, *s3]
       DATABASE_URL: postgresql://web@postgres:5432/web
       PGPASSFILE: /passwords/web/pgpass
     volumes: [public-keys:/keys/public, private-keys:/keys/private, web-client:/secrets:ro, web-password:/passwords/web:ro, data:/data, ledger:/data/ledger]
@@ -544,7 +573,7 @@ services:
     command: [--help]
     init: true
     environment: &commands-environment
-      <<: [*service-environment, *private-keys]
+      <<: [*service-environment, *private-keys, *s3]
       BOARD_IN_COMPOSE: "1"
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
@@ -591,7 +620,7 @@ services:
     depends_on: { republish: *completed }
     healthcheck:
       <<: *health
-      test: [CMD, test, -s, /data/purge/schedule.json]
+      test: [CMD, sh, -c, *probe, probe, test, -s, /data/purge/schedule.json]
 
 volumes:
   web-password:

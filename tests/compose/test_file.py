@@ -29,6 +29,17 @@ def test_the_file_is_valid_and_names_every_part(engine: None) -> None:
     assert set(published.values()) == {"127.0.0.1"}
 
 
+def test_the_override_for_replicas_gives_each_service_a_range_of_its_own(engine: None) -> None:
+    found = yaml.safe_load(Project().run("--file", str(ROOT / "docker-compose.scale.yml"), "config"))["services"]
+    taken = set[int]()
+    for name in SERVICES:
+        (port,) = found[name]["ports"]
+        first, last = map(int, port["published"].split("-"))
+        assert port["host_ip"] == "127.0.0.1"
+        taken.update(range(first, last + 1))
+    assert len(taken) == 10 * len(SERVICES)
+
+
 def test_another_broker_is_another_image_and_nothing_else(engine: None, monkeypatch: pytest.MonkeyPatch) -> None:
     ours = Project()
     before = yaml.safe_load(ours.run("config"))

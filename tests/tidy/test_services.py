@@ -34,6 +34,7 @@ print(json.dumps({
 def test_the_compose_file_is_that_of_the_services() -> None:
     text = generator.FILE.read_text("utf-8")
     assert text == generator.renewed(text, SERVICES.values()), "run ./board compose, and commit docker-compose.yml"
+    assert generator.SCALE_FILE.read_text("utf-8") == generator.scale_override(SERVICES.values()), "run ./board compose"
 
 
 def test_every_topic_of_the_events_has_a_service_that_makes_it() -> None:

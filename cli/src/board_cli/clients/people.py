@@ -105,7 +105,9 @@ def manage(layout: Layout, command: str, *arguments: str) -> str:
             check=False,
         )
     except subprocess.TimeoutExpired as error:
-        raise CliError(f"{service.name} did not answer within {TIMEOUT_SECONDS:.0f} s") from error
+        raise CliError(
+            f"a command of {service.name} did not finish within {TIMEOUT_SECONDS:.0f} s; is the machine overloaded?"
+        ) from error
     if done.returncode != 0:
         why = (done.stderr.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
         raise CliError(why)

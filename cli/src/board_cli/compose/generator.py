@@ -10,6 +10,7 @@ from board_cli.deployment.layout import BROKERS
 from board_cli.services import GROUPS, ROOT, SERVICES, TOPICS, Service
 
 FILE = ROOT / "docker-compose.yml"
+SCALE_FILE = ROOT / "docker-compose.scale.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
 END = "  # Above: written by `./board compose`.\n"
 
@@ -35,14 +36,19 @@ SECURING = """
     volumes: [private-keys:/keys/private, broker-1:/brokers/broker-1:ro, HOLDERS]
     healthcheck:
       <<: *health
-      test: [CMD, test, -e, /tmp/written]
+      test: [CMD, sh, -c, *probe, probe, test, -e, /tmp/written]
 
   acls:
     <<: *ours
     image: board/secrets
     entrypoint: [sh, -ec]
-    command: ["[ ! -s $$BOARD_KAFKA_CONFIG ] || exec python3 -m board_cli.compose.security acls"]
-    environment: *service-environment
+    command:
+      - |
+        [ ! -s $$BOARD_KAFKA_CONFIG ] || python3 -m board_cli.compose.security acls
+        [ -z "$$BOARD_PARTITIONS" ] || python3 -m board_cli.compose.partitions
+    environment:
+      <<: *service-environment
+      BOARD_PARTITIONS: ${BOARD_PARTITIONS:-}
     volumes: [admin-secrets:/secrets:ro]
     depends_on: { secrets: *healthy, broker-1: *healthy, broker-2: *healthy, broker-3: *healthy }
 """
@@ -143,7 +149,7 @@ COMMANDS = """
     command: [--help]
     init: true
     environment: &commands-environment
-      <<: [*service-environment, *private-keys]
+      <<: [*service-environment, *private-keys, *s3]
       MARK: "1"
       BOARD_COMMAND: docker compose run --rm board
       BOARD_DATA: /data
@@ -167,7 +173,7 @@ PURGING = """
     depends_on: { republish: *completed }
     healthcheck:
       <<: *health
-      test: [CMD, test, -s, /data/purge/schedule.json]
+      test: [CMD, sh, -c, *probe, probe, test, -s, /data/purge/schedule.json]
 """
 # `restore` writes the keys, and needs databases that nothing has migrated. At the next `up`, `republish` does what `./board up`
 # does after a restore. The periodic jobs wait for it: `up --wait` fails when a container ends that nothing waits for.
@@ -197,6 +203,12 @@ RESTORING = """
     volumes: [data:/data, public-keys:/keys/public:ro, private-keys:/keys/private:ro, admin-secrets:/secrets:ro, MOUNTS]
     depends_on: { STARTED }
 """
+SCALING = """\
+# Lets services have replicas, by giving each service a range of ten ports in place of one. Written by `./board compose`.
+#   docker compose -f docker-compose.yml -f docker-compose.scale.yml up --build --wait --scale web=2 --scale article=2
+# `docker compose port --index 2 web 8000` prints the address of a replica. See docs/replicas.md.
+services:
+"""
 
 
 def write() -> bool:
@@ -204,7 +216,23 @@ def write() -> bool:
     before = FILE.read_text("utf-8")
     after = renewed(before, SERVICES.values())
     FILE.write_text(after, "utf-8")
+    SCALE_FILE.write_text(scale_override(SERVICES.values()), "utf-8")
     return after != before
+
+
+def scale_override(services: Iterable[Service]) -> str:
+    """Return the text of docker-compose.scale.yml."""
+    text = SCALING
+    for service in services:
+        first = 8000 + 10 * service.port
+        ports = f"${{{service.variable}_PORTS:-{first}-{first + 9}}}"
+        text += f'  {service.name}:\n    ports: !override ["{_address(service)}:{ports}:8000"]\n'
+    return text
+
+
+def _address(service: Service) -> str:
+    """Return the address at which a service is published. Only the pages may be opened to other machines."""
+    return "${WEB_ADDRESS:-127.0.0.1}" if service.keys else "127.0.0.1"
 
 
 def renewed(text: str, services: Iterable[Service]) -> str:
@@ -273,7 +301,7 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
         lines += [f"    build: {{ context: ., target: service, args: {{ MEMBER: {name} }} }}"]
     lines += [f"    image: board/{name}"]
     if first:
-        shared = "[*service-environment, *private-keys]" if service.keys else "*service-environment"
+        shared = "[*service-environment, *private-keys, *s3]" if service.keys else "*service-environment"
         lines += [f"    environment: &{name}-environment", f"      <<: {shared}"]
         lines += [f"      {variable}: {value}" for variable, value in database_env(service).items()]
     elif service.keys and kind in ("web", "worker"):
@@ -291,7 +319,5 @@ def _container(service: Service, kind: str, needs: dict[str, str], *, first: boo
     if needs:
         lines += ["    depends_on: { " + ", ".join(f"{other}: *{state}" for other, state in needs.items()) + " }"]
     if kind == "web":
-        # Browsers need the pages alone.
-        address = "${WEB_ADDRESS:-127.0.0.1}" if service.keys else "127.0.0.1"
-        lines += [f'    ports: ["{address}:${{{service.variable}_PORT:-{8000 + service.port}}}:8000"]']
+        lines += [f'    ports: ["{_address(service)}:${{{service.variable}_PORT:-{8000 + service.port}}}:8000"]']
     return "\n" + "\n".join(lines) + "\n"

@@ -62,6 +62,8 @@ def url(name: str, schemes: tuple[str, ...], default: str | None = None) -> str:
         refuse(name, "…", allowed)
     try:
         parts = urlsplit(value)
+        if parts.port == 0:
+            allowed += f", with a port from 1 to {PORT_MAX}"
         complete = parts.scheme in schemes and (parts.hostname or parts.scheme == "sqlite") and parts.port != 0
     except ValueError:
         complete = False
