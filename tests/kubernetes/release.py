@@ -1,0 +1,72 @@
+"""A release of the chart in a namespace of its own, and the programs with which an operator manages it."""
+
+import json
+import shlex
+import subprocess
+from dataclasses import dataclass
+from typing import Any
+
+from board_cli.services import ROOT
+from waiting import wait_until
+
+CHART = ROOT / "deploy/helm/board"
+TIMEOUT_SECONDS = 900
+TIMEOUT = f"--timeout={TIMEOUT_SECONDS}s"
+COMPONENT = "app.kubernetes.io/component"
+
+
+def run(*command: object, given: bytes = b"") -> str:
+    """Return the output of a program, which must succeed."""
+    words = list(map(str, command))
+    done = subprocess.run(words, input=given, capture_output=True, timeout=2 * TIMEOUT_SECONDS, check=False)
+    assert done.returncode == 0, f"{shlex.join(words)}:\n{done.stdout.decode()}{done.stderr.decode()}"
+    return done.stdout.decode()
+
+
+@dataclass(frozen=True)
+class Release:
+    """The release `board`."""
+
+    kubeconfig: str
+    namespace: str
+
+    @property
+    def options(self) -> tuple[str, str]:
+        return f"--kubeconfig={self.kubeconfig}", f"--namespace={self.namespace}"
+
+    def kubectl(self, *arguments: object, given: bytes = b"") -> str:
+        return run("kubectl", *self.options, *arguments, given=given)
+
+    def helm(self, *arguments: object) -> str:
+        return run("helm", *self.options, *arguments, TIMEOUT)
+
+    def upgrade(self, *values: str) -> None:
+        self.helm("upgrade", "board", CHART, "--reuse-values", "--wait", *(f"--set={one}" for one in values))
+
+    def inside(self, *command: object, given: bytes = b"") -> str:
+        """Run a command in the commands' pod."""
+        return self.kubectl("exec", "--stdin", self.pods("commands")[0], "--", *command, given=given)
+
+    def get(self, *arguments: str) -> Any:
+        return json.loads(self.kubectl("get", *arguments, "--output=json"))
+
+    def pods(self, component: str) -> list[str]:
+        """Return the names of those that are not terminating."""
+        found = [one["metadata"] for one in self.get("pods", f"--selector={COMPONENT}={component}")["items"]]
+        return [one["name"] for one in found if "deletionTimestamp" not in one]
+
+    def wait_until_ready(self, component: str, count: int) -> None:
+        wait_until(lambda: len(self.pods(component)) == count, f"{count} pods of {component}")
+        self.kubectl("wait", "--for=condition=Ready", "pod", *self.pods(component), TIMEOUT)
+
+    def run_cron_job(self, name: str) -> str:
+        """Start it now, and return its log once it has succeeded."""
+        self.kubectl("create", "job", name, f"--from=cronjob/board-{name}")
+        self.kubectl("wait", "--for=jsonpath={.status.conditions[0].status}=True", f"job/{name}", TIMEOUT)
+        log = self.kubectl("logs", f"--selector=job-name={name}", "--tail=-1")
+        assert "failed" not in self.get("job", name)["status"], log
+        self.kubectl("delete", "job", name)
+        return log
+
+    def verify(self) -> None:
+        self.inside("board", "verify", "--timeout", TIMEOUT_SECONDS)

@@ -1,0 +1,127 @@
+"""The chart with its default values in a real cluster: upgrades, lost pods and scaling under load, and the Jobs."""
+
+import re
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from kubernetes.release import CHART, TIMEOUT_SECONDS, Release
+
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(3600)]
+VISITOR = Path(__file__).with_name("visitor.py").read_text()
+BOOTSTRAP = "--bootstrap-server=board-broker:9092"
+NO_ERROR = " 0 refused, 0 without an answer, 0 never seen"
+
+
+@pytest.fixture(scope="module")
+def release(empty_release: Release) -> Release:
+    empty_release.kubectl("label", "namespace", empty_release.namespace, "pod-security.kubernetes.io/enforce=restricted")
+    empty_release.helm("install", "board", CHART, "--wait")
+    return empty_release
+
+
+@contextmanager
+def under_load(release: Release) -> Iterator[list[str]]:
+    """Run `board load` and a visitor during the block, and check that nothing is lost. The list then has their reports."""
+    # The end of the input stops both. The first line is printed when the load has begun its ledger.
+    script = """
+        before=$(ls /data/ledger/* 2>/dev/null)
+        board load --seconds 3600 --rate 8 & load=$!
+        while kill -0 $load && [ "$(ls /data/ledger/* 2>/dev/null)" = "$before" ]; do sleep 1; done
+        echo begun; python3 -c "$0" browse; kill $load; wait
+    """
+    command = ["kubectl", *release.options, "exec", "--stdin", *release.pods("commands"), "--", "bash", "-c", script, VISITOR]
+    reports: list[str] = []
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout.readline() == "begun\n"
+        try:
+            yield reports
+        finally:
+            reports.append(process.communicate(timeout=TIMEOUT_SECONDS)[0])
+            print(*reports)
+    assert re.search(r"[1-9]\d* promises in the ledger", reports[0])
+    release.verify()
+    print(release.inside("python3", "-c", VISITOR, "check"))
+
+
+def brokers_with_replicas(release: Release) -> set[int]:
+    partitions = re.findall(r"Replicas: ([\d,]+)", release.inside("tinykraft", "topics", BOOTSTRAP, "--describe"))
+    assert {len(one.split(",")) for one in partitions} == {3}
+    return {int(broker) for one in partitions for broker in one.split(",")}
+
+
+def test_helm_test_passes_on_both_replicas(release: Release) -> None:
+    assert release.helm("test", "board", "--logs").count("serves the picture") == 2
+
+
+def test_a_rolling_upgrade_refuses_no_request_and_keeps_the_secrets(release: Release) -> None:
+    def secrets() -> list[object]:
+        return [one["data"] for one in release.get("secret", "board-keys", "board-passwords")["items"]]
+
+    before, old_pods = secrets(), release.pods("web")
+    with under_load(release) as reports:
+        release.upgrade("podAnnotations.rolled=once", "env.BOARD_ZONE=UTC", "partitions=4")
+        release.kubectl("wait", "--for=delete", "pod", *old_pods, "--timeout=120s")
+    assert NO_ERROR in reports[0]
+    assert "the visitor had 0 failures" in reports[0]
+    assert secrets() == before
+    assert "PartitionCount: 4" in release.inside("tinykraft", "topics", BOOTSTRAP, "--describe", "--topic=article-topic")
+
+
+def test_no_write_is_lost_with_a_pod_of_each_kind_or_the_volume_of_a_controller(release: Release) -> None:
+    kinds = ("web", "article", "article-worker", "read-view-worker", "search-worker", "popular-jobs", "valkey", "postgresql")
+    with under_load(release):
+        for component in (*kinds, "broker"):
+            pods = release.pods(component)
+            release.kubectl("delete", "pod", pods[-1], "--grace-period=1")
+            release.wait_until_ready(component, len(pods))
+        release.kubectl("delete", "pvc/data-board-broker-0", "pod/board-broker-0")
+        release.wait_until_ready("broker", 3)
+    assert "formatted the empty directory" in release.kubectl("logs", "board-broker-0")
+    assert not release.inside("tinykraft", "topics", BOOTSTRAP, "--describe", "--under-replicated-partitions")
+
+
+def test_web_workers_and_brokers_scale_up_and_down(release: Release) -> None:
+    workers = [f"services.{name}.workers" for name in ("article", "read-view", "search", "notification")]
+    with under_load(release) as reports:
+        # The second round brings back a broker that was removed, with its old volume and its cordon.
+        for brokers in (5, 4):
+            release.upgrade("services.web.replicas=3", f"kafka.replicas={brokers}", *(f"{one}=2" for one in workers))
+            assert brokers_with_replicas(release) == set(range(brokers))
+            release.inside("python3", "-c", VISITOR, "check")
+            release.upgrade("services.web.replicas=2", "kafka.replicas=3", *(f"{one}=1" for one in workers))
+            assert brokers_with_replicas(release) == {0, 1, 2}
+    assert NO_ERROR in reports[0]
+    assert "is not registered" in release.inside("tinykraft", "decommission", "3", BOOTSTRAP, "--dry-run")
+
+
+def test_the_purge_job_erases_a_deleted_post_from_the_brokers(release: Release) -> None:
+    def files_with_the_post() -> list[str]:
+        command = "grep -rlaE 'helm test[0-9a-f]{12}' /var/lib/kafka/data || true"
+        return [release.kubectl("exec", pod, "--", "sh", "-c", command) for pod in release.pods("broker")]
+
+    release.helm("test", "board")
+    assert all(files_with_the_post())
+    assert "purged in" in release.run_cron_job("purge")
+    assert not any(files_with_the_post())
+    assert "the CronJob board-purge" in release.inside("board", "status")
+    release.verify()
+
+
+def test_the_backup_job_keeps_the_newest_backups(release: Release) -> None:
+    release.inside("bash", "-c", "touch /backups/scheduled-2000010{1..7}.zip /backups/mine.zip")
+    release.run_cron_job("backup")
+    names = release.inside("ls", "/backups").split()
+    assert (len(names), names[:2]) == (8, ["mine.zip", "scheduled-20000102.zip"])
+    members = release.inside("python3", "-m", "zipfile", "--list", f"/backups/{names[-1]}")
+    assert re.findall(r"keys/\S+", members) == ["keys/private.pem", "keys/public.pem", "keys/secret"]
+    with pytest.raises(AssertionError, match=r"is not empty.*restoring=true"):
+        release.inside("board", "restore", f"/backups/{names[-1]}")
+
+
+def test_the_staff_commands_work(release: Release) -> None:
+    assert "http://127.0.0.1:8000/" in release.inside("board", "invite")
+    for command in ("token", "staff", "staff --revoke", "suspend --reason=spam", "suspend --lift", "delete-account --yes"):
+        assert release.inside("board", *command.split(), "mina")
