@@ -245,7 +245,7 @@ def _free_layout(data: Path, external_broker: str, brokers: int) -> Layout:
     for port_base in random.SystemRandom().sample(PORT_BASES, len(PORT_BASES)):
         layout = Layout(data, port_base, external_broker, brokers)
         with suppress(OSError):
-            for port in layout.ports():
+            for port in (*layout.ports(), *layout.service_metrics_ports().values()):
                 claim(port)
             return layout
     raise AssertionError("no free ports for a board")

@@ -114,6 +114,7 @@ def build_parser() -> argparse.ArgumentParser:
         "groups",
         "Show per group, topic and partition: committed offset, log end offset, lag in records and in seconds, member, host.",
     )
+    add("metrics", "Print a configuration for Prometheus with the metrics address of every process.")
     add("jobs", "Run the periodic jobs now: compare the projections with the owning services, and repair what differs.")
     _add_brokers_command(add)
     _add_account_commands(add)

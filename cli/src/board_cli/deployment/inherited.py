@@ -18,7 +18,7 @@ NAMES = frozenset(
         *("LOG_LEVEL", "TINYKRAFT_LOG_LEVEL", "BROKER_LOG_LEVEL"),
     }
 )
-PREFIXES = ("BOARD_", "LC_")
+PREFIXES = ("BOARD_", "LC_", "OTEL_")
 
 
 def inherited() -> dict[str, str]:

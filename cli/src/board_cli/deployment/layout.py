@@ -35,6 +35,8 @@ HEALTH_PORT_OFFSET = 10
 # Between the health ports: Valkey has the place of the service that would have this one.
 CONTROL_PORT_OFFSET = HEALTH_PORT_OFFSET + VALKEY_PORT_OFFSET
 JOBS_PORT_OFFSET = 20
+# From a service's process to its metrics. Boards whose port bases are multiples of 100 do not get in each other's way.
+SERVICE_METRICS_OFFSET = 350
 PORT_BASE_MIN = 1024
 PORT_BASE_MAX = 65535 - METRICS_PORT_OFFSET - BROKERS
 STOP_TIMEOUT_SECONDS = 4.0
@@ -240,7 +242,7 @@ class Layout:
         return {service.name: self.url(service) for service in SERVICES.values()}
 
     def ports(self) -> dict[int, str]:
-        """Every port, with the name of the process that listens on it."""
+        """Every port that the board needs, with the name of the process that listens on it."""
         ports = {self.valkey_port: "valkey", self.control_port: "the control port"}
         for one in self.broker_ids:
             ports[self.broker_port(one)] = self.broker_name(one)
@@ -252,6 +254,15 @@ class Layout:
             if service.jobs:
                 ports[self.jobs_port(service)] = f"{service.name} jobs"
         return ports
+
+    def service_metrics_ports(self) -> dict[str, int]:
+        """The metrics port of each server, worker and jobs process. They are not in `ports`: the board starts without them."""
+        ports = {}
+        for service in SERVICES.values():
+            ports |= {service.name: self.web_port(service), f"{service.name} worker": self.health_port(service)}
+            if service.jobs:
+                ports[f"{service.name} jobs"] = self.jobs_port(service)
+        return {name: port + SERVICE_METRICS_OFFSET for name, port in ports.items()}
 
     def python_env(self) -> dict[str, str]:
         """The part of the services' environment that Python and the C library read when a process starts."""
@@ -300,6 +311,8 @@ class Layout:
         url, shares = f"http://{HOST}:{port}/readyz" if port else None, ("--settings", f"{service.package}.settings")
         # The web processes of the services leave Kafka to their workers, except the one with the console.
         is_client = name != service.name or service.keys
+        if port and env.get("BOARD_METRICS") != "off":
+            env["BOARD_METRICS"] = f"{HOST}:{port + SERVICE_METRICS_OFFSET}"
         command = self.manage(*arguments)
         return ProcessSpec(name, command, directory, env, stage, port, url, forked=True, shares=shares, is_kafka_client=is_client)
 

@@ -32,6 +32,7 @@ MODULES = (
     "http.server",
     "jsonschema",
     "jwt",
+    "prometheus_client",
     "redis",
     "urllib3",
     "waitress",

@@ -134,6 +134,7 @@ class Envelope:
     - `republished` is set if nothing has happened, and the event only restates the current state. It is the time when that
       republish began.
     - `topic` is where a consumer has read the event. It is not part of the event itself.
+    - `traceparent` is the W3C trace context of an event that was published inside a trace.
     """
 
     id: str
@@ -149,6 +150,7 @@ class Envelope:
     causationid: str | None = None
     republished: datetime | None = None
     topic: str | None = field(default=None, compare=False)
+    traceparent: str | None = field(default=None, compare=False)
 
 
 def format_time(time: datetime) -> str:
@@ -174,6 +176,7 @@ def encode(envelope: Envelope) -> bytes:
         "correlationid": envelope.correlationid,
         "causationid": envelope.causationid,
         **({"republished": format_time(envelope.republished)} if envelope.republished is not None else {}),
+        **({"traceparent": envelope.traceparent} if envelope.traceparent is not None else {}),
         "data": envelope.data,
     }
     _check_frame(fields, kind)
@@ -232,6 +235,7 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
         frame["dataversion"], data = kind.upcast(frame["dataversion"], data)
     # Only described types are republished. Other producers may use this attribute for something else.
     republished = _time(str(fields["republished"]), "republished") if kind and fields.get("republished") else None
+    frame["traceparent"] = parent if isinstance(parent := fields.get("traceparent"), str) else None
     return Envelope(**frame, time=_time(fields["time"]), data=data, republished=republished)
 
 

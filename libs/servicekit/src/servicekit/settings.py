@@ -22,6 +22,7 @@ ROOT_URLCONF = "servicekit.urls"
 
 COMMON_APPS = ["rest_framework", "drf_spectacular", "servicekit", "servicekit.db", "servicekit.upkeep.erasing"]
 MIDDLEWARE = [
+    "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.common.CommonMiddleware",

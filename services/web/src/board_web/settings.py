@@ -40,6 +40,7 @@ INSTALLED_APPS = [
     "servicekit.outbox",
 ]
 MIDDLEWARE = [
+    "servicekit.telemetry.middleware.TelemetryMiddleware",
     "servicekit.correlation.CorrelationMiddleware",
     "board_web.proxy_health.ProxyHealthMiddleware",
     "board_web.pages.proxy_problems.ProxyProblemsMiddleware",

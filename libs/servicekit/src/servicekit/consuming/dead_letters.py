@@ -13,6 +13,7 @@ from servicekit.consuming import records
 from servicekit.envelope import format_time
 from servicekit.runtime import kafka_config
 from servicekit.runtime.project import kafka_options
+from servicekit.telemetry import metrics
 
 log = logging.getLogger(__name__)
 ACKNOWLEDGE_SECONDS = 10.0
@@ -80,6 +81,7 @@ class DeadLetters:
             producer.purge()
             self._producer = None
             raise DeadLetterFailed(f"the dead letter was not acknowledged: {error.str()}")
+        metrics.count("board_dead_letters_total", self._group)
         log.error("dead letter from %s-%s at offset %s: %s", message.topic(), message.partition(), message.offset(), reason)
 
     def _deliver(

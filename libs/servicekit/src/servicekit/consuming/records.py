@@ -43,8 +43,10 @@ def headers_of(message: Message) -> Headers:
 
 def _fields(message: Message, types: Container[str]) -> dict[str, Any]:
     headers = {name: value.decode(errors="replace") for name, value in headers_of(message) if isinstance(value, bytes)}
+    # The header names the span that has sent the record, which is a closer parent than the one in the event.
+    context = {"traceparent": headers["traceparent"]} if "traceparent" in headers else {}
     if f"{_PREFIX}specversion" not in headers or headers.get("content-type", "").startswith("application/cloudevents"):
-        return parse_object(message.value())
+        return parse_object(message.value()) | context
     fields: dict[str, Any] = {name.removeprefix(_PREFIX): text for name, text in headers.items() if name.startswith(_PREFIX)}
     # The data of other types need not be JSON.
     if "type" in fields and fields["type"] not in types:
@@ -52,7 +54,7 @@ def _fields(message: Message, types: Container[str]) -> dict[str, Any]:
     for name in fields.keys() & NUMBERS:
         if _NUMBER.fullmatch(fields[name]):
             fields[name] = int(fields[name])
-    return fields | {"data": parse_object(message.value()) if message.value() else None}
+    return fields | context | {"data": parse_object(message.value()) if message.value() else None}
 
 
 def _time(message: Message) -> str:

@@ -48,6 +48,7 @@ from servicekit.envelope import BadEvent, Envelope, NewerVersion, UnknownType
 from servicekit.runtime import crash_points, kafka_config
 from servicekit.runtime.linger import Linger
 from servicekit.runtime.project import bootstrap_servers, consumer_stall_seconds, fetch_wait_ms, kafka_options
+from servicekit.telemetry.events import processed_batch, processing
 
 log = logging.getLogger(__name__)
 BATCH = 200
@@ -427,6 +428,7 @@ class GroupConsumer:
 
     def _take_batch(self, messages: Sequence[Message]) -> int:
         ready = {partition: at for partition, at in self._next.items() if partition not in self._retries.waiting}
+        start_ns = time.time_ns()
         batch = apply_batch(self._projection, messages, ready)
         if batch:
             for partition, position in batch.positions.items():
@@ -434,6 +436,7 @@ class GroupConsumer:
             self._at_end -= batch.positions.keys()
             self.skipped_unknown += len(batch.skipped)
             if batch.envelopes:
+                processed_batch(self._group, batch.envelopes, start_ns)
                 self._dead_in_a_row = 0
             crash_points.reach("consumer.after-effect-before-commit")
         return len(batch)
@@ -486,7 +489,8 @@ class GroupConsumer:
         with correlated(envelope.correlationid):
             crash_points.reach("consumer.before-effect")
             try:
-                self._projection.apply(step, envelope)
+                with processing(self._group, envelope):
+                    self._projection.apply(step, envelope)
             except (PositionMoved, DependencyDown):
                 raise
             except Exception as error:  # noqa: BLE001 - it is logged with the time of its retry

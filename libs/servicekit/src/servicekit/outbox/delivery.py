@@ -15,6 +15,7 @@ from servicekit.envelope import CONTENT_TYPE
 from servicekit.outbox import keys
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.refusals import OF_EVENT, OF_TOPIC, of_exception
+from servicekit.telemetry.events import SendSpan
 
 POLL_SECONDS = 0.05
 # The rows of one topic and key that are not acknowledged yet, oldest first.
@@ -77,12 +78,14 @@ class Delivery:
         try:
             key = keys.for_record(row)
             partition = self._choose_partition(row.topic, key)
+            value = bytes(memoryview(row.value))
+            span = SendSpan(row.topic, value)
             self._producer.produce(
                 row.topic,
                 key=key,
-                value=bytes(memoryview(row.value)),
-                headers=[("content-type", CONTENT_TYPE), *self._headers(row)],
-                on_delivery=partial(self._reported, rows, is_alone),
+                value=value,
+                headers=[("content-type", CONTENT_TYPE), *self._headers(row), *span.headers],
+                on_delivery=partial(self._reported, rows, is_alone, span),
                 **({} if partition is None else {"partition": partition}),
             )
         except KafkaException as error:
@@ -94,9 +97,10 @@ class Delivery:
         else:
             self._in_flight += 1
 
-    def _reported(self, rows: Rows, is_alone: bool, error: KafkaError | None, message: Message | None) -> None:
+    def _reported(self, rows: Rows, is_alone: bool, span: SendSpan, error: KafkaError | None, message: Message | None) -> None:
         """Handle the delivery report for the first of `rows`. After a success the next row of that key may go."""
         self._in_flight -= 1
+        span.end(error.name() if error is not None else None)
         if error is not None:
             self._failed(rows, error, is_alone=is_alone)
             return

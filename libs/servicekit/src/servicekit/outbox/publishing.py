@@ -26,6 +26,7 @@ from servicekit.outbox.waking import wake_relay
 from servicekit.runtime import crash_points
 from servicekit.runtime.kafka_config import for_producer
 from servicekit.runtime.project import kafka_options, service_name
+from servicekit.telemetry import tracing
 
 log = logging.getLogger(__name__)
 # librdkafka's default for message.max.bytes, and an allowance for a record's headers and framing.
@@ -130,6 +131,7 @@ def outbox_row(event: NewEvent, time: datetime, *, republished: datetime | None 
         correlationid=require_id(),
         data=event.data,
         republished=republished,
+        traceparent=tracing.traceparent() if republished is None else None,
     )
     topic, value = topic_of(event.type, event.topic), encode(envelope)
     row = OutboxEvent(topic=topic, key=keys.for_column(envelope.subject), value=value)

@@ -22,6 +22,7 @@ from kombu.utils import json
 from redis import RedisError
 
 from servicekit.outbox.refusals import BrokerFailed
+from servicekit.telemetry import tracing
 
 # These options of `apply_async` are rejected, because the relay connects and retries by itself.
 _NOT_STORED = ("connection", "producer", "publisher", "retry", "retry_policy", "router")
@@ -59,6 +60,8 @@ def make(task: Any, arguments: Sequence[Any], keywords: dict[str, Any], *, is_se
     if not name:
         raise ValueError("the name of a task is needed, found an empty text")
     task_id = _task_id(options.pop("task_id", None))
+    if (parent := tracing.traceparent()) is not None:
+        options["headers"] = {tracing.HEADER: parent, **(options.get("headers") or {})}
     if registered is not None and registered.typing and hasattr(registered, "__header__"):
         registered.__header__(*arguments, **keywords)  # Raises the same TypeError as `delay()` for wrong arguments.
     try:

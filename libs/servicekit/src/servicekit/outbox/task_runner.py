@@ -14,6 +14,7 @@ from servicekit.tasks.jobs import (
     uses_share_groups,
     wait_for_cluster,
 )
+from servicekit.telemetry.tasks import observe_tasks
 
 # With several threads, a short task need not wait for a long one.
 THREADS = 4
@@ -64,4 +65,5 @@ class TaskRunner:
 
 def make_task_runner() -> TaskRunner:
     """Create the component. List this function in `worker_components` of an app's configuration."""
+    observe_tasks()
     return TaskRunner()

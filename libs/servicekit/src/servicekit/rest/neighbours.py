@@ -9,6 +9,7 @@ import urllib3
 from servicekit.correlation import HEADER, require_id
 from servicekit.rest.problems import Unavailable
 from servicekit.rest.retrying import with_reconnect
+from servicekit.telemetry import tracing
 
 # The time-out of a connection attempt, or of one read.
 TIMEOUT_SECONDS = 2.0
@@ -34,7 +35,8 @@ class Neighbours:
         address, timeout = f"{url}?{urlencode(query)}" if query else url, self._timeout_seconds or TIMEOUT_SECONDS
         send = partial(self._http.urlopen, "GET", address, headers=headers, timeout=timeout, redirect=False)
         try:
-            response = with_reconnect(send, is_idempotent=True)
+            with tracing.client_span("GET", url, headers):
+                response = with_reconnect(send, is_idempotent=True)
             if response.status == NOT_FOUND:
                 return None
             if response.status != OK:

@@ -17,6 +17,7 @@ from waitress.task import WSGITask
 from servicekit.rest import headers, problems
 from servicekit.runtime.processes import STOP_TIMEOUT_SECONDS, bound
 from servicekit.runtime.project import service_name
+from servicekit.telemetry.middleware import count_request
 
 log = logging.getLogger("servicekit.processes")
 WEB_THREADS = 8
@@ -43,6 +44,7 @@ class _Task(WSGITask):
         if time.time() - self.channel.last_activity < QUEUE_SECONDS or self.request.path == "/livez":
             super().execute()
             return
+        count_request(self.request.command, 503)
         log.warning("answered 503: no thread was free for %g s", QUEUE_SECONDS)
         body = json.dumps(problems.as_json(503, "unavailable", problems.OVERLOADED)).encode()
         self.status, self.content_length = "503 Service Unavailable", len(body)

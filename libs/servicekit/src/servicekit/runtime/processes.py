@@ -108,6 +108,10 @@ class Worker:
             health.stop()
         return 1 if self._failed else 0
 
+    def subscriptions(self) -> list[tuple[str, Sequence[str]]]:
+        """Return the group and the topics of each consumer."""
+        return [one.subscription() for one in self._components if isinstance(one, Subscribes)]
+
     def has_abandoned(self) -> bool:
         """After `run`: whether a component is still running."""
         return any(thread.is_alive() for thread in self._threads)

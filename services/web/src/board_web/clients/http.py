@@ -21,6 +21,7 @@ from servicekit.correlation import HEADER, require_id
 from servicekit.rest.identity import KEYWORD
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 from servicekit.rest.retrying import IDEMPOTENT_METHODS, with_reconnect
+from servicekit.telemetry import tracing
 
 from board_web.accounts import keys
 from board_web.accounts.models import User
@@ -119,7 +120,8 @@ def ask(
     parameters = urlencode({name: value for name, value in (query or {}).items() if value is not None})
     send = partial(_http.request, method, f"{url}?{parameters}" if parameters else url, json=body, headers=sent)
     try:
-        response = with_reconnect(send, is_idempotent=method in IDEMPOTENT_METHODS or IDEMPOTENCY_HEADER in sent)
+        with tracing.client_span(method, url, sent):
+            response = with_reconnect(send, is_idempotent=method in IDEMPOTENT_METHODS or IDEMPOTENCY_HEADER in sent)
     except urllib3.exceptions.HTTPError as error:
         _breaker.record_failure(service)
         log.warning("no answer: %s at %s %s", type(error).__name__, method, url)

@@ -7,6 +7,7 @@ would keep everybody else out.
 import asyncio
 
 from servicekit.rest.problems import RETRY_AFTER_SECONDS
+from servicekit.telemetry.middleware import count_request
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 HEAD_SECONDS = 10.0
@@ -40,6 +41,7 @@ class BoundedHeadProtocol(HttpToolsProtocol):
         is_refused = limit is not None and max(len(self.connections), len(self.tasks)) >= limit
         super().on_headers_complete()
         if is_refused:
+            count_request(self.scope["method"], 503)
             # Uvicorn answers with 503, but does not say when to come back.
             self.cycle.default_headers = [*self.cycle.default_headers, (b"retry-after", b"%d" % RETRY_AFTER_SECONDS)]
 

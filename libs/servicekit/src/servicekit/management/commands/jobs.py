@@ -9,6 +9,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from servicekit.runtime.processes import CannotListen, port_number
+from servicekit.telemetry.process import observed, readiness
 
 
 class Command(BaseCommand):
@@ -28,12 +29,16 @@ class Command(BaseCommand):
         from kombu.exceptions import OperationalError  # noqa: PLC0415
 
         from servicekit.tasks import jobs, queues  # noqa: PLC0415
+        from servicekit.telemetry.tasks import observe_tasks  # noqa: PLC0415
 
         try:
             if options["now"]:
                 self.stdout.write(f"in the queue {queues.queue()}: {', '.join(jobs.send_all())}")
                 return
-            status = jobs.JobWorker().run(options["health_host"], options["health_port"])
+            worker = jobs.JobWorker()
+            observe_tasks()
+            with observed("jobs", readiness=readiness(worker.problems)):
+                status = worker.run(options["health_host"], options["health_port"])
         except (CannotListen, ImproperlyConfigured, OperationalError) as error:
             raise CommandError(str(error)) from error
         # The destructors of Kafka clients wait for brokers, which may be gone. Nothing is left to be done.

@@ -11,6 +11,7 @@ from servicekit.rest.identity import public_key
 from servicekit.rest.server import serve_web
 from servicekit.runtime import kafka_config
 from servicekit.runtime.processes import CannotListen, port_number
+from servicekit.telemetry.process import observed
 
 
 class Command(BaseCommand):
@@ -27,6 +28,7 @@ class Command(BaseCommand):
         revocations.known.follow()
         try:
             kafka_config.client_file()  # Publishing reads it; better to know now.
-            serve_web(options["host"], options["port"])
+            with observed("server"):
+                serve_web(options["host"], options["port"])
         except (CannotListen, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error

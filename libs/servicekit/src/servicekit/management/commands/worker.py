@@ -8,8 +8,10 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from servicekit.consuming.metrics import ConsumerLag
 from servicekit.db.pooled import use_pools
 from servicekit.runtime.processes import CannotListen, make_worker, port_number
+from servicekit.telemetry.process import observed, readiness
 
 
 class Command(BaseCommand):
@@ -26,7 +28,8 @@ class Command(BaseCommand):
         use_pools()
         try:
             worker = make_worker()
-            status = worker.run(options["health_host"], options["health_port"])
+            with observed("worker", readiness=readiness(worker.problems), lag=ConsumerLag(worker.subscriptions())):
+                status = worker.run(options["health_host"], options["health_port"])
         except (CannotListen, ImproperlyConfigured) as error:
             raise CommandError(str(error)) from error
         if worker.has_abandoned():

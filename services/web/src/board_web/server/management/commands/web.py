@@ -8,6 +8,7 @@ from django.utils.module_loading import import_string
 from servicekit.db.pooled import use_pools
 from servicekit.rest import revocations
 from servicekit.runtime.processes import CannotListen, port_number
+from servicekit.telemetry.process import observed
 
 from board_web.accounts import keys
 from board_web.server.process import serve
@@ -31,7 +32,8 @@ class Command(BaseCommand):
             import_string(path)()
         visits.follow()
         try:
-            serve(options["host"], options["port"])
+            with observed("server"):
+                serve(options["host"], options["port"])
         except CannotListen as error:
             raise CommandError(str(error)) from error
         finally:

@@ -1,0 +1,58 @@
+"""The lag of a worker's consumer groups, as the brokers report it at each scrape.
+
+A consumer's own figure would stop growing when it matters: one that is paused, stuck or out of its group fetches nothing, and so
+learns of no new records.
+"""
+
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+
+from confluent_kafka import ConsumerGroupTopicPartitions, IsolationLevel, TopicPartition
+from confluent_kafka.admin import AdminClient, OffsetSpec
+
+from servicekit.runtime import kafka_config
+from servicekit.runtime.project import bootstrap_servers, kafka_options
+from servicekit.telemetry import metrics
+from servicekit.telemetry.metrics import Sample
+
+TIMEOUT_SECONDS = 2.0
+
+
+class ConsumerLag:
+    """A source of metrics for these groups and their topics. It connects at the first scrape."""
+
+    def __init__(self, subscriptions: Sequence[tuple[str, Sequence[str]]]) -> None:
+        self._subscriptions = subscriptions
+
+    @cached_property
+    def _admin(self) -> AdminClient:
+        # The consumers already log every broker that is down.
+        options = {"bootstrap.servers": bootstrap_servers(), "log_level": 0}
+        return AdminClient({**options, **kafka_options(), **kafka_config.for_producer()})
+
+    def __call__(self) -> Iterator[Sample]:
+        for group, topics in self._subscriptions:
+            # Prometheus sees the first dead letter as an increase only if it has seen a zero before.
+            metrics.count("board_dead_letters_total", group, amount=0)
+            # The client queues its connection errors until it is polled.
+            self._admin.poll(0)
+            if not (committed := self._committed(group, topics)):
+                continue
+            latest = {TopicPartition(*partition): OffsetSpec.latest() for partition in committed}
+            ends = self._admin.list_offsets(
+                latest, isolation_level=IsolationLevel.READ_COMMITTED, request_timeout=TIMEOUT_SECONDS
+            )
+            for one, end in ends.items():
+                lag = end.result(TIMEOUT_SECONDS).offset - committed[one.topic, one.partition]
+                yield Sample(
+                    "board_consumer_lag", {"group": group, "topic": one.topic, "partition": str(one.partition)}, max(lag, 0)
+                )
+
+    def _committed(self, group: str, topics: Sequence[str]) -> dict[tuple[str, int], int]:
+        """Return the group's offsets, except those in topics that it no longer reads."""
+        asked = self._admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)], request_timeout=TIMEOUT_SECONDS)
+        has_pattern = any(topic.startswith("^") for topic in topics)
+        found = asked[group].result(TIMEOUT_SECONDS).topic_partitions or ()
+        return {
+            (one.topic, one.partition): one.offset for one in found if one.offset >= 0 and (has_pattern or one.topic in topics)
+        }

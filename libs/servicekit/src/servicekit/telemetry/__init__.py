@@ -1,0 +1,1 @@
+"""Prometheus metrics and OpenTelemetry traces (ADR 0096). Each library is imported only if its variables are set."""

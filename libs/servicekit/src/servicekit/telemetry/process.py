@@ -1,0 +1,97 @@
+"""Starts metrics and tracing in a server, worker or jobs process, as its environment asks.
+
+The commands call this, and not `AppConfig.ready`: a fork server loads the apps, and its copies would lack the threads. If either
+cannot start, the process logs an error and does its work without it.
+"""
+
+import logging
+import os
+import re
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+
+from django.apps import apps
+from django.db import connections
+from django.utils.module_loading import import_string
+
+from servicekit.runtime import environment
+from servicekit.runtime.health import Problems
+from servicekit.runtime.project import service_name
+from servicekit.telemetry import metrics, tracing
+from servicekit.telemetry.metrics import Sample, Source
+
+log = logging.getLogger(__name__)
+_ADDRESS = re.compile(r"(?:\[(?P<ipv6>[0-9A-Fa-f:.]+)\]|(?P<host>[A-Za-z0-9.-]*)):(?P<port>[0-9]{1,5})")
+
+
+@contextmanager
+def observed(process: str, **sources: Source) -> Iterator[None]:
+    """Run the main loop of a process of this kind. Its metrics come from `sources`, and from the apps' `metric_sources`."""
+    _start_metrics(process, sources)
+    _start_tracing(process)
+    try:
+        yield
+    finally:
+        if tracing.tracer is not None:
+            tracing.tracer.close()
+
+
+def readiness(problems: Callable[[], Problems]) -> Source:
+    return lambda: [Sample("board_ready", {}, 0 if problems() else 1)]
+
+
+def _pools() -> Iterator[Sample]:
+    for connection in connections.all():
+        if (pool := getattr(connection, "pool", None)) is None:
+            continue
+        stats, labels = pool.get_stats(), {"database": connection.alias}
+        # Django opens a pool at the first query. Until then the pool reports its minimum size.
+        used = 0 if pool.closed else stats["pool_size"] - stats["pool_available"]
+        yield Sample("board_db_pool_max_connections", labels, stats["pool_max"])
+        yield Sample("board_db_pool_connections", labels | {"state": "idle"}, stats["pool_available"])
+        yield Sample("board_db_pool_connections", labels | {"state": "used"}, used)
+        yield Sample("board_db_pool_waiting", labels, stats.get("requests_waiting", 0))
+        yield Sample("board_db_pool_wait_seconds_total", labels, stats.get("requests_wait_ms", 0) / 1000)
+        yield Sample("board_db_pool_timeouts_total", labels, stats.get("requests_errors", 0))
+
+
+def _start_metrics(process: str, sources: Mapping[str, Source]) -> None:
+    address = os.environ.get("BOARD_METRICS", "").strip()
+    if address in ("", "off"):
+        return
+    found = _ADDRESS.fullmatch(address)
+    if found is None or not 0 < int(found["port"]) <= environment.PORT_MAX:
+        environment.refuse("BOARD_METRICS", address, "off, or [HOST]:PORT such as 127.0.0.1:9100")
+    paths = {name: path for app in apps.get_app_configs() for name, path in getattr(app, "metric_sources", ())}
+    sources = {"pools": _pools, **{name: import_string(path) for name, path in paths.items()}, **sources}
+    try:
+        from servicekit.telemetry.registry import MetricsServer, Registry  # noqa: PLC0415 - the library is optional
+
+        registry = Registry({"service": _service(), "process": process}, sources)
+        MetricsServer(found["ipv6"] or found["host"], int(found["port"]), registry).start()
+    except ImportError as error:
+        log.error("metrics are off: %s; install prometheus-client", error)
+    except OSError as error:
+        log.error("metrics are off: cannot listen on BOARD_METRICS=%s: %s; free the port or choose another", address, error)
+    else:
+        metrics.recorder = registry
+
+
+def _start_tracing(process: str) -> None:
+    has_endpoint = os.environ.get("OTEL_EXPORTER_OTLP_ENDPOINT") or os.environ.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
+    exporters = os.environ.get("OTEL_TRACES_EXPORTER", "").strip().lower() or ("otlp" if has_endpoint else "none")
+    if exporters == "none" or os.environ.get("OTEL_SDK_DISABLED", "").strip().lower() == "true":
+        return
+    try:
+        from servicekit.telemetry.tracer import Tracer  # noqa: PLC0415 - the libraries are optional, and large
+
+        tracing.tracer = Tracer(_service(), process, [name.strip() for name in exporters.split(",")])
+    except ImportError as error:
+        log.error('tracing is off: %s; install the extra otel: pip install "./libs/servicekit[otel]"', error)
+    except ValueError as error:
+        log.error("tracing is off: %s", error)
+
+
+def _service() -> str:
+    """Return the name that operators know, such as `read-view` for the package `read_view`."""
+    return service_name().removeprefix("board_").replace("_", "-")
