@@ -12,6 +12,7 @@ import requests
 from board_services import BoardServices
 from board_web.request_threads import REQUESTS_MAX
 from django.core.management import call_command
+from draining import assert_drains
 from peers.valkey import valkey
 from service_suite import Database, ServiceProcess
 
@@ -22,6 +23,13 @@ MANAGE = Path(__file__).resolve().parents[2] / "manage.py"
 @pytest.fixture
 def web(database: Database, services: BoardServices, tmp_path: Path) -> ServiceProcess:
     return ServiceProcess(MANAGE, "web", tmp_path / "web.log", PYTHONWARNINGS="error")
+
+
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+def test_open_connections_are_served_after_sigterm(database: Database, tmp_path: Path) -> None:
+    with ServiceProcess(MANAGE, "web", tmp_path / "log", BOARD_DRAIN_SECONDS="300") as web:
+        assert_drains(web)
+    assert "Traceback" not in web.log_text()
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

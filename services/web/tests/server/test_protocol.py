@@ -100,3 +100,18 @@ def test_a_connection_that_is_used_stays(port: int) -> None:
             while not found.endswith(b"ok0123456789"):
                 found += client.recv(65536)
             threading.Event().wait(0.3)
+
+
+@pytest.mark.parametrize("bound", ["queue", "connections"])
+def test_overload_gets_503_with_retry_after(port: int, bound: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(protocol, "HEAD_SECONDS", 30)
+    monkeypatch.setattr(request_threads, "BODY_SECONDS", 30)
+    if bound == "queue":
+        monkeypatch.setattr(request_threads, "QUEUE_SECONDS", -1)
+    else:
+        limit = property(lambda _: 1, lambda *_: None)
+        monkeypatch.setattr(protocol.BoundedHeadProtocol, "limit_concurrency", limit, raising=False)
+    with connect(port) as connection:
+        connection.sendall(GET + b"Connection: close\r\n\r\n")
+        answer = read(connection)
+    assert answer.startswith(b"HTTP/1.1 503") and b"retry-after: 1\r\n" in answer

@@ -1,0 +1,32 @@
+"""Periodic work follows the relay's lease."""
+
+import threading
+import uuid
+from unittest.mock import Mock
+
+import pytest
+from service_suite import Database
+from servicekit.outbox import lease
+from servicekit.outbox.leadership import LeaderPeriodic
+from servicekit.outbox.models import RelayLease
+from servicekit.runtime.periodic import STANDBY_SECONDS
+
+
+class Work(LeaderPeriodic):
+    name, runs = "work", 0
+
+    def run_once(self, stop: threading.Event) -> None:
+        self.runs += 1
+
+
+def test_a_replica_stands_by_until_it_has_the_lease(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lease, "_renewed_ms", {})
+    work, stop = Work(50), Mock(wait=Mock(side_effect=[False, True] * 2))
+    RelayLease.objects.create(name=lease.NAME, holder=uuid.uuid4(), expires_ms=2**62)
+    work.run(stop)
+    assert work.runs == 0
+    stop.wait.assert_called_with(STANDBY_SECONDS)
+    RelayLease.objects.update(expires_ms=0)
+    assert lease.hold(uuid.uuid4())
+    work.run(stop)
+    assert work.runs == 1

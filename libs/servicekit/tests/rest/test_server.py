@@ -1,0 +1,27 @@
+"""A service's HTTP server when it stops, and when it is overloaded."""
+
+from pathlib import Path
+
+import pytest
+import requests
+from draining import assert_drains
+from service_suite import ServiceProcess
+
+pytestmark = pytest.mark.full
+MANAGE = Path(__file__).parents[1] / "sample_service/manage.py"
+
+
+def test_open_connections_are_served_after_sigterm(tmp_path: Path) -> None:
+    with ServiceProcess(MANAGE, "web", tmp_path / "log", BOARD_DRAIN_SECONDS="300") as web:
+        assert_drains(web)
+
+
+def test_a_request_that_has_waited_too_long_gets_503(tmp_path: Path) -> None:
+    (manage := tmp_path / "manage.py").write_text(
+        f"import sys\nsys.path.insert(0, {str(MANAGE.parents[1])!r})\n"
+        "from servicekit.rest import server\nfrom servicekit.runtime.command_line import main\n"
+        "server.QUEUE_SECONDS = -1\nmain('sample_service.settings')\n"
+    )
+    with ServiceProcess(manage, "web", tmp_path / "log") as web:
+        answer = requests.post(f"{web.url}/v1/things", timeout=30)
+    assert (answer.status_code, answer.headers["Retry-After"], answer.json()["code"]) == (503, "1", "unavailable")
