@@ -89,6 +89,7 @@ class Database:
         self._errors.seek(0)
         said = self._errors.read().decode(errors="replace").strip().splitlines()
         why = said[-1].removeprefix("CommandError: ") if said else f"its process ended with status {status}"
+        why = why.removeprefix("django.core.exceptions.ImproperlyConfigured: ")
         known = KUBERNETES_REMEDIES if containers.helm_release() else COMPOSE_REMEDIES
         remedies = [remedy for words, remedy in known.items() if words in why and containers.is_inside()]
         return CliError("; ".join([f"{self.subject}: {why}", *remedies]))
