@@ -49,6 +49,7 @@ class _Task(WSGITask):
         body = json.dumps(problems.as_json(503, "unavailable", problems.OVERLOADED)).encode()
         self.status, self.content_length = "503 Service Unavailable", len(body)
         self.response_headers = [("Content-Type", problems.CONTENT_TYPE), ("Retry-After", str(problems.RETRY_AFTER_SECONDS))]
+        self.complete = True
         self.write(b"" if self.request.command == "HEAD" else body)
 
     def build_response_header(self) -> bytes:
