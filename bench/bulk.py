@@ -2,15 +2,17 @@
 
 The originals went through the services and their consumers, so the copies in the owners' tables, the search index, the
 notifications and read-view's projection agree with each other. Popular keeps no posts of that age, and views are not copied.
-The log has no events of the copies until the next purge or republish.
+The log has no events of the copies until `fill_log`.
 """
 
 import json
+import subprocess
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 import psycopg
 from board_cli.sample.history import DAYS, LOW_BITS
+from board_cli.services import SERVICES
 from postgresql_board import PostgresqlBoard
 from redis import Redis
 from servicekit.envelope import format_time
@@ -48,6 +50,12 @@ COLUMNS = """SELECT column_name, data_type FROM information_schema.columns
     WHERE table_schema = 'public' AND table_name = %s AND is_identity = 'NO' AND is_generated = 'NEVER'"""
 INDEXES = """SELECT indexrelid::regclass::text, pg_get_indexdef(indexrelid) FROM pg_index
     WHERE indrelid = %s::regclass AND NOT indisunique"""
+# A republish that treats all rows as known to the consumers, which is true of the copies, although the log lacks them.
+REPUBLISH = """
+from servicekit.upkeep.republishing import bulk, run
+bulk.is_redundant = lambda *_: True
+run.republish(routine=True, consumed=bulk.Consumed({}, set()))
+"""
 
 
 def multiply(board: PostgresqlBoard, times: int, say: Callable[[str], None]) -> None:
@@ -64,6 +72,16 @@ def multiply(board: PostgresqlBoard, times: int, say: Callable[[str], None]) -> 
     with Redis(port=board.layout.valkey_port, decode_responses=True) as client:
         _copy_documents(client, shifts)
         say(f"valkey: {client.dbsize():,} keys")
+
+
+def fill_log(board: PostgresqlBoard, say: Callable[[str], None]) -> None:
+    """Write the events of all rows to the log, as the purge of the day before would have left them."""
+    for name in ("comment", "article"):
+        say(f"{name}: writing the events to the log")
+        service, layout = SERVICES[name], board.layout
+        environment = layout.service_env(service) | {"DATABASE_URL": f"{board.server}/{name}"}
+        command = layout.manage("shell", "--no-imports", "--command", REPUBLISH)
+        subprocess.run(command, cwd=layout.service_directory(service), env=environment, check=True)
 
 
 def _copy_rows(connection: psycopg.Connection, table: str, changes: Mapping[str, str], shifts: Sequence[int]) -> int:

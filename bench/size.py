@@ -29,7 +29,7 @@ EXPLANATION = """Measured by `./board bench size` on PostgreSQL, on the seeded b
 CPU time is that of all processes, less what the idle board uses; pages are a member's, and a write includes its consumers."""
 POSTS, COMMENTS_PER_POST = 200_000, 4
 ROUNDS, REQUESTS = 3, 40
-IDLE_SECONDS = 8
+IDLE_SECONDS, QUIET_SECONDS, QUIET_WAITS_MAX = 8, 1.0, 30
 # Words and a phrase of the seeded texts, whose matches multiply with the board, and a word that no text has.
 QUERIES = ("the", "요", "점심", "kafka", '"in the"', "희귀한낱말")
 BETWEEN_WRITES_SECONDS, POLL_SECONDS, TIMEOUT_SECONDS = 2.0, 0.1, 600.0
@@ -54,7 +54,7 @@ def arguments(argv: list[str]) -> argparse.Namespace:
     if min(options.posts, options.rounds) < 1:
         parser.error("--posts and --rounds must be at least 1")
     if options.verify and options.only == "requests":
-        parser.error("argument --verify: needs the purge, which writes the copies to the log")
+        parser.error("argument --verify: with --only requests the copies are not written to the log")
     return options
 
 
@@ -85,9 +85,8 @@ def measure(board: PostgresqlBoard, options: argparse.Namespace) -> Figures:
     for name, cost in costs(board, requests, options.rounds, "large").items():
         figures |= shown({GROWTH.format(name): cost / small[name], f"{name}: CPU, ms": cost})
     if options.only != "requests":
-        say("the first purge writes the copies to the log")
-        shown(purge(board))
-        say("the second purge finds the log as a daily one does")
+        bulk.fill_log(board, say)
+        settle(board)
         figures |= shown(purge(board) | sizes(board))
     if options.verify:
         subprocess.run(board.command("verify"), env=board.environment, check=True)
@@ -147,30 +146,48 @@ def kinds_of_request(board: PostgresqlBoard) -> dict[str, Callable[[int], object
     }
 
 
+def finish_background_work(board: PostgresqlBoard) -> None:
+    """Let PostgreSQL and Valkey write what was added, or that would count as the idle board's, and be subtracted."""
+    with board.connect("postgres") as connection:
+        connection.execute("CHECKPOINT")
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    with Redis(port=board.layout.valkey_port) as client:
+        while client.info("persistence")["aof_rewrite_in_progress"] and time.monotonic() < deadline:
+            time.sleep(POLL_SECONDS)
+
+
 def costs(board: PostgresqlBoard, requests: Mapping[str, Callable[[int], object]], rounds: int, label: str) -> Figures:
     """Return the median CPU time of each kind of request in ms, and print the shares of the processes."""
     if not requests:
         return {}
+    finish_background_work(board)
     began, before = time.monotonic(), board.cpu()
     time.sleep(IDLE_SECONDS)
     idle = Counter({name: used / (time.monotonic() - began) for name, used in (board.cpu() - before).items()})
     say(f"{label}, a second of the idle board: {by_process({name: used * 1000 for name, used in idle.items()})}")
     figures: Figures = {}
     for kind, send in requests.items():
-        found = []
-        for _ in range(rounds + 1):
-            began, before = time.monotonic(), board.cpu()
-            for number in range(REQUESTS):
-                send(number)
-            if kind == "write":
-                settle(board)
-            used, seconds = board.cpu() - before, time.monotonic() - began
-            found.append(Counter({name: max(0, used[name] - idle[name] * seconds) / REQUESTS * 1000 for name in used}))
+        found = [one_round(board, send, idle) for _ in range(rounds + 1)]
         # The first round fills caches and opens connections.
         median = sorted(found[1:], key=Counter.total)[rounds // 2]
         say(f"{label}, {kind}: {by_process(median)}")
         figures[kind] = median.total()
     return figures
+
+
+def one_round(board: PostgresqlBoard, send: Callable[[int], object], idle: Mapping[str, float]) -> Counter[str]:
+    """Return the CPU time of one request in ms, by process. `idle` has the share of a core that each uses anyway."""
+    began, before = time.monotonic(), board.cpu()
+    for number in range(REQUESTS):
+        send(number)
+    # Asking the consumers whether they are through would cost as much as several requests, so their CPU time is watched.
+    for _ in range(QUIET_WAITS_MAX):
+        earlier = board.cpu().total()
+        time.sleep(QUIET_SECONDS)
+        if board.cpu().total() - earlier < 2 * sum(idle.values()) * QUIET_SECONDS:
+            break
+    used, seconds = board.cpu() - before, time.monotonic() - began
+    return Counter({name: (used[name] - idle[name] * seconds) / REQUESTS * 1000 for name in {*used, *idle}})
 
 
 def sizes(board: PostgresqlBoard) -> Figures:
