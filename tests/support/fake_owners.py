@@ -62,7 +62,11 @@ class FakeOwners:
         if asked.path.endswith("/likes/me"):
             article_id = asked.path.split("/")[3]
             return {"article_id": article_id, "liked": (article_id, asked.authorization) in self.likes}
+        if asked.path in ("/v1/articles/slice", "/v1/articles/total"):
+            return self._slice(query)
         ids = query["ids"].split(",") if "ids" in query else None
+        if asked.path == "/v1/articles/gone":
+            return {"items": [one for one, its in self.histories.items() if one in ids and (its.deleted or its.hidden)]}
         if asked.path == "/v1/comment-counts":
             assert ids is not None
             return {"items": [comment_count(self.histories.get(one, History(one))) for one in ids]}
@@ -85,6 +89,22 @@ class FakeOwners:
         if "board_id" in query and before is None:
             page["pinned"] = [show(self.histories[one]) for one in living if self.histories[one].pinned]
         return page
+
+    def _slice(self, query: dict[str, str]) -> dict[str, Any]:
+        """The responses of /v1/articles/slice and /v1/articles/total in one."""
+
+        def place(like_count: int | str, article_id: str) -> tuple[int, int]:
+            return int(like_count) if query.get("by_likes") == "True" else 0, int(article_id)
+
+        show = article_summary if query.get("view") == "short" else article_item
+        items = [show(history) for history in self.histories.values() if not history.deleted and not history.hidden]
+        items = [one for one in items if all(query.get(name, one[name]) == one[name] for name in ("board_id", "writer_id"))]
+        if "before_id" in query:
+            before = place(query.get("like_count", 0), query["before_id"])
+            items = [one for one in items if place(one["like_count"], one["id"]) < before]
+        items.sort(key=lambda one: place(one["like_count"], one["id"]), reverse=True)
+        rest, limit = items[int(query.get("skip", 0)) :], int(query.get("limit", 0))
+        return {"items": rest[:limit], "has_more": len(rest) > limit, "total": len(items)}
 
 
 def article_state(history: History) -> dict[str, Any]:

@@ -38,6 +38,7 @@ from board_cli.verify import (
     compare_views,
     read_log,
 )
+from board_cli.verify.compare import EVICTED
 from board_cli.verify.notifications import compare_notifications, people_in
 
 # Events that a relay has not sent yet look like differences. Differences count once the log has not grown for this long: longer
@@ -124,7 +125,8 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
         compare_search(board, sources, differences, progress)
         _compare_notifications(layout, log, differences, progress)
     board.close()
-    return Findings(differences, sources, log, len(ledger), listed.headers.get("X-Source") == "projection")
+    is_complete = listed.headers.get("X-Source") == "projection" or EVICTED in listed.headers
+    return Findings(differences, sources, log, len(ledger), is_complete)
 
 
 def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress) -> None:

@@ -20,6 +20,8 @@ TEXTS_CACHED = 10_000
 # Of the articles that are in no list, this many are asked for one by one, to say whether the projection has them at all.
 UNLISTED_ASKED_MAX = 100
 IDS_NAMED_MAX = 5
+# read-view sends this header once old articles have left Valkey. The article service then continues its lists.
+EVICTED = "X-Evicted-Below"
 OTHER_SORTS = ("active", "liked")
 # An excerpt covers at least this many characters of its text.
 EXCERPT_MIN = 150
@@ -99,7 +101,9 @@ def compare_views(board: Board, origins: SourceData, log: LogView, differences: 
     for board_id, article_ids in origins.boards.items():
         shown = []
         for response, views in board.responses("read-view", "articles", board_id=board_id, view="short"):
-            differences.expect(f"read-view, list of board {board_id}, X-Source", "projection", response.headers.get("X-Source"))
+            if EVICTED not in response.headers:
+                source = response.headers.get("X-Source")
+                differences.expect(f"read-view, list of board {board_id}, X-Source", "projection", source)
             for view in views:
                 shown.append(view["id"])
                 if view["id"] in unseen:
@@ -139,9 +143,11 @@ def _compare_other_lists(board: Board, sources: SourceData, board_id: str, diffe
     article_ids = sources.boards[board_id]
     pinned = [one for one in article_ids if sources.articles[one]["pinned"]]
     for sort in OTHER_SORTS:
-        page = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1").json()
-        name = f"read-view, list of board {board_id} by {sort}"
-        differences.expect(f"{name}, total", len(article_ids), page["total"])
+        response = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1")
+        page, name = response.json(), f"read-view, list of board {board_id} by {sort}"
+        # The number of evicted articles is cached, so it may be out of date.
+        if EVICTED not in response.headers:
+            differences.expect(f"{name}, total", len(article_ids), page["total"])
         differences.expect(f"{name}, pinned", pinned, [view["id"] for view in page["pinned"]])
 
 

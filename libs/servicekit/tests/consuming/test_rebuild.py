@@ -94,7 +94,10 @@ def test_a_rebuild_can_be_stopped_and_leaves_the_lock_free(kafka, topic, diary, 
     assert rebuild(kafka.bootstrap_servers, [topic], store, type(diary)).records == 12
 
 
-def test_a_rebuild_for_which_there_is_no_room_leaves_it_to_the_live_one(kafka, topic, name, own_valkey, diary_in) -> None:
+def test_a_rebuild_for_which_there_is_no_room_leaves_it_to_the_live_one(
+    kafka, topic, name, own_valkey, diary_in, monkeypatch
+) -> None:
+    monkeypatch.setattr("servicekit.consuming.store.EVICTION_WAIT_SECONDS", 0)
     store = diary_in(own_valkey).store
     store.adopt()
     store.merge("article", "7", lambda _: Change({"events": ["live"]}))

@@ -65,6 +65,8 @@ class Article(models.Model):
             models.Index(fields=["board", "-id"], name="article_board"),
             models.Index(fields=["writer_id", "-id"], name="article_writer"),
             models.Index(fields=["board", "-id"], condition=models.Q(pinned=True), name="article_pinned"),
+            models.Index(fields=["-like_count", "-id"], name="article_liked"),
+            models.Index(fields=["board", "-like_count", "-id"], name="article_board_liked"),
         ]
 
 

@@ -7,6 +7,7 @@ an offset, it still marks the same place when articles are added or deleted.
 from collections.abc import Sequence
 
 from board_rules.excerpts import READ_MAX
+from django.core.cache import cache
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
 from django.db.models.functions import Substr
@@ -14,7 +15,10 @@ from servicekit.db.plain_sql import places, rows
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import NotFound
 
-from article.models import PINNED_MAX, Article, Board
+from article.models import PINNED_MAX, Article, Board, Tombstone
+
+# From this many articles on, the sitemap's cursors are cached, for this long.
+CURSORS_CACHED_MIN, CURSORS_SECONDS = 20_000, 600
 
 
 def board_list() -> list[Board]:
@@ -62,6 +66,12 @@ def articles_by_id(article_ids: Sequence[int]) -> list[Article]:
     return list(_shown().filter(id__in=article_ids))
 
 
+def gone_ids(article_ids: Sequence[int]) -> list[int]:
+    """Return those of the ids whose articles are deleted or hidden."""
+    hidden = Article.objects.filter(id__in=article_ids).exclude(hidden_reason="").values_list("id", flat=True)
+    return sorted({*hidden, *Tombstone.objects.filter(id__in=article_ids).values_list("id", flat=True)})
+
+
 def article_page(*, before_id: int | None, limit: int) -> list[Article]:
     """Return a page of the public articles of all boards, newest first, with their whole content."""
     return list(_newest(_shown(), before_id, limit))
@@ -76,6 +86,36 @@ def article_list(*, board_id: int | None, before_id: int | None, limit: int, who
     return list(_newest(found if board_id is None else found.filter(board_id=board_id), before_id, limit))
 
 
+def article_slice(
+    *, by_likes: bool, like_count: int, skip: int, limit: int, whole: bool, before_id: int | None = None, **filters: int
+) -> list[Article]:
+    """Return `limit` public articles after the first `skip`, in the same form as `article_list`.
+
+    `filters` are `board_id` and `writer_id`. With `by_likes` the most liked come first, and `like_count` is that of `before_id`.
+    """
+    found, stop = _shown().filter(**filters), skip + limit
+    most_liked = found.order_by("-like_count", "-id")
+    if not by_likes:
+        parts = [_newest(found, before_id, stop)]
+    elif before_id is None:
+        parts = [most_liked[:stop]]
+    else:
+        # Each of two queries reads one range of the index. A single one with OR would scan all earlier pages.
+        parts = [
+            _newest(found.filter(like_count=like_count), before_id, stop),
+            most_liked.filter(like_count__lt=like_count)[:stop],
+        ]
+    ids = [one for part in parts for one in part.values_list("id", flat=True)][skip:stop]
+    articles = _listed(whole=whole).in_bulk(ids)
+    return [articles[one] for one in ids if one in articles]
+
+
+def article_total(*, before_id: int | None = None, **filters: int) -> int:
+    """Count the public articles below an id. `filters` are `board_id` and `writer_id`."""
+    found = _shown().filter(**filters)
+    return (found if before_id is None else found.filter(id__lt=before_id)).count()
+
+
 def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
     """Return the public pinned articles of a board, in the same form as `article_list`."""
     return list(_newest(_listed(whole=whole).filter(board_id=board_id, pinned=True), None, PINNED_MAX))
@@ -83,9 +123,15 @@ def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
 
 def article_cursors(*, every: int, limit: int) -> list[int]:
     """Return the ids that divide all articles into parts of `every`. Counting starts at the oldest, so new articles move none."""
-    sql = f"""SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM {Article._meta.db_table}) numbered
-        WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""  # noqa: S608 - a model's table
-    return [article_id for (article_id,) in rows(sql, every, every, limit)]
+    # Cached cursors stay usable, because a deletion only shortens a part. So only the articles after the last one are counted.
+    key = f"article-cursors:{every}"
+    known: list[int] = cache.get(key, [])
+    sql = """SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM article WHERE id >= %s) numbered
+        WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""
+    found = known + [article_id for (article_id,) in rows(sql, max(known, default=0), every, every, limit)]
+    if len(found) * every >= CURSORS_CACHED_MIN:
+        cache.add(key, found, CURSORS_SECONDS)
+    return found[:limit]
 
 
 def _listed(*, whole: bool) -> QuerySet[Article]:

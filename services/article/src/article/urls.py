@@ -5,7 +5,7 @@ from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from article import api, boards_api, cursors_api, moderation_api, writers_api
+from article import api, boards_api, cursors_api, moderation_api, slices_api, writers_api
 
 register_converter(IdConverter, "id")
 
@@ -15,6 +15,9 @@ urlpatterns = [
     path("v1/articles", api.ArticlesView.as_view()),
     path("v1/articles/states", api.StatesView.as_view()),
     path("v1/articles/cursors", cursors_api.CursorsView.as_view()),
+    path("v1/articles/slice", slices_api.SliceView.as_view()),
+    path("v1/articles/total", slices_api.TotalView.as_view()),
+    path("v1/articles/gone", slices_api.GoneView.as_view()),
     path("v1/articles/access", api.AccessView.as_view()),
     path("v1/articles/<id:article_id>", api.ArticleView.as_view()),
     path("v1/articles/<id:article_id>/text", api.TextView.as_view()),

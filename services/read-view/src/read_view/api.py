@@ -22,6 +22,7 @@ from servicekit.rest.parsing import query_of
 from read_view import selectors
 from read_view.projection import NEW, SORTS
 
+EVICTED = "X-Evicted-Below"
 SOURCE, VERSION, AGE, LAG = "X-Source", "X-Version", "X-Projection-Age-Ms", "X-Projection-Lag-Ms"
 ANYTHING = "*/*"
 T = TypeVar("T", bound=HttpResponseBase)
@@ -189,6 +190,8 @@ def _respond(request: HttpRequest | Request, result: selectors.Result) -> HttpRe
 def _marked(response: T, provenance: selectors.Provenance) -> T:
     """Add the headers that say where the data came from and how far the projection is behind."""
     response[SOURCE] = provenance.source
+    if provenance.evicted_below is not None:
+        response[EVICTED] = str(provenance.evicted_below)
     if provenance.age_ms is not None:
         response[AGE] = str(provenance.age_ms)
     if provenance.lag_ms is not None:

@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from typing import Any
@@ -42,6 +42,9 @@ LIKED_SECONDS = 0.5
 # The negative cache: how long an id counts as absent, and how many ids it holds. A request is skipped if all its ids are absent.
 ABSENT_SECONDS = 1.0
 ABSENT_MAX = 10_000
+# How long the number of a list's evicted articles is cached, and for how many lists.
+TOTAL_SECONDS = 60.0
+TOTALS_MAX = 1000
 Flight = Future[list[Document | None]]
 # The articles of a list, each with its comment count, or with None if the comment service did not respond.
 Listed = list[tuple[dict[str, Any], dict[str, Any] | None]]
@@ -71,6 +74,8 @@ class OwningServices:
         self._flights: dict[tuple[str, ...], Flight] = {}
         # Maps the id of an article that does not exist to the time when that cache entry expires.
         self._absent: dict[str, float] = {}
+        # Maps the query of `total` to the time when its cache entry expires, and the number.
+        self._totals: dict[str, tuple[float, int]] = {}
 
     @contextmanager
     def _waiting(self) -> Iterator[None]:
@@ -169,6 +174,40 @@ class OwningServices:
             counts |= self._comment_counts([article["id"] for article in pinned if article not in items])
         items, pinned = ([(article, counts.get(article["id"])) for article in some] for some in (items, pinned))
         return Page(items, found["next_cursor"], pinned)
+
+    def slice(self, *, whole: bool, **query: Any) -> tuple[Listed, bool]:
+        """Fetch a part of a list from /v1/articles/slice, and whether more follows. Raises Unavailable if that fails."""
+        with self._waiting():
+            found = self._require("slice", view=FULL if whole else SHORT, **query)
+            counts = self._comment_counts([article["id"] for article in found["items"]])
+        return [(article, counts.get(article["id"])) for article in found["items"]], found["has_more"]
+
+    def total(self, **query: Any) -> int:
+        """Return /v1/articles/total, cached. While the article service is down, it is the last known number, or 0."""
+        key = repr(query)
+        expires_at, total = self._totals.get(key, (0.0, 0))
+        if expires_at <= time.monotonic():
+            if len(self._totals) >= TOTALS_MAX:
+                self._totals = {}
+            # Meanwhile, and for a while after a failure, other requests take the former number and do not wait.
+            self._totals[key] = time.monotonic() + 2 * TIMEOUT_SECONDS, total
+            with suppress(Unavailable), self._waiting():
+                total = self._require("total", **query)["total"]
+                self._totals[key] = time.monotonic() + TOTAL_SECONDS, total
+        return total
+
+    def gone(self, article_ids: Sequence[str]) -> list[str]:
+        """Return those of the ids whose articles are deleted or hidden. Raises Unavailable if the article service is down."""
+        if not article_ids:
+            return []
+        with self._waiting():
+            return list(self._require("gone", ids=",".join(article_ids))["items"])
+
+    def _require(self, name: str, **query: Any) -> dict[str, Any]:
+        found = self._neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/{name}", **query)
+        if found is None:
+            raise Unavailable(f"the article service has no /v1/articles/{name}; upgrade it")
+        return found
 
     def request_liked(self, article_id: str, authorization: str) -> "Future[bool | None]":
         """Start a request for whether the token's owner likes the article. `wait_for_liked` returns the result."""

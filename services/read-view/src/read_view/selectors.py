@@ -6,6 +6,7 @@ raises Unavailable, which becomes a 503, if Valkey is down.
 
 The owning services are article and comment (see `owners`). A document consists of parts, each with its own version, and a
 tombstone is the part that a deletion leaves (see `projection`). To save memory, `tasks.prune` drops the texts of old articles.
+When Valkey is nearly full, old articles leave it altogether (see `eviction`), and lists continue from the article service.
 """
 
 import logging
@@ -20,7 +21,7 @@ from rest_framework import status
 from rest_framework.exceptions import APIException
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import configured_projection, live_store
-from servicekit.consuming.reads import Found, Ranking, ReadResult, Reference
+from servicekit.consuming.reads import Cutoff, Found, Ranking, ReadResult, Reference, may_be_evicted
 from servicekit.consuming.store import Document, ProjectionStore
 from servicekit.rest.fields import ID
 from servicekit.rest.problems import NotFound, Unavailable
@@ -52,6 +53,8 @@ class Provenance:
     age_ms: int | None
     # How long ago the consumer was last at the end of all partitions; None if it never was.
     lag_ms: int | None
+    # Articles with lower ids may have been evicted; None if none was.
+    evicted_below: int | None = None
 
 
 @dataclass(frozen=True)
@@ -133,7 +136,7 @@ def _needing_the_store() -> Iterator[None]:
 
 
 def _provenance(source: str, read: ReadResult) -> Provenance:
-    return Provenance(source, read.age_ms(), read.lag_ms(ALL_PARTITIONS))
+    return Provenance(source, read.age_ms(), read.lag_ms(ALL_PARTITIONS), read.cutoff.id if read.cutoff else None)
 
 
 # One article.
@@ -166,12 +169,13 @@ def article_get(
     with _needing_the_store():
         read = _store().read(ARTICLE, [article_id], reference=WRITER, whole=True)
         found, source = read.found[0], PROJECTION
-        if not _is_enough(found.document, versions):
+        if read.is_full or not _is_enough(found.document, versions):
             found, source = _fetch(found, versions)
     provenance = _provenance(source, read)
-    if found.document is None:
+    # An evicted article leaves no tombstone when it is deleted or hidden.
+    if found.document is None and not (may_be_evicted(article_id, read.cutoff) and _owners().gone([article_id])):
         raise Missing(article_id, provenance)
-    if projection.is_deleted(found.document):
+    if found.document is None or projection.is_deleted(found.document):
         raise Deleted(article_id, provenance)
     body = _summary(found, found.document)
     del body["excerpt"]
@@ -235,12 +239,10 @@ def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result
     """
     with _needing_the_store():
         read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), PROJECTION
-        missing = [found.id for found in read.found if not projection.is_known(found.document)]
+        missing = [found.id for found in read.found if read.is_full or not projection.is_known(found.document)]
         if missing:
             try:
-                _owners().articles(missing)
-                # That call has merged the articles into the projection, so read it again.
-                read, source = _store().read(ARTICLE, article_ids, reference=WRITER, whole=whole), OWNER
+                read, source = _with_fetched(read, missing), OWNER
             except Unavailable as error:
                 log.warning("some articles may be missing: %s", error)
     found, source = _with_texts(read.found, source) if whole else (read.found, source)
@@ -251,6 +253,20 @@ def articles_by_id(article_ids: Sequence[str], *, whole: bool = False) -> Result
     return Result({"items": items, "next_cursor": None, "total": len(items), "deleted": deleted}, _provenance(source, read))
 
 
+def _with_fetched(read: ReadResult, missing: Sequence[str]) -> ReadResult:
+    """Return `read` with these articles from the owning services. A second read could miss them, if Valkey has no room."""
+    fetched = dict(zip(missing, _owners().articles(missing), strict=True))
+    writer_ids = {one: document["content"]["writer_id"] for one, document in fetched.items() if _is_shown(document)}
+    writers = dict(zip(writer_ids, _store().documents(USER, list(writer_ids.values())), strict=True))
+    # A purge deletes the comments of what is reported as deleted, so it is not enough that the owner lacks an article.
+    gone = _owners().gone([one for one in missing if not fetched[one] and (read.is_full or may_be_evicted(one, read.cutoff))])
+
+    def completed(one: Found) -> Found:
+        return replace(one, document=fetched[one.id] or (GONE if one.id in gone else one.document), other=writers.get(one.id))
+
+    return replace(read, found=[completed(one) if one.id in fetched else one for one in read.found])
+
+
 def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
     """Return a page of one board, or of all boards. The first page of a board also has its pinned articles.
 
@@ -259,8 +275,9 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
     if that page is empty, or if the projection has no such list yet.
     """
     pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
+    name, filters = (f"board:{board_id}", {"board_id": board_id}) if board_id is not None else (ALL_BOARDS, {})
     with _needing_the_store():
-        read = _read_page(projection.index(f"board:{board_id}" if board_id is not None else ALL_BOARDS, sort), page, pinned)
+        read = _read_page(projection.index(name, sort), page, pinned)
         # After an upgrade, the projection in the older document format is read until its rebuild ends. The only lists that every
         # older format has are those of single boards, newest first.
         has_list = read.is_current or (board_id is not None and sort == NEW)
@@ -272,17 +289,21 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
                 if not has_list or not read.found:
                     raise
                 log.warning("the list may not be complete: %s", error)
+        elif read.cutoff is not None or read.is_full:
+            return _PartialList(name, filters, read, page).result(sort, with_pinned=pinned is not None)
     return _page_result(read, page, sort, with_pinned=pinned is not None)
 
 
 def articles_of_writer(writer_id: str, page: Page) -> Result:
     """Return a page of one writer's articles, newest first.
 
-    No other service has this list for guests, so an incomplete projection returns what it has. Raises Unavailable if that is
+    A projection that has not yet read the whole log returns the articles that it has so far. Raises Unavailable if that is
     nothing, or if the projection still has an older document format.
     """
     with _needing_the_store():
         read = _read_page(f"writer:{writer_id}", page)
+        if read.is_current and (read.cutoff is not None or read.is_full):
+            return _PartialList(f"writer:{writer_id}", {"writer_id": writer_id}, read, page).result(NEW)
     if not read.is_current or not (read.found or read.has_seen_end(ARTICLE_PARTITIONS)):
         raise Unavailable("the lists of writers are being built; try again soon")
     return _page_result(read, page, NEW)
@@ -324,6 +345,87 @@ def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Resu
     if board_id is not None and page.is_first:
         body["pinned"] = [item for item in _listed_items(listed.pinned, board_id, whole=page.whole) if item["pinned"]]
     return Result(body, _provenance(OWNER, read))
+
+
+@dataclass(frozen=True)
+class _PartialList:
+    """A page of a list that the projection may have only in part, because articles were evicted or Valkey is full.
+
+    `name` is the list's index, `filters` select the same list at the article service, and `read` is the projection's page.
+    """
+
+    name: str
+    filters: dict[str, str]
+    read: ReadResult
+    page: Page
+
+    def result(self, sort: str, *, with_pinned: bool = False) -> Result:
+        """If the article service is down, a first page has what the projection has, and others raise Unavailable."""
+        read, page = self.read, self.page
+        own = _page_result(read, page, sort, with_pinned=with_pinned)
+        body = own.body | {"total": self._total()}
+        if not self._needs_owner(sort):
+            return Result(body, own.provenance)
+        try:
+            if sort == ACTIVE and read.cutoff is not None and not (read.is_full and page.behind is None):
+                return Result(body | self._by_activity(read.cutoff), _provenance(OWNER, read))
+            body |= self._from_owner(LIKED if sort == LIKED else NEW)
+        except Unavailable as error:
+            if not page.is_first or not read.found:
+                raise
+            log.warning("the list may not be complete: %s", error)
+            return Result(body, own.provenance)
+        # This page is current, however far the projection is behind.
+        return Result(body, replace(_provenance(OWNER, read), lag_ms=0))
+
+    def _needs_owner(self, sort: str) -> bool:
+        read, cutoff = self.read, self.read.cutoff
+        # The article service cannot continue a list by activity, so it serves one only from the top, and newest first.
+        if read.is_full and (sort != ACTIVE or self.page.behind is None):
+            return True
+        if cutoff is None:
+            return False
+        # An evicted article may have any number of likes.
+        if sort == LIKED or len(read.found) <= self.page.size:
+            return True
+        return read.found[-1].score <= cutoff.score if sort == ACTIVE else may_be_evicted(read.found[-1].id, cutoff)
+
+    def _total(self) -> int:
+        cutoff = self.read.cutoff
+        if cutoff is None:
+            return self.read.total
+        old = _owners().total(before_id=cutoff.id, **self.filters)
+        return max(self.read.total, old + _store().count_from(self.name, cutoff.id))
+
+    def _from_owner(self, sort: str) -> dict[str, Any]:
+        page = self.page
+        query: dict[str, Any] = {"by_likes": sort == LIKED, "skip": (page.number - 1) * page.size, "limit": page.size}
+        if page.behind is not None:
+            query |= {"before_id": page.behind.article_id, "like_count": page.behind.score}
+        listed, has_more = _owners().slice(whole=page.whole, **query, **self.filters)
+        cursor = Position(listed[-1][0]["id"], sort, listed[-1][0]["like_count"]).cursor() if has_more else None
+        items = _listed_items(listed, self.filters.get("board_id"), whole=page.whole)
+        return {"items": items, "next_cursor": cursor, "sort": sort}
+
+    def _by_activity(self, cutoff: Cutoff) -> dict[str, Any]:
+        """List the articles that were active after the cutoff, and then all others, newest first.
+
+        Neither owning service knows the order by activity on its own. A cursor into the second part has the score 0.
+        """
+        page, skip = self.page, (self.page.number - 1) * self.page.size
+        active = [one for one in self.read.found if one.score > cutoff.score]
+        if skip:
+            earlier = _read_page(projection.index(self.name, ACTIVE), Page(skip, behind=page.behind)).found[:skip]
+            skip -= sum(one.score > cutoff.score for one in earlier)
+        before_id = page.behind.article_id if page.behind is not None and page.behind.score == 0 else str(cutoff.id)
+        limit = page.size - len(active)
+        listed, has_more = _owners().slice(whole=page.whole, before_id=before_id, skip=skip, limit=limit, **self.filters)
+        others = [one for one in listed if projection.score(projection.take_responses(None, *one), ACTIVE) <= cutoff.score]
+        items = _items(_with_texts(active, OWNER)[0] if page.whole else active, whole=page.whole)
+        shown = {item["id"] for item in items}
+        items += [one for one in _listed_items(others, self.filters.get("board_id"), whole=page.whole) if one["id"] not in shown]
+        last = Position(listed[-1][0]["id"] if listed else before_id, ACTIVE)
+        return {"items": items, "next_cursor": last.cursor() if has_more else None}
 
 
 def _listed_items(listed: Listed, board_id: str | None, *, whole: bool) -> list[dict[str, Any]]:

@@ -11,6 +11,7 @@ Events keep arriving meanwhile, and runs may overlap. These rules make that safe
 - A part that is merely older than the owner's data is left to the events. It is repaired only if it is still older when the
   consumer has read the log to its end.
 - Nothing is repaired from a service that has lost its database.
+- A document that was evicted is not missing, and is not brought back.
 """
 
 import itertools
@@ -24,6 +25,7 @@ from typing import Any, Protocol
 from urllib.parse import urljoin
 
 from servicekit.consuming.positions import DependencyDown
+from servicekit.consuming.reads import may_be_evicted
 from servicekit.consuming.store import Change, Document, ProjectionStore, replace_document
 from servicekit.envelope import format_time
 from servicekit.outbox.faults import NOT_EXAMINED, Fault
@@ -198,6 +200,8 @@ class Comparison:
         endpoint, self._bookmark = self._endpoints[0], Bookmark()
         response = self._request(endpoint, page_size=PAGE_SIZE, **query)
         items = list(itertools.takewhile(lambda item: not self._rules.ends_before(item), response["items"]))
+        cutoff = self._store.cutoff(self._kind)
+        items = [item for item in items if not may_be_evicted(item[endpoint.key], cutoff)]
         cursor = response["next_cursor"] if len(items) == len(response["items"]) else None
         self._bookmark = Bookmark(in_origin=cursor is not None, cursor=cursor)
         ids = [item[endpoint.key] for item in items]
@@ -289,7 +293,8 @@ class Comparison:
 
         def decide(document: Document | None) -> Change | None:
             nonlocal repaired
-            repaired = difference.stands_in(document)
+            is_evicted = document is None and may_be_evicted(difference.aggregate_id, self._store.cutoff(self._kind))
+            repaired = difference.stands_in(document) and not is_evicted
             return replace_document(self._rules.change, document, difference.repaired(document)) if repaired else None
 
         self._store.merge(self._kind, difference.aggregate_id, decide)

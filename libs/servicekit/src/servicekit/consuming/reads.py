@@ -16,7 +16,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from itertools import islice
-from typing import Any
+from typing import Any, Self
 
 from redis import Redis
 from redis.exceptions import ConnectionError, NoScriptError
@@ -83,7 +83,7 @@ end
 -- The client parses one string much faster than a reply of many parts, or than documents that are nested in JSON strings.
 local answer = {cjson.encode({
     label, redis.call('GET', prefix .. 'last-event-ms'), redis.call('HGETALL', prefix .. 'ends'), total, ids, scores,
-    texts('event', ask.kind, ids), wanted,
+    texts('event', ask.kind, ids), wanted, redis.call('MGET', prefix .. 'cutoff:' .. ask.kind, ask.name .. ':full'),
 })}
 local columns = {documents}
 if ask.field then columns[2] = texts('document', ask.other, others) end
@@ -131,6 +131,25 @@ class Reference:
 
 
 @dataclass(frozen=True)
+class Cutoff:
+    """How far eviction has gone. Every evicted document had an id below `id`, and at most `score` in the order of eviction."""
+
+    id: int
+    score: int
+
+    @classmethod
+    def parse(cls, text: str | None) -> Self | None:
+        return cls(*map(int, text.split(":"))) if text else None
+
+    def __str__(self) -> str:
+        return f"{self.id}:{self.score}"
+
+
+def may_be_evicted(aggregate_id: str, cutoff: Cutoff | None) -> bool:
+    return cutoff is not None and int(aggregate_id) < cutoff.id
+
+
+@dataclass(frozen=True)
 class Found:
     """One item of a read. `document` is None if the projection has no document with this id."""
 
@@ -160,6 +179,10 @@ class ReadResult:
     beside: Sequence[Found] = ()
     # The topics with a partition that the consumer has begun, but never read to its end.
     unread_topics: frozenset[str] = frozenset()
+    # None if no document of this kind has been evicted.
+    cutoff: Cutoff | None = None
+    # Whether Valkey is full although nothing more can be evicted, so that the projection may be standing still.
+    is_full: bool = False
 
     def age_ms(self) -> int | None:
         """Return how long ago the last applied event happened, or None if there was none."""
@@ -234,7 +257,7 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
     """
     head, *texts = answer.split(SEPARATOR)
     # Lua encodes an empty list as `{}`, so every object here is an empty list. A missing value is false or an empty string.
-    label, last_event_ms, ends, total, ids, scores, events, wanted = json.loads(head, object_hook=lambda _: [])
+    label, last_event_ms, ends, total, ids, scores, events, wanted, (cutoff, full) = json.loads(head, object_hook=lambda _: [])
     parsed, count = iter(parse(texts)), len(ids)
     documents = list(islice(parsed, count))
     others = list(islice(parsed, count)) if refers else [None] * count
@@ -254,6 +277,8 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
         {partition: moment for partition, moment in ends_ms.items() if moment != UNREAD},
         found[wanted:],
         frozenset(topic for (topic, _), moment in ends_ms.items() if moment == UNREAD),
+        Cutoff.parse(cutoff),
+        bool(full),
     )
 
 

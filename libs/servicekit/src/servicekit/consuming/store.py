@@ -6,6 +6,8 @@ its positions back along with its documents.
 
 These keys belong to a generation, and the key `NAME:live` points to the live one. A rebuild fills a new generation, and then
 switches to it with a single write of that pointer. A generation's shape is the version of its document format.
+
+An event cannot be applied to a document that was evicted (see `eviction`). Its id is noted as stale instead.
 """
 
 import json
@@ -24,7 +26,7 @@ from redis.lock import Lock
 from servicekit.consuming import reads
 from servicekit.consuming.generations import LABEL, OLDEST_SHAPE, Generation
 from servicekit.consuming.positions import DependencyDown, NewerShape, Partition, PositionMoved, Step, StoreFull
-from servicekit.consuming.reads import Ranking, ReadResult, Reference
+from servicekit.consuming.reads import Cutoff, Ranking, ReadResult, Reference
 from servicekit.runtime.valkey import client_for
 
 TIMEOUT_SECONDS = 2.0
@@ -32,6 +34,8 @@ TIMEOUT_SECONDS = 2.0
 TRIES_MAX = 20
 YIELD_SECONDS = 0.002
 DELETE_BATCH = 500
+# A rebuild that finds Valkey full waits this long between its tries, for the workers to evict documents.
+EVICTION_WAIT_SECONDS = 0.4
 Document = reads.Document
 
 
@@ -235,6 +239,11 @@ class ProjectionStore:
                     except WatchError:
                         # Backoff with jitter separates two writers that keep conflicting.
                         time.sleep(random.random() * YIELD_SECONDS * tried)
+                    except OutOfMemoryError:
+                        is_rebuild = self._generation is not None and step is not None
+                        if not is_rebuild or tried == TRIES_MAX - 1:
+                            raise
+                        time.sleep(EVICTION_WAIT_SECONDS)
         raise DependencyDown(f"valkey: {TRIES_MAX} transactions in a row were overtaken by others")
 
     def _attempt(
@@ -253,10 +262,11 @@ class ProjectionStore:
         # its place, which is watched anyway.
         position_key = self._position_key(prefix, (step.topic, step.partition)) if step is not None and moves else self._pointer
         document_keys = self._document_keys(generation, *aggregate) if aggregate is not None else []
+        kind, aggregate_id = aggregate or ("", "")
         pipe.watch(self._pointer, position_key, *document_keys)  # type: ignore[no-untyped-call]
         # While watching, commands return their results at once.
-        replies = cast("list[str | None]", pipe.mget(self._pointer, position_key, *document_keys))
-        pointer, position, *texts = replies
+        replies = cast("list[str | None]", pipe.mget(self._pointer, position_key, f"{prefix}:cutoff:{kind}", *document_keys))
+        pointer, position, cutoff, *texts = replies
         self._known = self._parse_pointer(pointer)
         if self._generation is None and self._known.shape > self._shape:
             raise NewerShape
@@ -265,8 +275,12 @@ class ProjectionStore:
         if step is not None and moves and (position is None or int(position) != step.expected):
             raise PositionMoved(f"{step.topic}-{step.partition}: stored {position}, expected {step.expected}")
         document = self._join(texts) if texts else None
-        change = decide(document) if decide is not None else None
+        is_evicted = document is None and reads.may_be_evicted(aggregate_id, Cutoff.parse(cutoff))
+        change = decide(document) if decide is not None and not (is_evicted and step is not None) else None
         pipe.multi()
+        if is_evicted and (step is not None or change is not None):
+            # A document that a merge brings back is stale too, because it may predate an event that was passed over.
+            pipe.zadd(f"{prefix}:stale:{kind}", {aggregate_id: time.time_ns() // 1000})
         if change is not None and aggregate is not None:
             self._write(pipe, generation, aggregate, document or {}, change)
         if step is not None and moves:
@@ -357,6 +371,16 @@ class ProjectionStore:
             texts = cast("list[str | None]", self._client.mget(keys))
         size = 1 + len(self._apart)
         return [self._join(texts[first : first + size]) for first in range(0, len(texts), size)]
+
+    def cutoff(self, kind: str) -> Cutoff | None:
+        """Return how far the documents of this kind have been evicted, or None if none was."""
+        with _guarded():
+            return Cutoff.parse(cast("str | None", self._client.get(f"{self._prefix()}:cutoff:{kind}")))
+
+    def count_from(self, index: str, lowest_id: int) -> int:
+        """Count the ids from `lowest_id` on in an index whose scores are all equal."""
+        with _guarded():
+            return int(self._client.zlexcount(f"{self._prefix()}:index:{index}", f"[{_member(str(lowest_id))}", "+"))
 
     # Comparing and pruning.
 

@@ -1,0 +1,78 @@
+"""The REST API that stands in for read-view's indexes and tombstones when old articles have been evicted from its projection."""
+
+from typing import Any
+
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.rest.fields import IdField
+from servicekit.rest.pagination import FULL, PAGE_SIZE_MAX, ViewField
+from servicekit.rest.parsing import query_of
+
+from article import selectors
+from article.api import AccessQuery, ArticleItemOutput, ShortItemOutput
+
+SKIP_MAX = 10 * PAGE_SIZE_MAX
+LIKES_MAX = 10**15
+
+
+class FilterQuery(serializers.Serializer[Any]):
+    board_id = IdField(required=False, help_text="Omit it for all boards.")
+    writer_id = IdField(required=False, help_text="Omit it for all writers.")
+    before_id = IdField(required=False, help_text="Begin after the article with this id, which need not exist.")
+
+
+class SliceQuery(FilterQuery):
+    by_likes = serializers.BooleanField(default=False, help_text="Sort by the number of likes, and then by age.")
+    like_count = serializers.IntegerField(
+        min_value=0, max_value=LIKES_MAX, default=0, help_text="With `by_likes`: the likes of the article `before_id`."
+    )
+    skip = serializers.IntegerField(min_value=0, max_value=SKIP_MAX, default=0)
+    limit = serializers.IntegerField(min_value=0, max_value=PAGE_SIZE_MAX, default=PAGE_SIZE_MAX)
+    view = ViewField()
+
+
+class SliceOutput(serializers.Serializer[Any]):
+    items = ArticleItemOutput(many=True)
+    has_more = serializers.BooleanField()
+
+
+class TotalOutput(serializers.Serializer[Any]):
+    total = serializers.IntegerField()
+
+
+class GoneOutput(serializers.Serializer[Any]):
+    items = serializers.ListField(child=IdField())
+
+
+class GoneView(APIView):
+    """Articles that were public once."""
+
+    @extend_schema(operation_id="articles_gone", parameters=[AccessQuery], responses=GoneOutput)
+    def get(self, request: Request) -> Response:
+        """Those of the ids whose articles are deleted or hidden."""
+        return Response(GoneOutput({"items": selectors.gone_ids(query_of(request, AccessQuery)["ids"])}).data)
+
+
+class SliceView(APIView):
+    """A part of a list."""
+
+    @extend_schema(operation_id="articles_slice", parameters=[SliceQuery], responses=SliceOutput)
+    def get(self, request: Request) -> Response:
+        """Public articles of a board, of a writer or of everybody, the newest or the most liked first."""
+        query = dict(query_of(request, SliceQuery))
+        limit, whole = query.pop("limit"), query.pop("view") == FULL
+        found: Any = selectors.article_slice(limit=limit + 1, whole=whole, **query)
+        output = ArticleItemOutput if whole else ShortItemOutput
+        return Response({"items": output(found[:limit], many=True).data, "has_more": len(found) > limit})
+
+
+class TotalView(APIView):
+    """The length of a list."""
+
+    @extend_schema(operation_id="articles_total", parameters=[FilterQuery], responses=TotalOutput)
+    def get(self, request: Request) -> Response:
+        """The number of public articles. They are counted for each request, so cache the response."""
+        return Response({"total": selectors.article_total(**query_of(request, FilterQuery))})

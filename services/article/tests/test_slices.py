@@ -1,0 +1,46 @@
+"""Parts of a large board: what read-view asks for when it has evicted articles, and the sitemap's cursors."""
+
+from typing import Any
+
+import pytest
+from article import selectors
+from article.models import Article, Tombstone
+from django.core.cache.backends.locmem import LocMemCache
+from django.test import Client
+from django.utils import timezone
+
+
+@pytest.mark.usefixtures("database")
+def test_slices_and_totals_follow_filters_and_order_and_leave_out_hidden_articles() -> None:
+    def listed(**query: Any) -> tuple[list[int], bool]:
+        body = Client().get("/v1/articles/slice", query).json()
+        return [int(item["id"]) for item in body["items"]], body["has_more"]
+
+    times = {"created_at": timezone.now(), "modified_at": timezone.now()}
+    for number, likes in enumerate([2, 0, 2, 5, 2, 1, 9], start=1):
+        Article.objects.create(id=number, board_id=number % 2 + 1, writer_id=number % 3 + 1, like_count=likes, **times)
+    Article.objects.filter(id=7).update(hidden_reason="spam")
+    assert listed(skip=1, limit=2) == ([5, 4], True)
+    assert listed(board_id=2, before_id=5, limit=2) == ([3, 1], False)
+    assert listed(writer_id=2) == ([4, 1], False)
+    assert listed(limit=0) == ([], True)
+    assert listed(by_likes=True) == ([4, 5, 3, 1, 6, 2], False)
+    assert listed(by_likes=True, before_id=5, like_count=2, skip=1, limit=2) == ([1, 6], True)
+    assert Client().get("/v1/articles/total").json() == {"total": 6}
+    assert Client().get("/v1/articles/total", {"board_id": 2, "before_id": 5}).json() == {"total": 2}
+    assert Client().get("/v1/articles/slice", {"skip": 100_000}).status_code == 400
+    Tombstone.objects.create(id=8, board_id=1, created_at=timezone.now(), version=2)
+    assert Client().get("/v1/articles/gone?ids=6,7,8,9").json() == {"items": ["7", "8"]}
+
+
+@pytest.mark.usefixtures("database")
+def test_the_cursors_of_a_large_board_continue_from_cached_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(selectors, "CURSORS_CACHED_MIN", 6)
+    monkeypatch.setattr(selectors, "cache", LocMemCache("cursors", {}))
+    selectors.cache.clear()
+    common = {"board_id": 1, "writer_id": 1, "created_at": timezone.now(), "modified_at": timezone.now()}
+    Article.objects.bulk_create(Article(id=number, **common) for number in range(1, 9))
+    assert selectors.article_cursors(every=3, limit=10) == [4, 7]
+    Article.objects.filter(id=2).delete()
+    Article.objects.bulk_create(Article(id=number, **common) for number in range(9, 12))
+    assert selectors.article_cursors(every=3, limit=10) == [4, 7, 10]

@@ -1,0 +1,58 @@
+"""When Valkey is nearly full, removes at once what `tasks.prune` would remove within the hour.
+
+A rebuild or an import brings in articles of days that are no longer shown, and those must not crowd out anything that is read.
+"""
+
+import time
+from functools import partial
+
+from servicekit.consuming.eviction import EvictingStore, Evictor
+from servicekit.ids import made_at
+
+from popular import projection
+from popular.selectors import today
+
+SCAN_COUNT = 1000
+# A pass scans all keys of Valkey. If it has found nothing, the next one waits at least REST_SECONDS, and REST_FACTOR times as
+# long as the pass took.
+REST_SECONDS, REST_FACTOR = 2.0, 10
+
+
+class PastDays:
+    """See `servicekit.consuming.eviction.Policy`."""
+
+    def __init__(self) -> None:
+        # The generations that the current pass has yet to scan, and its cursor in the last of them.
+        self._left: list[EvictingStore] = []
+        self._cursor: str | None = None
+        self._next_pass_at = self._seconds = 0.0
+        self._evicted = 0
+
+    def evict(self, store: EvictingStore) -> bool:
+        began = time.monotonic()
+        if not self._left and began >= self._next_pass_at:
+            self._left, self._seconds, self._evicted = store.generations(), 0.0, 0
+        if not self._left:
+            return False
+        ids, self._cursor = self._left[-1].scan(projection.ARTICLE, self._cursor, SCAN_COUNT)
+        generation = self._left.pop() if self._cursor is None else self._left[-1]
+        self._evicted += _evict(generation, ids)
+        self._seconds += time.monotonic() - began
+        self._next_pass_at = 0 if self._evicted else began + max(REST_SECONDS, REST_FACTOR * self._seconds)
+        return True
+
+    def refresh(self, store: EvictingStore) -> bool:
+        """No event brings an article of a past day back into a list."""
+        return False
+
+
+def _evict(store: EvictingStore, ids: list[str]) -> int:
+    first = projection.first_day(today())
+    evicted = store.evict(projection.ARTICLE, ids, partial(projection.is_over, first=first), projection.change)
+    # A new like or comment of an article that has gone starts a document of counts alone. Only its id tells that it is old.
+    old = [one for one in ids if made_at(int(one)).date() < first]
+    return evicted + store.evict(projection.ARTICLE, old, lambda document: "content" not in document, projection.change)
+
+
+def make_evictor() -> Evictor:
+    return Evictor(PastDays())

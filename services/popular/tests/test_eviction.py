@@ -1,0 +1,23 @@
+"""A full Valkey loses the articles of past days, and keeps those that are shown."""
+
+from datetime import timedelta
+
+import pytest
+from event_histories import BEGIN, History
+from popular import eviction
+from reading_suite import Feed, ranked
+from redis import Redis
+
+
+def test_past_days_leave_a_full_valkey(client: Redis, store, feed: Feed, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(eviction, "today", BEGIN.date)
+    old, new, long_ago = History("100"), History("101"), BEGIN - timedelta(days=30)
+    feed.deliver(old.create(long_ago), old.like(), new.create(), new.like(), History("99").like())
+    client.config_set("maxmemory", "1")
+    try:
+        evictor = eviction.make_evictor()
+        assert any(evictor.step() for _ in range(20))
+    finally:
+        client.config_set("maxmemory", "0")
+    assert store.documents("article", ["99", "100"]) == [None, None]
+    assert (ranked(store, f"day:{long_ago.date()}"), ranked(store, f"day:{BEGIN.date()}")) == ([], ["101"])

@@ -1,0 +1,105 @@
+"""Chooses the articles that leave Valkey when it is nearly full, and brings back those that become active again (ADR 0098).
+
+Articles leave from the end of the list by activity. The cutoff says how far that has gone: the projection has every article whose
+id is at least `cutoff.id`, every article whose last activity is after `cutoff.score`, and every pinned one. Others are there only
+if somebody has read them lately.
+"""
+
+from functools import partial
+from typing import Any
+
+from django.conf import settings
+from servicekit.consuming.eviction import EvictingStore, Evictor
+from servicekit.consuming.reads import Cutoff
+from servicekit.consuming.store import Change, Document, replace_document
+from servicekit.rest.neighbours import Neighbours
+from servicekit.rest.pagination import PAGE_SIZE_MAX
+from servicekit.rest.problems import Unavailable
+
+from read_view import projection
+from read_view.projection import ACTIVE, ALL_BOARDS, ARTICLE
+
+BY_ACTIVITY = projection.index(ALL_BOARDS, ACTIVE)
+BATCH = 100
+# The most recently active articles always stay. They take little room, and serve most requests.
+KEPT_MIN = 100
+
+
+class LeastRecentlyActive:
+    """See `servicekit.consuming.eviction.Policy`."""
+
+    def __init__(self) -> None:
+        self._neighbours = Neighbours(1)
+
+    def evict(self, store: EvictingStore) -> bool:
+        # The generation with the oldest articles gives way, so a rebuild and the live projection end up with the same ones.
+        return any(map(_evict_batch, sorted(store.generations(), key=_oldest_activity)))
+
+    def refresh(self, store: EvictingStore) -> bool:
+        return max(map(self._refresh_batch, store.generations()), default=0) == PAGE_SIZE_MAX
+
+    def _refresh_batch(self, store: EvictingStore) -> int:
+        """Ask the owning services about articles that have missed an event, and return how many those were."""
+        stale = store.stale(ARTICLE, PAGE_SIZE_MAX)
+        if not stale or (cutoff := store.cutoff(ARTICLE)) is None:
+            return 0
+        ids = list(stale)
+        documents = store.documents(ARTICLE, ids)
+        articles = self._by_id(f"{settings.ARTICLE_URL}/v1/articles/states", "id", ids)
+        threads = self._by_id(f"{settings.COMMENT_URL}/v1/comment-counts", "article_id", ids)
+        for one, before in zip(ids, documents, strict=True):
+            if one in articles:
+                store.merge(ARTICLE, one, partial(_refreshed, articles[one], threads.get(one), cutoff))
+            elif before is not None:
+                store.merge(ARTICLE, one, partial(_removed, before))
+        store.mark_fresh(ARTICLE, stale)
+        return len(ids)
+
+    def _by_id(self, url: str, key: str, ids: list[str]) -> dict[str, dict[str, Any]]:
+        response = self._neighbours.get(url, ids=",".join(ids))
+        if response is None:
+            raise Unavailable(f"nothing found at {url}; check the address")
+        return {item[key]: item for item in response["items"]}
+
+
+def _oldest_activity(store: EvictingStore) -> int:
+    """Return the activity at the end of the first batch. The very first articles may be pinned ones, which never leave."""
+    return max((score for _, score in store.lowest(BY_ACTIVITY, 0, BATCH, KEPT_MIN)), default=0)
+
+
+def _evict_batch(store: EvictingStore) -> bool:
+    """Evict the least recently active articles, and return whether there were any."""
+    skip = highest_id = 0
+    while batch := store.lowest(BY_ACTIVITY, skip, BATCH, KEPT_MIN):
+        ids, score = [one for one, _ in batch], batch[-1][1]
+        # The cutoff lies above all articles up to this activity, also those that stay, because lists continue from it.
+        highest_id = max(highest_id, store.highest_id(BY_ACTIVITY, score), *map(int, ids))
+        cutoff = Cutoff(highest_id + 1, score)
+        if store.evict(ARTICLE, ids, partial(_can_go, cutoff), projection.change, cutoff):
+            return True
+        skip += BATCH
+    return False
+
+
+def _can_go(cutoff: Cutoff, document: Document) -> bool:
+    if not projection.is_known(document) or projection.is_deleted(document):
+        return False
+    return projection.score(document, ACTIVE) <= cutoff.score and not projection.moderation(document)["pinned"]
+
+
+def _refreshed(article: dict[str, Any], thread: dict[str, Any] | None, cutoff: Cutoff, stored: Document | None) -> Change | None:
+    after = projection.take_responses(stored, article, thread)
+    if after == stored or (stored is None and _can_go(cutoff, after)):
+        return None
+    return replace_document(projection.change, stored, after)
+
+
+def _removed(before: Document, stored: Document | None) -> Change | None:
+    """Remove an article that its owner no longer shows, unless an event has changed it since the owner was asked."""
+    if stored is None or stored.get("content") != before.get("content"):
+        return None
+    return replace_document(projection.change, stored, {})
+
+
+def make_evictor() -> Evictor:
+    return Evictor(LeastRecentlyActive())

@@ -1,0 +1,179 @@
+"""When a real Valkey is full, old articles leave it, and readers get the same responses from the owning services."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta
+from io import StringIO
+from typing import Any
+
+import pytest
+from django.core.management import call_command
+from django.test import Client
+from event_histories import BEGIN, History
+from fake_owners import FakeOwners
+from read_view import eviction, tasks
+from reading_suite import Feed, consuming, ranked, wait_until_taken
+from redis import Redis
+from servicekit.consuming import comparing
+from servicekit.consuming.runner import make_consumer
+
+pytestmark = pytest.mark.full
+LATER = BEGIN + timedelta(days=30)
+
+
+@pytest.fixture(autouse=True)
+def _small(client: Redis, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.setattr(eviction, "KEPT_MIN", 5)
+    monkeypatch.setattr(eviction, "BATCH", 4)
+    monkeypatch.setattr("servicekit.consuming.eviction.IDLE_CHECK_SECONDS", 0.1)
+    yield
+    client.config_set("maxmemory", "0")
+
+
+@pytest.fixture
+def posts(owners: FakeOwners, feed: Feed, store) -> list[History]:
+    """Articles 100 to 115. Of the old ones, 101 is pinned, and 103 has the newest comment."""
+    made = [History(str(100 + number), board_id=str(number % 2 + 1)) for number in range(16)]
+    for number, history in enumerate(made):
+        history.create(BEGIN + timedelta(hours=number))
+        history.comment()
+        for _ in range(number % 3):
+            history.like()
+    made[1].pin()
+    made[3].comment(BEGIN + timedelta(days=2))
+    owners.know(*made)
+    feed.deliver(*(event for history in made for event in history.events))
+    store.mark_ends(tasks.configured_projection().partitions)
+    return made
+
+
+def work() -> None:
+    evictor = eviction.make_evictor()
+    assert any(evictor.step() for _ in range(100))
+
+
+def evict(client: Redis) -> None:
+    """Let Valkey be full until all that can go has gone."""
+    client.config_set("maxmemory", "1")
+    work()
+    client.config_set("maxmemory", "0")
+    client.delete("read_view:full")
+
+
+def get(path: str, **query: Any) -> dict[str, Any]:
+    response = Client().get(f"/v1/{path}", query)
+    assert response.status_code == 200, response.content
+    return dict(response.json())
+
+
+def whole_list(path: str, size: int, **query: Any) -> tuple[list[Any], set[int], list[Any]]:
+    """Return the items, the totals of all pages, and the pinned items. Page numbers must give the same pages as cursors."""
+    pages = [get(path, page_size=size, **query)]
+    while cursor := pages[-1]["next_cursor"]:
+        pages.append(get(path, page_size=size, cursor=cursor, **query))
+        assert get(path, page_size=size, page=len(pages), **query) == pages[-1]
+    items = [item | {"event": None} for page in pages for item in page["items"]]
+    return items, {page["total"] for page in pages}, pages[0].get("pinned", [])
+
+
+@pytest.mark.parametrize("size", [3, 5])
+def test_all_lists_stay_as_they_were(posts: list[History], client: Redis, store, size: int) -> None:
+    queries = [{"sort": sort, **board} for sort in ("new", "active", "liked") for board in ({}, {"board_id": 2})]
+
+    def lists() -> list[Any]:
+        return [whole_list("writers/5/articles", size), *(whole_list("articles", size, **query) for query in queries)]
+
+    before = lists()
+    evict(client)
+    assert lists() == before
+    assert ranked(store, "all") == ["115", "114", "113", "112", "103", "101"]
+    assert client.keys("*:100") == []
+    assert Client().get("/v1/articles?page_size=3")["X-Source"] == "projection"
+
+
+def test_an_evicted_article_is_read_from_its_owner_and_then_follows_events(posts, client: Redis, feed: Feed) -> None:
+    evict(client)
+    feed.deliver(posts[2].update(title="edited"))
+    assert get("articles/102").items() >= {"title": "edited", "like_count": 2, "comment_count": 1}.items()
+    feed.deliver(posts[2].like())
+    response = Client().get("/v1/articles/102")
+    assert (response["X-Source"], response.json()["like_count"]) == ("projection", 3)
+
+
+def test_a_comment_or_a_pin_brings_an_article_back_even_after_an_outage(posts, client: Redis, feed: Feed, owners, store) -> None:
+    evict(client)
+    feed.deliver(posts[0].comment(LATER), posts[2].pin(), posts[4].like())
+    owners.is_down = True
+    with pytest.raises(eviction.Unavailable):
+        work()
+    owners.is_down = False
+    work()
+    page = get("articles", board_id=1, sort="active")
+    assert (page["items"][0]["id"], page["items"][0]["comment_count"], page["pinned"][0]["id"]) == ("100", 2, "102")
+    assert "104" not in ranked(store, "all")
+    work()
+    assert client.keys("*:stale:*") == []
+
+
+def test_neither_a_repeated_event_nor_a_slow_response_undoes_a_deletion(posts, client: Redis, feed: Feed, owners) -> None:
+    def delete_meanwhile(path: str) -> None:
+        owners.after = lambda path: None
+        feed.deliver(posts[0].delete(), posts[0].article_events[0])
+        work()
+
+    evict(client)
+    owners.after = delete_meanwhile
+    get("articles/100")
+    work()
+    assert Client().get("/v1/articles/100").status_code == 410
+    assert Client().get("/v1/articles/99").status_code == 404
+    assert get("articles", ids="99,100,102")["deleted"] == ["100"]
+
+
+def test_while_valkey_stays_full_readers_see_new_writes(posts, client: Redis, owners, monkeypatch) -> None:
+    monkeypatch.setattr("servicekit.consuming.eviction.FULL_SECONDS", 600)
+    client.config_set("maxmemory", "1")
+    work()
+    new = History("200")
+    new.create(LATER)
+    owners.know(new)
+    posts[15].delete()
+    for sort in ("new", "active"):
+        assert [item["id"] for item in get("articles", page_size=2, sort=sort)["items"]] == ["200", "114"]
+    assert [item["id"] for item in get("articles", ids="100,115,200")["items"]] == ["100", "200"]
+    assert Client().get("/v1/articles/115").status_code == 410
+
+
+def test_without_the_owner_only_the_first_page_is_served(posts, client: Redis, owners) -> None:
+    evict(client)
+    owners.is_down = True
+    assert get("articles")["items"][0]["id"] == "115"
+    assert Client().get("/v1/articles?page_size=5&page=2").status_code == 503
+
+
+def test_the_comparison_repairs_a_lost_article_and_no_evicted_one(posts, client: Redis, store, monkeypatch) -> None:
+    monkeypatch.setattr(comparing, "EVENT_TIMEOUT_SECONDS", 0.0)
+    monkeypatch.setattr(tasks, "is_read", lambda *_: True)
+    evict(client)
+    client.delete(*client.keys("*:article:114"))
+    tasks.compare()
+    assert get("comparison").items() >= {"compared": 6, "complete": True}.items()
+    assert [one is not None for one in store.documents("article", ["100", "114"])] == [False, True]
+
+
+def test_consumer_and_rebuild_get_through_a_log_that_does_not_fit(client, store, owners, settings, bootstrap_servers, publish):
+    settings.KAFKA_BOOTSTRAP_SERVERS = bootstrap_servers
+    made = [History(str(100 + number)) for number in range(90)]
+    events = [history.create(BEGIN + timedelta(hours=number)) for number, history in enumerate(made)]
+    owners.know(*made)
+    publish(*(replace(event, data=event.data | {"content": "long " * 12_000}) for event in events))
+    client.set("other data", "x" * 4_000_000)
+    client.config_set("maxmemory", client.info("memory")["used_memory"] + 3_000_000)
+    with consuming(make_consumer()), consuming(eviction.make_evictor()):
+        wait_until_taken(store, len(made))
+        call_command("rebuild", stdout=StringIO())
+    assert store.live_generation().number == 2
+    assert store.cutoff("article") is not None
+    assert [item["id"] for item in get("articles", page_size=100, view="short")["items"]] == [
+        one.article_id for one in made[::-1]
+    ]
