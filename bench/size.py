@@ -172,7 +172,15 @@ def costs(board: PostgresqlBoard, requests: Mapping[str, Callable[[int], object]
         median = sorted(found[1:], key=Counter.total)[rounds // 2]
         say(f"{label}, {kind}: {by_process(median)}")
         figures[kind] = median.total()
+    say(f"{label}, PostgreSQL's ms for each query: " + ", ".join(f"{one} {query_ms(board, one):.1f}" for one in QUERIES))
     return figures
+
+
+def query_ms(board: PostgresqlBoard, query: str, times: int = 10) -> float:
+    before = board.cpu()["postgresql"]
+    for _ in range(times):
+        board.made("search", "GET", "search", q=query)
+    return (board.cpu()["postgresql"] - before) / times * 1000
 
 
 def one_round(board: PostgresqlBoard, send: Callable[[int], object], idle: Mapping[str, float]) -> Counter[str]:
