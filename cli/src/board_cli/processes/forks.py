@@ -19,7 +19,7 @@ from dataclasses import asdict, replace
 from typing import IO
 
 from board_cli.deployment.layout import Layout, ProcessSpec
-from board_cli.deployment.preloaded import MODULES
+from board_cli.deployment.preloaded import MODULES, TRACING_MODULES
 from board_cli.processes import fork_server, parenthood
 from board_cli.processes.launching import Forked, Process, launch
 
@@ -141,7 +141,8 @@ class Forks:
         if self._lasting is None or self.pid is None:
             self._end_lasting()
             like = ProcessSpec("fork server", (), self._layout.data, self._layout.python_env(), 0, 0)
-            self._lasting = self._start(like, *self._modules)
+            is_traced = like.env.get("OTEL_EXPORTER_OTLP_ENDPOINT") or like.env.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
+            self._lasting = self._start(like, *self._modules, *(TRACING_MODULES if is_traced else ()))
         return self._lasting
 
     def _end_lasting(self) -> None:

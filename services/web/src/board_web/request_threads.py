@@ -19,6 +19,7 @@ from django.core.exceptions import RequestDataTooBig
 from django.http import StreamingHttpResponse
 from servicekit.rest import problems
 from servicekit.rest.server import WEB_BODY_BOUNDS
+from servicekit.telemetry.middleware import count_request
 
 from board_web.asgi import Message, Receive, Scope, Send, refuse
 
@@ -77,7 +78,10 @@ class RequestThreads:
 
     def _begin_before(self, deadline: float, environ: Environ) -> tuple[int, Headers, bytes | StreamingHttpResponse]:
         path = environ["PATH_INFO"]
-        return self._begin(environ) if time.monotonic() < deadline or path == "/livez" else _overloaded(path)
+        if time.monotonic() < deadline or path == "/livez":
+            return self._begin(environ)
+        count_request(environ["REQUEST_METHOD"], 503)
+        return _overloaded(path)
 
     def _begin(self, environ: Environ) -> tuple[int, Headers, bytes | StreamingHttpResponse]:
         started: list[tuple[str, Headers]] = []

@@ -4,9 +4,24 @@ import atexit
 import gc
 import os
 import sys
+from importlib import import_module
+from importlib.util import find_spec
 
 # Python's default of 700 is made for small programs; Django creates some 200,000 objects before it does anything.
 ALLOCATIONS_BETWEEN_COLLECTIONS = 10_000
+
+
+def _import_redis_without_opentelemetry() -> None:
+    """redis-py imports OpenTelemetry's SDK wherever it is installed, as in the images. That takes 2 MB and 70 ms."""
+    is_wanted = "opentelemetry" in sys.modules or any(name.startswith("OTEL_") and value for name, value in os.environ.items())
+    if is_wanted or find_spec("opentelemetry") is None:
+        return
+    # With this entry the import raises ImportError, which redis-py expects of an optional library.
+    sys.modules["opentelemetry"] = None  # type: ignore[assignment]
+    try:
+        import_module("redis")
+    finally:
+        del sys.modules["opentelemetry"]
 
 
 def main(settings_module: str) -> None:
@@ -15,6 +30,7 @@ def main(settings_module: str) -> None:
     gc.set_threshold(ALLOCATIONS_BETWEEN_COLLECTIONS)
     # Taking all modules apart at the exit would be a quarter of a short command's time.
     atexit.register(gc.freeze)
+    _import_redis_without_opentelemetry()
     from django.core.management import execute_from_command_line  # noqa: PLC0415 - with the new threshold
 
     execute_from_command_line(sys.argv)
