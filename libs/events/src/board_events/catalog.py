@@ -9,7 +9,7 @@ newline), 1.0 is not an integer, and the format `date-time` is checked.
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime
 from functools import cache, partial
 from importlib.resources import files
@@ -66,9 +66,35 @@ def _is_time(text: object) -> bool:
     return not isinstance(text, str) or datetime.fromisoformat(text).tzinfo is not None
 
 
+_TYPE_NAMES: dict[type, str] = {str: "string", int: "integer", bool: "boolean", type(None): "null"}
+# For each common keyword, a test of a value against the keyword's argument that never accepts what `jsonschema` would refuse.
+_SHORTCUTS: dict[str, Callable[[Any, Any], object]] = {
+    "description": lambda value, text: True,
+    "type": lambda value, name: _TYPE_NAMES.get(type(value)) == name,
+    "pattern": lambda value, pattern: type(value) is str and re.fullmatch(pattern, value),
+    "format": _FORMATS.conforms,
+    "minLength": lambda value, length: type(value) is str and len(value) >= length,
+    "maxLength": lambda value, length: type(value) is str and len(value) <= length,
+    "minimum": lambda value, least: type(value) is int and value >= least,
+    "anyOf": lambda value, options: any(_is_surely_valid(value, option) for option in options),
+}
+
+
+def _is_surely_valid(value: Any, rules: Any) -> bool:
+    return isinstance(rules, dict) and all(name in _SHORTCUTS and _SHORTCUTS[name](value, rule) for name, rule in rules.items())
+
+
+def _properties(validator: Any, properties: dict[str, Any], data: Any, schema: Any) -> Iterator[ValidationError]:
+    """Pass only doubtful fields to `jsonschema`. It builds a validator for each field, which is most of the cost of an event."""
+    if isinstance(data, dict):
+        for name, rules in properties.items():
+            if name in data and not _is_surely_valid(data[name], rules):
+                yield from validator.descend(data[name], rules, path=name, schema_path=name)
+
+
 _Strict = extend(  # type: ignore[no-untyped-call]
     Draft202012Validator,
-    validators={"pattern": _pattern},
+    validators={"pattern": _pattern, "properties": _properties},
     type_checker=Draft202012Validator.TYPE_CHECKER.redefine("integer", lambda checker, value: type(value) is int),
 )
 
