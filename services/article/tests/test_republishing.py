@@ -9,20 +9,21 @@ import pytest
 from article import events, moderation, services, writers
 from article.models import Article, Tombstone
 from article.republishing import Articles
-from confluent_kafka import Producer
+from confluent_kafka import KafkaError, Producer
 from django.core.management import CommandError, call_command
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
 from repeats import soak_after
 from safe_cuts import safe_cuts
-from servicekit.envelope import Envelope
+from servicekit.consuming.redundant import header_of
+from servicekit.envelope import Envelope, decode
 from servicekit.outbox import position_table
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.publishing import now, outbox_row
 from servicekit.rest.identity import Caller
 from servicekit.upkeep import dumps
-from servicekit.upkeep.republishing import run
+from servicekit.upkeep.republishing import bulk, run
 from servicekit.upkeep.republishing.run import RepublishFailed
 from servicekit.upkeep.republishing.tables import Logged
 
@@ -258,13 +259,66 @@ def test_an_upgraded_database_adopts_the_log(stores: Stores, settings) -> None:
     assert stores.fault() == ""
 
 
-def test_people_write_meanwhile(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+def consumed(stores: Stores, failed_id: int = 0) -> bulk.Consumed:
+    """The consumers have read the whole log, and the events of one article have become dead letters."""
+    ranges, found = stores._read()
+    letters = {(*partition, message.offset()) for partition, message in found if message.key() == b"%d" % failed_id}
+    return bulk.Consumed({partition: offsets.stop for partition, offsets in ranges.items()}, letters)
+
+
+def redundant_ids(stores: Stores) -> set[int]:
+    return {int(decode(message.value()).subject) for _, message in stores._read()[1] if header_of(message)}
+
+
+def test_only_what_the_consumers_have_applied_is_redundant(stores: Stores) -> None:
+    same, failed, differing, unread = (write(title) for title in ("same", "failed", "differing", "unread"))
+    like(same, 1)
+    known = consumed(stores, failed)
+    unlogged = write("unlogged")
+    OutboxEvent.objects.filter(key=str(unlogged)).delete()
+    Article.objects.filter(id=differing).update(title="changed by hand")
+    edit(unread, "edited")
+    stores.cut_log(stores.republish(routine=True, consumed=known).begins)
+    assert redundant_ids(stores) == {same}
+    titles = {(one.id, "article"): one.title for one in Article.objects.all()}
+    assert (as_read(stores.events()), stores.fault()) == (titles | {(same, "article-likes"): 1}, "")
+
+
+@either_database
+@pytest.mark.parametrize("store", ["database", "log"])
+def test_a_copy_from_before_a_bulk_run_is_noticed(stores: Stores, store: str) -> None:
+    write()
+    known, copy = consumed(stores), getattr(stores, f"copy_{store}")()
+    stores.republish(routine=True, consumed=known)
+    getattr(stores, f"restore_{store}")(copy)
+    assert stores.fault() == f"older {store}"
+
+
+@either_database
+def test_a_batch_that_kafka_refuses_goes_through_the_outbox(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Refusing(Producer):
+        def produce(self, *args, headers, on_delivery):
+            if "redundant-from" in dict(headers):
+                on_delivery(KafkaError(KafkaError._MSG_TIMED_OUT), None)
+            else:
+                super().produce(*args, headers=headers, on_delivery=on_delivery)
+
+    monkeypatch.setattr(run, "make_producer", lambda: Refusing({"bootstrap.servers": stores.address}))
+    kept = write("kept")
+    result = stores.republish(routine=True, consumed=consumed(stores))
+    assert (as_read(stores.events(result)), redundant_ids(stores)) == ({(kept, "article"): "kept"}, set())
+
+
+@pytest.mark.parametrize("in_bulk", [False, True])
+def test_people_write_meanwhile(stores: Stores, in_bulk: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each key's versions never go back, and what lies behind the mark is the whole state."""
     monkeypatch.setattr(run, "BATCH_ROWS", 2)
+    monkeypatch.setattr(bulk, "BATCH_ROWS", 2)
+    monkeypatch.setattr(bulk, "LOCKED_SECONDS", 30)
     ids, turns = [write() for _ in range(12)], threading.Semaphore(0)
     stores.send()
 
-    writes = 30
+    writes, known = 30, consumed(stores) if in_bulk else None
 
     def keep_writing() -> None:
         for number in range(1, writes + 1):
@@ -276,7 +330,7 @@ def test_people_write_meanwhile(stores: Stores, monkeypatch: pytest.MonkeyPatch)
     thread = threading.Thread(target=keep_writing)
     thread.start()
     try:
-        result = stores.republish(routine=True, progress=lambda done, total: turns.release())
+        result = stores.republish(routine=True, consumed=known, progress=lambda done, total: turns.release())
     finally:
         turns.release(writes)
         thread.join()

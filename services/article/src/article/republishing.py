@@ -13,10 +13,20 @@ from typing import Any
 
 from board_events import article as types
 from board_events.fields import POST_TEXTS
-from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
+from servicekit.upkeep.republishing.tables import (
+    Count,
+    Fact,
+    Logged,
+    Publisher,
+    Restated,
+    Table,
+    first_counts,
+    is_recent,
+    set_versions,
+)
 
 from article import events
-from article.models import Article, Tombstone
+from article.models import Article, Like, Tombstone
 
 
 class Articles(Table):
@@ -49,9 +59,11 @@ class Articles(Table):
         # The order is the same as in `writers.articles_remove`, so that the two cannot deadlock.
         articles = {one.id: one for one in Article.objects.select_for_update().filter(id__in=logged).order_by("-id")}
         tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
+        recent = [one.id for one in articles.values() if one.like_version and is_recent(one.created_at)]
+        first_likes = first_counts(Like.objects.filter(article_id__in=recent), "article_id")
         for article_id, in_log in logged.items():
             if article_id in articles:
-                yield from _present(articles[article_id], in_log)
+                yield from _present(articles[article_id], in_log, first_likes.get(article_id))
             elif tombstone := tombstones.get(article_id) or _tombstone_from(article_id, in_log):
                 # Note whether the log still shows the article, and raise the deletion's version above the log's if necessary.
                 in_log.note_deletion(events.deleted(tombstone))
@@ -59,7 +71,7 @@ class Articles(Table):
                 yield Restated(events.deleted(tombstone))
 
 
-def _present(article: Article, in_log: Logged) -> Iterator[Restated]:
+def _present(article: Article, in_log: Logged, first_likes: Count | None) -> Iterator[Restated]:
     """Yield the events for an existing article.
 
     Consumers ignore an event unless its version is higher than theirs. So if the log is ahead of the database or disagrees with
@@ -78,8 +90,7 @@ def _present(article: Article, in_log: Logged) -> Iterator[Restated]:
     if article.like_version:
         # The popular list ranks an article by the likes of the day of its creation, and goes by the events' times. So a recent
         # article first gets its count at the end of the first day with a like, dated back to that day.
-        times = article.likes.order_by("created_at").values_list("created_at", flat=True)
-        if first := in_log.first(types.LIKES, first_count(times) if is_recent(article.created_at) else None):
+        if first := in_log.first(types.LIKES, first_likes):
             yield Restated(events.likes_counted(article.id, first.number, first.version), first.time)
         yield Restated(events.likes_counted(article.id, article.like_count, article.like_version))
 

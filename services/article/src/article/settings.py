@@ -13,3 +13,5 @@ OUTBOX_NOTES_CHANGES = True
 REPUBLISH = "article.republishing.PUBLISHER"
 # The time zone in which a day begins, for the likes of an article's first day.
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
+# A purge gives up rewriting a PostgreSQL table when a request has waited this long, so that new posts are listed within 2 s.
+PURGE_BLOCKING_SECONDS = 1.3

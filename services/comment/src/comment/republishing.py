@@ -5,7 +5,7 @@ from typing import Any
 
 from board_events import comment as types
 from board_events.fields import comment_texts
-from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_count, is_recent, set_versions
+from servicekit.upkeep.republishing.tables import Fact, Logged, Publisher, Restated, Table, first_counts, is_recent, set_versions
 
 from comment import events
 from comment.models import Comment, Thread
@@ -23,15 +23,15 @@ class Threads(Table):
         return Fact(int(data["article_id"]), types.COMMENTS, data["comment_count"], is_count=True)
 
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
-        for article_id, thread in _locked(logged).items():
+        threads = _locked(logged)
+        active = [key for key, one in threads.items() if one.last_comment_at is not None and is_recent(one.last_comment_at)]
+        firsts = first_counts(Comment.objects.filter(article_id__in=active, deleted=False, hidden_reason=""), "article_id")
+        for article_id, thread in threads.items():
             in_log = logged[article_id]
             set_versions(thread, comment_version=in_log.version_for(events.counted(thread)))
             if not thread.comment_version:
                 continue
-            counted = Comment.objects.filter(article_id=article_id, deleted=False, hidden_reason="")
-            times = counted.order_by("created_at").values_list("created_at", flat=True)
-            is_active = thread.last_comment_at is not None and is_recent(thread.last_comment_at)
-            if first := in_log.first(types.COMMENTS, first_count(times) if is_active else None):
+            if first := in_log.first(types.COMMENTS, firsts.get(article_id)):
                 then = Thread(article_id, first.number, first.version, thread.last_comment_at)
                 yield Restated(events.counted(then), first.time)
             yield Restated(events.counted(thread))
@@ -64,7 +64,8 @@ class Comments(Table):
 
 def _locked(article_ids: Collection[int]) -> dict[int, Thread]:
     """A thread that only the log has is made: its version must go on above the log's."""
-    Thread.objects.bulk_create([Thread(article_id=one) for one in sorted(article_ids)], ignore_conflicts=True)
+    missing = set(article_ids) - set(Thread.objects.filter(pk__in=article_ids).values_list("pk", flat=True))
+    Thread.objects.bulk_create([Thread(article_id=one) for one in sorted(missing)], ignore_conflicts=True)
     return {one.article_id: one for one in Thread.objects.select_for_update().filter(pk__in=article_ids).order_by("pk")}
 
 

@@ -13,3 +13,5 @@ INBOX_RETRY_DELAYS = (0.1, 0.2)
 # A topic that the broker creates by itself has too few partitions, and deletes old events.
 OUTBOX_CREATES_TOPICS = False
 REBUILD = "notification.rebuilding.rebuild"
+# The worker has read the log from its beginning, so it need not apply what a purge only repeats.
+SKIPS_REDUNDANT_EVENTS = True

@@ -15,3 +15,5 @@ PROJECTION = "popular.projection.make_projection"
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
+# The worker has read the log from its beginning, so it need not apply what a purge only repeats.
+SKIPS_REDUNDANT_EVENTS = True

@@ -155,3 +155,5 @@ if PROXIES and not PUBLIC_URL.startswith("http://"):
 else:
     # Plain HTTP, on the own machine or in a private network: a browser would send no cookie that is for HTTPS alone.
     SILENCED_SYSTEM_CHECKS += ["security.W004", "security.W008", "security.W012", "security.W016"]
+# A purge gives up rewriting a PostgreSQL table when a request has waited this long, so that new posts are listed within 2 s.
+PURGE_BLOCKING_SECONDS = 1.3

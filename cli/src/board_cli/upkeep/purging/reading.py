@@ -70,10 +70,16 @@ def _replaces(message: Message) -> bool:
         return False
 
 
-def is_about_kept_record(letter: Message, cuts: Offsets) -> bool:
-    """Whether a dead letter is about a record that stays in the log."""
+def origin(letter: Message) -> tuple[str, int, int] | None:
+    """Return the topic, partition and offset of a dead letter's record, or None if its headers do not tell them."""
     try:
         headers = {name: value.decode() for name, value in dict(letter.headers() or ()).items() if isinstance(value, bytes)}
-        return int(headers["dlt.offset"]) >= cuts[headers["dlt.topic"], int(headers["dlt.partition"])]
+        return headers["dlt.topic"], int(headers["dlt.partition"]), int(headers["dlt.offset"])
     except (KeyError, ValueError, SystemError):
-        return False
+        return None
+
+
+def is_about_kept_record(letter: Message, cuts: Offsets) -> bool:
+    """Whether a dead letter is about a record that stays in the log."""
+    found = origin(letter)
+    return found is not None and found[:2] in cuts and found[2] >= cuts[found[:2]]

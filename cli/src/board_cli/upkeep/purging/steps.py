@@ -4,10 +4,13 @@ Invariants: a topic is cut only behind a complete republish that the board's gro
 purge that is killed anywhere is completed by the next one. What is deleted while a purge runs is left to the next one.
 """
 
+import json
+import tempfile
 import time
 from collections.abc import Collection
 from datetime import UTC, datetime
 from functools import partial
+from itertools import islice
 
 from board_cli.deployment import containers
 from board_cli.deployment.layout import Layout
@@ -22,6 +25,8 @@ from board_cli.upkeep.purging.waiting import Left, wait_for
 from board_cli.upkeep.republishing import follow, publishers, republish_service
 
 STALL_SECONDS = 60.0
+# With more dead letters than this, the consumers apply the whole republish, so that no list of them has to be kept in memory.
+DEAD_LETTERS_MAX = 100_000
 
 
 class Purge:
@@ -44,7 +49,7 @@ class Purge:
             republish_service(self._layout, service, "--check")
         starts = self._complete_deletions()
         rolled_at, ends = _now(), self._topics.roll(TOPICS)
-        cuts = self._republish()
+        cuts = self._republish(starts)
         self._wait_for_groups(TOPICS)
         self.has_left_some = reading.has_deletions(self._servers, {key: range(starts[key], cut) for key, cut in cuts.items()})
         letter_ends, letter_cuts = self._roll_letters(cuts)
@@ -75,13 +80,22 @@ class Purge:
         wait_for(self._terminal, "waiting for the groups", partial(cluster.unread, self._servers, ends), STALL_SECONDS)
         return ends
 
-    def _republish(self) -> dict[tuple[str, int], int]:
-        """Where each partition may begin: at the earliest mark of the services that write to it."""
+    def _republish(self, consumed_ends: Offsets) -> dict[tuple[str, int], int]:
+        """Where each partition may begin: at the earliest mark of the services that write to it.
+
+        The groups have read up to `consumed_ends`, and need not apply that state again, except where it became a dead letter.
+        """
+        letters = reading.records(self._servers, cluster.ranges(self._servers, dead_letter_topics()))
+        failed = list(islice(filter(None, map(reading.origin, letters)), DEAD_LETTERS_MAX + 1))
         cuts: dict[tuple[str, int], int] = {}
-        for service in publishers():
-            for topic, begins in republish_service(self._layout, service, "--routine")["begins"].items():
-                for number, offset in begins.items():
-                    cuts[topic, int(number)] = min(offset, cuts.get((topic, int(number)), offset))
+        with tempfile.NamedTemporaryFile("w", prefix="board-consumed-", suffix=".json") as file:
+            json.dump({"ends": [(*key, end) for key, end in consumed_ends.items()], "dead_letters": failed}, file)
+            file.flush()
+            options = ("--consumed", file.name) if len(failed) <= DEAD_LETTERS_MAX else ()
+            for service in publishers():
+                for topic, begins in republish_service(self._layout, service, "--routine", *options)["begins"].items():
+                    for number, offset in begins.items():
+                        cuts[topic, int(number)] = min(offset, cuts.get((topic, int(number)), offset))
         return cuts
 
     def _roll_letters(self, cuts: Offsets) -> tuple[Offsets, Offsets]:

@@ -17,6 +17,7 @@ import logging
 import threading
 import time
 from collections.abc import Container, Iterable, Mapping, Sequence
+from itertools import groupby
 from typing import Protocol
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
@@ -40,6 +41,7 @@ from servicekit.consuming.positions import (
 )
 from servicekit.consuming.projecting import configured_projection, live_store
 from servicekit.consuming.records import open_record
+from servicekit.consuming.redundant import RedundantRecords, header_of
 from servicekit.consuming.retries import Retries, RetryLater, RetryPolicy
 from servicekit.consuming.stalls import StallWatch
 from servicekit.consuming.topics import Topics
@@ -135,6 +137,8 @@ class GroupConsumer:
         store = projection.store
         self._continuity = Continuity(bootstrap_servers, group, store) if isinstance(store, PositionsWithIds) else None
         self._missing = None if needs_all_topics else MissingTopics(Topics(bootstrap_servers, group), self._topics)
+        skips_redundant = getattr(settings, "SKIPS_REDUNDANT_EVENTS", False)
+        self._redundant = RedundantRecords(bootstrap_servers, group) if skips_redundant else None
         self._subscribed = self._topics
         self._retries = Retries(retries)
         self._stalls = StallWatch(consumer_stall_seconds())
@@ -321,7 +325,8 @@ class GroupConsumer:
                 raise DependencyDown("the store was not available when partitions were assigned")
             if self._continuity is not None:
                 self._continuity.check_ids(consumer, list(self._next), is_idle=not messages)
-            self._take_all(consumer, messages, stop)
+            self._take_or_skip(consumer, messages, stop)
+            self._retry_due(consumer, stop)
             self._caught_up |= {partition for partition, end in ends.items() if 0 <= end <= self._next.get(partition, -1)}
             self._check_progress(consumer, is_idle=not messages)
         except PositionMoved as error:
@@ -336,6 +341,22 @@ class GroupConsumer:
         if pause := self._linger.pause_seconds(sum(message.error() is None for message in messages)):
             stop.wait(pause)
 
+    def _take_or_skip(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
+        """Skip each run of redundant records with one write to the store, and process all other messages."""
+        if self._redundant is None or not any(map(header_of, messages)):
+            self._take_all(consumer, messages, stop)
+            return
+        for (partition, header), group in groupby(messages, lambda message: (_partition_of(message), header_of(message))):
+            if stop.is_set():
+                return
+            run, is_ready = list(group), partition in self._next and partition not in self._retries.waiting
+            if header and is_ready and (step := self._redundant.step_over(partition, self._next[partition], run)):
+                self._projection.store.skip(step)
+                self._advance(partition, step.next)
+                self._at_end.discard(partition)
+            else:
+                self._take_all(consumer, run, stop)
+
     def _take_all(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
         for message in messages[self._take_batch(messages) :]:
             if stop.is_set():
@@ -345,6 +366,8 @@ class GroupConsumer:
                 self._check_range(consumer, message)
                 self._pass_markers(consumer, message)
                 self._take(message)
+
+    def _retry_due(self, consumer: Consumer, stop: threading.Event) -> None:
         for partition in self._retries.due():
             if stop.is_set():
                 return

@@ -59,6 +59,13 @@ class Topics:
         asked = [self._admin.list_offsets({partition: spec}, request_timeout=TIMEOUT_SECONDS) for spec in specs]
         return range(*(future.result().offset for futures in asked for future in futures.values()))
 
+    def start(self, topic: str, number: int) -> int:
+        """Return a partition's log start offset. Raises KafkaException if the request fails."""
+        self._admin.poll(0)
+        wanted = {TopicPartition(topic, number): OffsetSpec.earliest()}
+        (future,) = self._admin.list_offsets(wanted, request_timeout=TIMEOUT_SECONDS).values()
+        return int(future.result().offset)
+
     def _cluster_id(self) -> str:
         """Return a substitute for the topic id, which brokers before Kafka 2.8 lack. It still reveals a change of cluster."""
         return f"cluster {self._admin.describe_cluster(request_timeout=TIMEOUT_SECONDS).result().cluster_id}"

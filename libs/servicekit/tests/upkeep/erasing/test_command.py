@@ -3,6 +3,7 @@
 import io
 import json
 import sqlite3
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from servicekit.outbox.idempotency import claim
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.upkeep.erasing import outbox, postgresql
+from waiting import wait_until
 
 SECRET = b"call me at 010-5555-0123"
 
@@ -95,6 +97,29 @@ def test_a_table_that_takes_too_long_is_named(database: Database, monkeypatch: p
     monkeypatch.setattr(postgresql, "REWRITE_MS", 2000)
     OutboxEvent.objects.bulk_create(OutboxEvent(topic="t", key="k", value=b"x" * 500) for _ in range(3000))
     assert "at a quiet hour: VACUUM FULL outbox_event\n" in purge("after")
+
+
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+def test_a_rewrite_gives_way_to_a_waiting_request_and_is_tried_again(database: Database, monkeypatch, settings) -> None:
+    settings.PURGE_BLOCKING_SECONDS = 0.05
+    monkeypatch.setattr(postgresql, "REWRITE_MS", 30_000)
+    monkeypatch.setattr(postgresql, "PAUSE_SECONDS", 0)
+
+    def request() -> None:
+        with closing(connection):
+            wait_until(
+                lambda: sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()"),
+                "the rewrite",
+            )
+            OutboxEvent.objects.count()
+
+    postgresql._ask("CREATE TEMPORARY SEQUENCE tries")
+    slow_at_first = "DO $$ BEGIN LOCK outbox_event; PERFORM pg_sleep(60 * (2 - nextval('tries'))); END $$"
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(request)
+        assert postgresql._run_locked(slow_at_first)
+        waiting.result()
+    assert sql("SELECT currval('tries')") == [(2,)]
 
 
 def test_a_database_from_before_secure_delete_is_rewritten_when_it_is_migrated(tmp_path: Path, django_db_blocker: object) -> None:

@@ -2,7 +2,8 @@
 
 Invariants: the first mark is written before any row is read, so every change is either in the rows or behind the mark. Rows are
 read under their locks and published through the outbox, so each key keeps its order while people write. Nothing needs undoing
-after a kill: a beginning without an end means nothing, and the next run does all again.
+after a kill: a beginning without an end means nothing, and the next run does all again. In a purge, events that only repeat
+the log bypass the outbox (`bulk`).
 """
 
 import sqlite3
@@ -30,6 +31,7 @@ from servicekit.outbox.publishing import now, outbox_row, unit_of_work
 from servicekit.outbox.relay import make_producer
 from servicekit.outbox.waking import wake_relay
 from servicekit.runtime.project import bootstrap_servers, service_name
+from servicekit.upkeep.republishing import bulk
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.reading import TIMEOUT_SECONDS, records
 from servicekit.upkeep.republishing.summary import Summary
@@ -66,10 +68,17 @@ class Result:
     deleted: int = 0
 
 
-def republish(*, routine: bool = False, accept_loss: bool = False, progress: Progress = lambda done, total: None) -> Result:
+def republish(
+    *,
+    routine: bool = False,
+    accept_loss: bool = False,
+    progress: Progress = lambda done, total: None,
+    consumed: bulk.Consumed | None = None,
+) -> Result:
     """Republish this service. Raises RepublishFailed if it is refused or cannot finish. An exception of `progress` ends it.
 
     `routine`: only if log and database agree. `accept_loss`: even if the log is all that is left of a lost database.
+    With `consumed`, a routine run sends what the consumers already have in bulk, and lets them skip it.
     """
     publisher = configured_publisher()
     if publisher is None:
@@ -81,7 +90,7 @@ def republish(*, routine: bool = False, accept_loss: bool = False, progress: Pro
             is_only_copy = standing.fault == Fault.LOST_DATABASE and examiner.has_same_topic()
             if (standing.fault and routine) or (is_only_copy and not accept_loss):
                 raise RepublishFailed(f"nothing was published: {position_table.describe(standing)}")
-            return _Run(publisher, examiner, summary, progress).run(standing)
+            return _Run(publisher, examiner, summary, progress).run(standing, consumed if routine else None)
     except KafkaException as error:
         raise RepublishFailed(f"the brokers at {bootstrap_servers()}: {error.args[0].str()}") from error
     except sqlite3.Error as error:
@@ -97,16 +106,19 @@ class _Run:
         self._producer = make_producer()
         self._done = self._total = 0
 
-    def run(self, standing: LogStanding) -> Result:
+    def run(self, standing: LogStanding, consumed: bulk.Consumed | None) -> Result:
         # What waits in the outbox belongs before the mark: it may have a text that was deleted since.
         self._wait_until_sent(OutboxEvent.objects.aggregate(last=Max("id"))["last"] or 0)
         self._result.run, self._result.fault = now(), standing.fault
         self._result.begins = self._mark(marks.BEGAN)
         if standing.fault:
             standing = position_table.start_over(self._examiner.topic_ids, self._result.begins)
-        self._read_log()
-        for table in self._publisher.tables:
-            self._publish_table(table)
+        starts = self._read_log(consumed)
+        if consumed is None:
+            for table in self._publisher.tables:
+                self._publish_table(table)
+        else:
+            self._publish_in_bulk(bulk.BulkSender(self._producer, starts))
         position_table.cover(self._result.begins)
         self._examiner.examine_with_retries()
         if position_table.standing().revision != standing.revision:
@@ -125,7 +137,8 @@ class _Run:
         self._done += count
         self._progress(min(self._done, self._total), self._total)
 
-    def _read_log(self) -> None:
+    def _read_log(self, consumed: bulk.Consumed | None) -> dict[Partition, int]:
+        """Summarize the log, and return the offsets at which it begins."""
         with closing(reader(bootstrap_servers(), "republish", tells_end=True, is_quiet=True)) as consumer:
             ranges = log_ranges(consumer, self._publisher.topics, TIMEOUT_SECONDS)
             # A new leader may tell an end before the mark.
@@ -133,50 +146,68 @@ class _Run:
             rows = sum(model._default_manager.count() for table in self._publisher.tables for model in table.models)
             self._total = rows + sum(map(len, ranges.values()))
             with closing(records(consumer, ranges)) as found:
-                for _, message in found:
+                for partition, message in found:
+                    is_applied = consumed is None or consumed.has(partition, int(message.offset() or 0))
                     with suppress(UnknownType, BadEvent):
-                        self._summary.take(open_record(message, self._summary))
+                        self._summary.take(open_record(message, self._summary), is_applied=is_applied)
                     self._advance(1)
+        return {partition: offsets.start for partition, offsets in ranges.items()}
+
+    def _publish_in_bulk(self, sender: bulk.BulkSender) -> None:
+        for table in self._publisher.tables:
+            for ids in self._batches(table, bulk.BATCH_ROWS):
+                sender.prepare()
+                self._remove_when_sent(self._publish_batch(table, ids, sender))
+                if not sender.confirm():
+                    # The relay outlasts a failover, and this puts the newest state of each row last again.
+                    self._remove_when_sent(self._publish_batch(table, ids))
+                self._advance(len(ids))
+        sender.record_positions()
 
     def _publish_table(self, table: Table) -> None:
         """The relay sends one batch while the next is made; so events of people never wait behind more than two."""
         waiting: list[int] = []
-        for ids in self._batches(table):
+        for ids in self._batches(table, BATCH_ROWS):
             written = self._publish_batch(table, ids)
             self._remove_when_sent(waiting)
             waiting = written
             self._advance(len(ids))
         self._remove_when_sent(waiting)
 
-    def _batches(self, table: Table) -> Iterator[list[int]]:
+    def _batches(self, table: Table, size: int) -> Iterator[list[int]]:
         """All ids of the database and of the log, in their order."""
         after = 0
         while True:
-            found = set(self._summary.ids(table, after, BATCH_ROWS))
+            found = set(self._summary.ids(table, after, size))
             for model in table.models:
-                found.update(model._default_manager.filter(pk__gt=after).order_by("pk").values_list("pk", flat=True)[:BATCH_ROWS])
-            ids = sorted(found)[:BATCH_ROWS]
+                found.update(model._default_manager.filter(pk__gt=after).order_by("pk").values_list("pk", flat=True)[:size])
+            ids = sorted(found)[:size]
             if ids:
                 yield ids
-            if len(ids) < BATCH_ROWS:
+            if len(ids) < size:
                 return
             after = ids[-1]
 
-    def _publish_batch(self, table: Table, ids: Sequence[int]) -> list[int]:
+    def _publish_batch(self, table: Table, ids: Sequence[int], sender: bulk.BulkSender | None = None) -> list[int]:
         """Returns the ids of the outbox's rows."""
         for _ in range(TRIES_MAX - 1):
             with suppress(OperationalError):
-                return self._try_batch(table, ids)
-        return self._try_batch(table, ids)
+                return self._try_batch(table, ids, sender)
+        return self._try_batch(table, ids, sender)
 
-    def _try_batch(self, table: Table, ids: Sequence[int]) -> list[int]:
-        logged = self._summary.logged(table, ids)
+    def _try_batch(self, table: Table, ids: Sequence[int], sender: bulk.BulkSender | None) -> list[int]:
+        logged, run = self._summary.logged(table, ids), self._result.run
         with unit_of_work():
-            run = self._result.run
-            rows = [outbox_row(event, time or max(now(), run), republished=run) for event, time in table.restate(logged)]
+            restated = list(table.restate(logged))
+            present = max(now(), run)
+            rows = [outbox_row(event, time or present, republished=run) for event, time in restated]
+            if sender is not None:
+                changed = {row.key for row, one in zip(rows, restated, strict=True) if not bulk.is_redundant(table, logged, one)}
+                rows = sender.send(rows, changed)
             OutboxEvent.objects.bulk_create(rows)
-        wake_relay()
-        self._result.events += len(rows)
+        if rows:
+            wake_relay()
+        self._result.events += len(restated)
         self._result.deleted += sum(one.is_gone for one in logged.values())
         self._result.raised += sum(one.is_corrected and not one.is_gone for one in logged.values())
         return [row.id for row in rows]

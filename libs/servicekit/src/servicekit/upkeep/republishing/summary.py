@@ -16,6 +16,7 @@ NUMBER_MAX = 2**63 - 2
 _SCHEMA = """
     CREATE TABLE said (tbl, id, part, version, digest, keep, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
     CREATE TABLE first (tbl, id, part, day, time, version, number, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
+    CREATE TABLE unapplied (tbl, id, PRIMARY KEY (tbl, id)) WITHOUT ROWID;
 """
 _SAY = f"""
     INSERT INTO said VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
@@ -49,7 +50,8 @@ class Summary:
         """Whether events of this type say something about a table."""
         return any(event_type in table.types for table in self._tables)
 
-    def take(self, event: Envelope) -> None:
+    def take(self, event: Envelope, *, is_applied: bool = True) -> None:
+        """Add an event of the log. `is_applied` is false if a consumer may have missed it."""
         version = event.aggregateversion or 0
         for number, table in enumerate(self._tables):
             if event.type not in table.types:
@@ -59,6 +61,8 @@ class Summary:
                 continue
             key = (number, fact.row_id, fact.part)
             self._database.execute(_SAY, (*key, version, fact.digest, json.dumps(fact.keep)))
+            if not is_applied:
+                self._database.execute("INSERT OR IGNORE INTO unapplied VALUES (?, ?)", (number, fact.row_id))
             # The present state of an earlier republish does not say that anything was counted on that day.
             if fact.is_count and (event.republished is None or event.time < event.republished):
                 self._database.execute(_COUNT, (*key, str(day_of(event.time)), event.time.isoformat(), version, fact.value))
@@ -71,8 +75,12 @@ class Summary:
     def logged(self, table: Table, ids: Sequence[int]) -> dict[int, Logged]:
         """`ids`: in their order, and with every one that the log has between them."""
         parts: dict[int, dict[str, Said]] = {one: {} for one in ids}
-        rows = self._database.execute(_READ, (self._tables.index(table), ids[0], ids[-1]))
+        span = (self._tables.index(table), ids[0], ids[-1])
+        unapplied = {
+            one for (one,) in self._database.execute("SELECT id FROM unapplied WHERE tbl = ? AND id BETWEEN ? AND ?", span)
+        }
+        rows = self._database.execute(_READ, span)
         for row_id, part, version, digest, keep, time, *count in rows:
             first = Count(datetime.fromisoformat(time), *count) if time is not None else None
             parts[row_id][part] = Said(version, digest, json.loads(keep), first)
-        return {one: Logged(table, found) for one, found in parts.items()}
+        return {one: Logged(table, found, is_applied=one not in unapplied) for one, found in parts.items()}

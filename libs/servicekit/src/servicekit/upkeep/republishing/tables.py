@@ -9,11 +9,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
+from itertools import groupby
+from operator import itemgetter
 from typing import Any, ClassVar, NamedTuple
 from zoneinfo import ZoneInfo
 
 from django.conf import settings
-from django.db.models import Model
+from django.db.models import Model, QuerySet
 from django.utils.module_loading import import_string
 
 from servicekit.envelope import KINDS, SOURCES
@@ -74,6 +76,12 @@ def first_count(times: Iterable[datetime]) -> Count | None:
     return found
 
 
+def first_counts(rows: QuerySet[Any], group_field: str) -> dict[int, Count | None]:
+    """Return `first_count` of the rows' `created_at` for each value of `group_field`, with one query for all of them."""
+    times = rows.order_by(group_field, "created_at").values_list(group_field, "created_at").iterator()
+    return {key: first_count(time for _, time in group) for key, group in groupby(times, itemgetter(0))}
+
+
 @dataclass(frozen=True)
 class Said:
     """The newest that the log says about one part of a row. `first`: its count at the end of the first day that has one."""
@@ -84,27 +92,29 @@ class Said:
     first: Count | None
 
 
+def fact_of(table: "Table", event: NewEvent) -> Fact:
+    """Events of the log were upcast when they were read, so a new event is upcast too before it is compared with them."""
+    kind = KINDS.get(event.type)
+    return table.fact(event.type, kind.upcast(event.dataversion, event.data)[1] if kind else event.data)
+
+
 class Logged:
     """What the log says about one row, by part.
 
     `is_corrected`: `version_for` has found that it says something else. `is_gone`: see `note_deletion`.
+    `is_applied` is false if a consumer may have missed one of the row's events.
     """
 
-    def __init__(self, table: "Table", parts: Mapping[str, Said]) -> None:
-        self._table, self.parts = table, parts
+    def __init__(self, table: "Table", parts: Mapping[str, Said], *, is_applied: bool = True) -> None:
+        self._table, self.parts, self.is_applied = table, parts, is_applied
         self.is_corrected = self.is_gone = False
-
-    def _fact_of(self, event: NewEvent) -> Fact:
-        """Events of the log were upcast when they were read, so a new event is upcast too before it is compared with them."""
-        kind = KINDS.get(event.type)
-        return self._table.fact(event.type, kind.upcast(event.dataversion, event.data)[1] if kind else event.data)
 
     def version_for(self, *events: NewEvent) -> int:
         """The version that readers of the log will take these events in: their own, unless it has a higher or another history."""
         assert isinstance(events[0].aggregate, tuple)
         own = version = events[0].aggregate[1]
         for event in events:
-            fact = self._fact_of(event)
+            fact = fact_of(self._table, event)
             said = self.parts.get(fact.part)
             if said is not None and (said.version > own or (said.version == own and said.digest != fact.digest)):
                 version, self.is_corrected = max(version, said.version + 1), True
@@ -112,7 +122,7 @@ class Logged:
 
     def note_deletion(self, deletion: NewEvent) -> bool:
         """The database has no such row. Returns whether the log does not know that yet."""
-        fact = self._fact_of(deletion)
+        fact = fact_of(self._table, deletion)
         self.is_gone = fact.part in self.parts and self.parts[fact.part].digest != fact.digest
         return self.is_gone
 

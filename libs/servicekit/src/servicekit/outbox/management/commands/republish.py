@@ -3,6 +3,7 @@
 import json
 from argparse import ArgumentParser
 from contextlib import closing
+from pathlib import Path
 from typing import Any
 
 from confluent_kafka import KafkaException
@@ -13,6 +14,7 @@ from servicekit.envelope import format_time
 from servicekit.management.progress import ProgressLines
 from servicekit.outbox import position_table, tasks
 from servicekit.runtime.project import service_name
+from servicekit.upkeep.republishing.bulk import Consumed
 from servicekit.upkeep.republishing.examining import Examiner
 from servicekit.upkeep.republishing.run import RepublishFailed, Result, republish
 from servicekit.upkeep.republishing.tables import configured_publisher
@@ -27,16 +29,25 @@ class Command(BaseCommand):
         mode.add_argument("--check", action="store_true", help="publish nothing; exit status 1 if log and database disagree")
         mode.add_argument("--routine", action="store_true", help="only if log and database agree")
         mode.add_argument("--accept-loss", action="store_true", help="even if the log is all that is left of a lost database")
+        parser.add_argument("--consumed", type=Path, metavar="FILE", help="with --routine: what the consumers have, and may skip")
         parser.add_argument("--json", action="store_true", help="print the progress and then the result as lines of JSON")
 
     def handle(self, *args: Any, **options: Any) -> None:
+        if options["consumed"] and not options["routine"]:
+            raise CommandError("--consumed needs --routine: after a repair, the consumers must apply every event")
         if options["check"]:
             self._check()
             self.stdout.write("{}" if options["json"] else "the log and the database agree")
             return
+        try:
+            consumed = Consumed.read(options["consumed"]) if options["consumed"] else None
+        except ValueError as error:
+            raise CommandError(str(error)) from error
         progress = ProgressLines(self.stdout, is_wanted=options["json"])
         try:
-            result = republish(routine=options["routine"], accept_loss=options["accept_loss"], progress=progress)
+            result = republish(
+                routine=options["routine"], accept_loss=options["accept_loss"], progress=progress, consumed=consumed
+            )
         except RepublishFailed as error:
             raise CommandError(str(error)) from error
         if not options["routine"]:

@@ -1,0 +1,45 @@
+"""Recognizes the records of a purge that repeat what a consumer has already applied (ADR 0095).
+
+Such a record has the header `redundant-from`, with the offset at which its partition began when it was written. It says nothing
+new to a consumer that has read from there. As long as the partition still begins at that offset, every consumer that started at
+the beginning has done so. Once the log is cut, the record may be the only copy, and is applied like any other.
+"""
+
+import logging
+from collections.abc import Sequence
+
+from confluent_kafka import KafkaException, Message
+
+from servicekit.consuming.positions import Partition, Step
+from servicekit.consuming.records import headers_of
+from servicekit.consuming.topics import Topics
+
+log = logging.getLogger(__name__)
+HEADER = "redundant-from"
+
+
+def header_of(message: Message) -> bytes | str | None:
+    return dict(headers_of(message)).get(HEADER)
+
+
+class RedundantRecords:
+    """Decides which records one consumer may skip. The setting SKIPS_REDUNDANT_EVENTS turns it on."""
+
+    def __init__(self, bootstrap_servers: str, group: str) -> None:
+        self._bootstrap_servers, self._group = bootstrap_servers, group
+        # The client is created when it is needed, because it costs threads and connections.
+        self._topics: Topics | None = None
+
+    def step_over(self, partition: Partition, position: int, messages: Sequence[Message]) -> Step | None:
+        """Return the step past these records of one partition and with the same header, or None if they must be applied."""
+        end = position + len(messages)
+        if [message.offset() for message in messages] != list(range(position, end)):
+            return None
+        self._topics = self._topics or Topics(self._bootstrap_servers, self._group)
+        try:
+            # The answer must be newer than the records. An older one could date from before a cut and a reset of the store.
+            start = self._topics.start(*partition)
+        except KafkaException as error:
+            log.warning("redundant records are applied, because the start of %s-%d is unknown: %s", *partition, error)
+            return None
+        return Step(*partition, position, end) if header_of(messages[0]) == b"%d" % start else None

@@ -1,0 +1,125 @@
+"""The fast path of a purge's republish: events that only repeat the log go straight to Kafka, and consumers skip them (ADR 0095).
+
+They need no outbox, because they describe no change: if they are lost, the run has no end mark, and the log is not cut. Each key
+keeps its order, because they are sent while their rows are locked, and only if no event of their key waits in the outbox.
+"""
+
+import json
+from collections.abc import Container, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Self
+
+from confluent_kafka import KafkaError, KafkaException, Message, Producer
+
+from servicekit.consuming import marks, redundant
+from servicekit.consuming.positions import Partition
+from servicekit.envelope import CONTENT_TYPE
+from servicekit.outbox import keys, position_table
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.partitioning import Partitioner
+from servicekit.outbox.publishing import unit_of_work
+from servicekit.upkeep.republishing.tables import Logged, Restated, Table, fact_of
+
+BATCH_ROWS = 250
+# How long rows stay locked while Kafka has not acknowledged their events. Writers must not wait for a broker that is down.
+LOCKED_SECONDS = 1.0
+
+
+@dataclass(frozen=True)
+class Consumed:
+    """What the board's consumers have applied: all records before `ends`, except those that became `dead_letters`."""
+
+    ends: Mapping[Partition, int]
+    dead_letters: Container[tuple[str, int, int]]
+
+    @classmethod
+    def read(cls, path: Path) -> Self:
+        """Read a JSON object with both fields as lists of [topic, partition, offset]. Raises ValueError if that fails."""
+        try:
+            found = json.loads(path.read_bytes())
+            ends = {(topic, int(number)): int(offset) for topic, number, offset in found["ends"]}
+            return cls(ends, {(topic, int(number), int(offset)) for topic, number, offset in found["dead_letters"]})
+        except (OSError, ValueError, KeyError, TypeError) as error:
+            raise ValueError(f"{path} must list `ends` and `dead_letters` as [topic, partition, offset]: {error!r}") from error
+
+    def has(self, partition: Partition, offset: int) -> bool:
+        return offset < self.ends.get(partition, 0) and (*partition, offset) not in self.dead_letters
+
+
+def is_redundant(table: Table, logged: Mapping[int, Logged], restated: Restated) -> bool:
+    """Return whether the consumers have already applied an event that says the same."""
+    fact = fact_of(table, restated.event)
+    in_log = logged.get(fact.row_id)
+    if in_log is None or in_log.is_corrected or not in_log.is_applied or (said := in_log.parts.get(fact.part)) is None:
+        return False
+    if restated.time is not None:
+        return said.first is not None and (said.first.time, said.first.number) == (restated.time, fact.value)
+    return said.digest == fact.digest
+
+
+class BulkSender:
+    """Sends the redundant events of one run. `starts` are the offsets from which the log was summarized.
+
+    For each batch, call `prepare`, then `send` while the rows are locked, and then `confirm`. All raise KafkaException.
+    """
+
+    def __init__(self, producer: Producer, starts: Mapping[Partition, int]) -> None:
+        self._producer, self._starts = producer, starts
+        self._partitioner, self._sending = Partitioner(), position_table.Sending()
+        self._last: dict[Partition, Message] = {}
+        self._is_in_order = True
+        # A record names its outbox row, so that an older copy of the database is noticed. These records share one unused id.
+        with unit_of_work():
+            row = OutboxEvent.objects.create(topic="", key="", value=b"")
+            shared = [("content-type", CONTENT_TYPE), *self._sending.headers(row)]
+            self._sending.record([row.id], [])
+            row.delete()
+        self._headers: dict[Partition, Any] = {one: [*shared, (redundant.HEADER, str(start))] for one, start in starts.items()}
+
+    def prepare(self) -> None:
+        """Refresh the partitioner while no row is locked. Its history already covers every key that the log has."""
+        self._partitioner.refresh(self._producer, {topic for topic, _ in self._starts})
+        self._is_in_order = True
+
+    def send(self, rows: Sequence[OutboxEvent], changed_keys: set[str]) -> list[OutboxEvent]:
+        """Send the unsaved rows whose keys have only redundant events, and return the others, which belong in the outbox."""
+        unsent = OutboxEvent.objects.filter(sent_at__isnull=True, key__in={row.key for row in rows})
+        excluded, others = changed_keys | set(unsent.values_list("key", flat=True)), []
+        numbers = {(row.topic, keys.for_record(row)): -1 for row in rows}
+        for topic, key in numbers:
+            if (chosen := self._partitioner.choose(topic, key)) is not None:
+                numbers[topic, key] = chosen
+        for row in rows:
+            key = keys.for_record(row)
+            number = numbers[row.topic, key]
+            if row.key in excluded or (headers := self._headers.get((row.topic, number))) is None:
+                others.append(row)
+            else:
+                self._producer.produce(row.topic, bytes(row.value), key, number, headers=headers, on_delivery=self._reported)
+        if self._producer.flush(LOCKED_SECONDS):
+            self._is_in_order = False
+        return others
+
+    def _reported(self, error: KafkaError | None, message: Message) -> None:
+        if error is not None:
+            self._is_in_order = False
+        elif (offset := message.offset()) is not None and offset >= 0:
+            self._last[str(message.topic()), int(message.partition() or 0)] = message
+
+    def confirm(self) -> bool:
+        """Wait for all outcomes. Return False if an event has failed, or was so late that it may follow a newer one."""
+        if self._producer.flush(marks.FLUSH_SECONDS):
+            raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
+        return self._is_in_order
+
+    def record_positions(self) -> None:
+        """Store where the last events are, as the relay does, so that a log that loses them is noticed."""
+        placed = [
+            (OutboxEvent(topic=topic, value=message.value() or b""), number, int(message.offset() or 0))
+            for (topic, number), message in self._last.items()
+        ]
+        for one in placed:
+            # With one row in each transaction, this cannot deadlock with the relay.
+            with unit_of_work():
+                self._sending.record([], [one])

@@ -1,0 +1,27 @@
+"""A purge's redundant records are skipped only by a consumer that asks for it, and only until the log is cut."""
+
+import pytest
+from confluent_kafka import Producer, TopicPartition
+from event_histories import posts
+from servicekit.consuming.redundant import HEADER
+from servicekit.consuming.runner import GroupConsumer
+from servicekit.envelope import encode
+from waiting import wait_until
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(("skips", "cut", "expected"), [(True, 0, [0, 3]), (True, 1, [1, 2, 3, 4]), (False, 0, [0, 1, 2, 3, 4])])
+def test_which_records_are_applied(kafka, topic, name, diary, running, settings, skips, cut, expected) -> None:
+    settings.SKIPS_REDUNDANT_EVENTS = skips
+    events, applied = posts(5)[:5], []
+    diary.before = lambda event: applied.append(event.id)
+    producer = Producer({"bootstrap.servers": kafka.bootstrap_servers, "enable.idempotence": True})
+    for offset, event in enumerate(events):
+        producer.produce(topic, encode(event), event.subject, 0, headers=[(HEADER, "0")] if offset in (1, 2, 4) else [])
+    assert producer.flush(30) == 0
+    for future in kafka.admin.delete_records([TopicPartition(topic, 0, cut)]).values():
+        future.result(30)
+
+    with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"fetch.wait.max.ms": 10})):
+        wait_until(lambda: kafka.committed(name).get((topic, 0)) == 5, "the end of the partition")
+    assert applied == [events[offset].id for offset in expected]
