@@ -19,7 +19,7 @@ from dataclasses import asdict, replace
 from typing import IO
 
 from board_cli.deployment.layout import Layout, ProcessSpec
-from board_cli.deployment.preloaded import MODULES, TRACING_MODULES
+from board_cli.deployment.preloaded import MODULES
 from board_cli.processes import fork_server, parenthood
 from board_cli.processes.launching import Forked, Process, launch
 
@@ -27,6 +27,8 @@ POLL_SECONDS = 0.02
 # For the first copy, which waits for the imports, and for each later one.
 FIRST_COPY_SECONDS, COPY_SECONDS = 60.0, 5.0
 LOG = "fork-server.log"
+# These are preloaded only for a board that sends traces.
+TRACING_MODULES = ("opentelemetry.sdk.trace.export", "opentelemetry.exporter.otlp.proto.http.trace_exporter")
 
 
 class ForkServer:
