@@ -16,6 +16,7 @@ from reading_suite import Feed, consuming, ranked, wait_until_taken
 from redis import Redis
 from servicekit.consuming import comparing
 from servicekit.consuming.runner import make_consumer
+from waiting import wait_until
 
 pytestmark = pytest.mark.full
 LATER = BEGIN + timedelta(days=30)
@@ -168,9 +169,11 @@ def test_consumer_and_rebuild_get_through_a_log_that_does_not_fit(client, store,
     owners.know(*made)
     publish(*(replace(event, data=event.data | {"content": "long " * 12_000}) for event in events))
     client.set("other data", "x" * 4_000_000)
-    client.config_set("maxmemory", client.info("memory")["used_memory"] + 3_000_000)
+    limit = client.info("memory")["used_memory"] + 3_000_000
+    client.config_set("maxmemory", limit)
     with consuming(make_consumer()), consuming(eviction.make_evictor()):
         wait_until_taken(store, len(made))
+        wait_until(lambda: client.info("memory")["used_memory"] < 0.95 * limit, "room for the lock of a rebuild")
         call_command("rebuild", stdout=StringIO())
     assert store.live_generation().number == 2
     assert store.cutoff("article") is not None

@@ -16,7 +16,8 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from typing import Any, cast
+from functools import wraps
+from typing import Any, TypeVar, cast
 
 from redis import Redis, RedisError, WatchError
 from redis.client import Pipeline
@@ -37,6 +38,7 @@ DELETE_BATCH = 500
 # A rebuild that finds Valkey full waits this long between its tries, for the workers to evict documents.
 EVICTION_WAIT_SECONDS = 0.4
 Document = reads.Document
+_Method = TypeVar("_Method", bound=Callable[..., Any])
 
 
 @dataclass
@@ -83,6 +85,20 @@ def _guarded() -> Iterator[None]:
         raise StoreFull from error
     except RedisError as error:
         raise DependencyDown(f"valkey: {error}") from error
+
+
+def _waits_for_eviction(method: _Method) -> _Method:
+    """Let a rebuild's write wait a few seconds for room. The live consumer pauses by itself, but a rebuild would be lost."""
+
+    @wraps(method)
+    def waiting(self: "ProjectionStore", *arguments: Any, **named: Any) -> Any:
+        for _ in range(TRIES_MAX if self._generation is not None else 0):
+            with suppress(StoreFull):
+                return method(self, *arguments, **named)
+            time.sleep(EVICTION_WAIT_SECONDS)
+        return method(self, *arguments, **named)
+
+    return cast("_Method", waiting)
 
 
 class ProjectionStore:
@@ -171,6 +187,7 @@ class ProjectionStore:
 
     # Writing.
 
+    @_waits_for_eviction
     def begin(self, partitions: Iterable[Partition]) -> dict[Partition, int]:
         """Return the positions of these partitions, after storing 0 for those that have none."""
         with _guarded():
@@ -206,6 +223,7 @@ class ProjectionStore:
             found = self._client.mget([self._position_key(prefix, partition) for partition in partitions])
         return {partition: int(text) if text is not None else None for partition, text in zip(partitions, found, strict=True)}
 
+    @_waits_for_eviction
     def apply(self, step: Step, kind: str, aggregate_id: str, decide: Decide, event_ms: int) -> None:
         """Change one document as `decide` says, and advance the position, in one transaction. `event_ms` is the event's time.
 
@@ -214,6 +232,7 @@ class ProjectionStore:
         """
         self._transact((kind, aggregate_id), decide, step, event_ms)
 
+    @_waits_for_eviction
     def skip(self, step: Step) -> None:
         """Advance the position without changing a document. It raises the same errors as `apply`."""
         self._transact(None, None, step, None)
@@ -239,11 +258,6 @@ class ProjectionStore:
                     except WatchError:
                         # Backoff with jitter separates two writers that keep conflicting.
                         time.sleep(random.random() * YIELD_SECONDS * tried)
-                    except OutOfMemoryError:
-                        is_rebuild = self._generation is not None and step is not None
-                        if not is_rebuild or tried == TRIES_MAX - 1:
-                            raise
-                        time.sleep(EVICTION_WAIT_SECONDS)
         raise DependencyDown(f"valkey: {TRIES_MAX} transactions in a row were overtaken by others")
 
     def _attempt(
@@ -325,6 +339,7 @@ class ProjectionStore:
             else:
                 pipe.zadd(index_key, {member: score})
 
+    @_waits_for_eviction
     def mark_ends(self, partitions: Iterable[Partition]) -> None:
         """Record that the consumer is at the end of these partitions now. `ReadResult.lag_ms` is computed from this."""
         marks: dict[Any, Any] = {f"{topic}:{number}": reads.now_ms() for topic, number in partitions}
@@ -463,6 +478,7 @@ class ProjectionStore:
         built.clear()
         return built
 
+    @_waits_for_eviction
     def swap(self) -> Generation:
         """Make this store's generation the live one, and return the previous one."""
         assert self._generation is not None
