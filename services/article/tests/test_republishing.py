@@ -154,6 +154,8 @@ def test_a_lost_log_is_noticed_and_filled(stores: Stores) -> None:
     assert len(stores.lacks()) == 3
     with pytest.raises(CommandError, match=r"the log was lost \(article-topic had the id .*\. Run `board republish`"):
         call_command("republish", "--check")
+    with pytest.raises(CommandError, match="the log was lost"):
+        call_command("purge", "before", "--check-log", "--began", now().isoformat())
     output = StringIO()
     with stores.relaying():
         call_command("republish", "--json", stdout=output)
@@ -270,7 +272,8 @@ def redundant_ids(stores: Stores) -> set[int]:
     return {int(decode(message.value()).subject) for _, message in stores._read()[1] if header_of(message)}
 
 
-def test_only_what_the_consumers_have_applied_is_redundant(stores: Stores) -> None:
+def test_only_what_the_consumers_have_applied_is_redundant(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bulk, "LOCKED_SECONDS", 30)
     same, failed, differing, unread = (write(title) for title in ("same", "failed", "differing", "unread"))
     like(same, 1)
     known = consumed(stores, failed)

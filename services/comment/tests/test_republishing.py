@@ -4,8 +4,10 @@ import pytest
 from comment import moderation, services
 from comment.models import Thread
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
-from servicekit.envelope import format_time
+from servicekit.consuming.redundant import header_of
+from servicekit.envelope import decode, format_time
 from servicekit.rest.identity import Caller
+from servicekit.upkeep.republishing import bulk, run
 
 # ruff: noqa: F811 - the fixture
 WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
@@ -51,3 +53,27 @@ def test_a_restored_database_wins_and_a_cut_log_has_only_what_can_be_read(stores
     assert {one: data["comment_count"] for one, data in counted.items()} == {7: 2, 8: 1, 9: 0}
     assert counted[7]["last_comment_at"] == format_time(Thread.objects.get(article_id=7).last_comment_at)
     assert counted[9]["last_comment_at"] is None
+
+
+def test_a_copy_does_not_overtake_an_unsent_event_of_its_thread(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A comment is edited just before the copy of its neighbour, which has the thread's new version, and the relay is slow."""
+    neighbour, edited = write(7, "stays"), write(7, "first")
+    write(8, "elsewhere")
+    consumed = bulk.Consumed({partition: offsets.stop for partition, offsets in stores._read()[0].items()}, set())
+    publish_batch = run._Run._publish_batch
+
+    def edit_first(self, table, ids, sender):
+        if ids == [neighbour]:
+            services.comment_update(comment_id=edited, content="second", by=WRITER)
+        written = publish_batch(self, table, ids, sender)
+        stores.send()
+        return written
+
+    monkeypatch.setattr(bulk, "BATCH_ROWS", 1)
+    monkeypatch.setattr(bulk, "LOCKED_SECONDS", 30)
+    monkeypatch.setattr(run._Run, "_publish_batch", edit_first)
+    stores.cut_log(run.republish(routine=True, consumed=consumed).begins)
+    texts = [one.data["content"] for one in stores.events() if one.subject == "7" and "content" in one.data]
+    assert texts == ["second", "stays", "second"]
+    copies = [decode(message.value()) for _, message in stores._read()[1] if header_of(message)]
+    assert [one.data.get("content") for one in copies if one.subject == "8"] == [None, None, "elsewhere"]

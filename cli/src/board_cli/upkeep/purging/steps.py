@@ -44,9 +44,6 @@ class Purge:
     def run(self) -> None:
         cluster.ranges(self._servers, [*TOPICS, *dead_letter_topics()])
         self._topics.restore_settings()
-        # A service whose database is lost would call everything deleted.
-        for service in publishers():
-            republish_service(self._layout, service, "--check")
         starts = self._complete_deletions()
         rolled_at, ends = _now(), self._topics.roll(TOPICS)
         cuts = self._republish(starts)
@@ -70,7 +67,8 @@ class Purge:
         ends: dict[tuple[str, int], int] = {}
         # From web to comment: each has to see what the one before it has deleted.
         for service in reversed(publishers()):
-            self._in_service(service, "before", _now())
+            # A service whose database is lost would tell the next one that everything is deleted.
+            self._in_service(service, "before", _now(), "--check-log")
             ends |= self._wait_for_groups(service.topics)
         return ends
 
@@ -120,8 +118,8 @@ class Purge:
             deleted_at = time.monotonic() + seconds
             wait_for(self._terminal, "waiting for the brokers to delete", left, seconds + STALL_SECONDS)
 
-    def _in_service(self, service: Service, step: str, began: str) -> None:
-        done = follow(self._layout, service, ("purge", step, "--began", began), check=lambda: None)
+    def _in_service(self, service: Service, step: str, began: str, *options: str) -> None:
+        done = follow(self._layout, service, ("purge", step, "--began", began, *options), check=lambda: None)
         self.remains += [f"{service.name}: {line}" for line in done["remains"]]
 
 

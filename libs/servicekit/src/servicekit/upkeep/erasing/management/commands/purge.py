@@ -11,10 +11,12 @@ something to erase that no event shows, so that the periodic purge has to run.
 import json
 import sqlite3
 from datetime import datetime
+from io import StringIO
 from pathlib import Path
 from typing import Any
 
 from django.apps import apps
+from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import Error, connection
 from django.utils.module_loading import import_string
@@ -42,8 +44,11 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("step", choices=("before", "after", "needed"), help="before or after the log is cut; or only ask")
         parser.add_argument("--began", type=moment, required=True, metavar="TIME", help="when the purge began, in ISO 8601")
+        parser.add_argument("--check-log", action="store_true", help="fail first if the log and the database disagree")
 
     def handle(self, *args: Any, **options: Any) -> None:
+        if options["check_log"]:
+            call_command("republish", "--check", stdout=StringIO())
         if options["step"] == "needed":
             self._say(is_needed=any(import_string(path)() for path in _named_by_apps("needs_purge")))
             return
