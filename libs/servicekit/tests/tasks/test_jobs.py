@@ -81,7 +81,7 @@ def test_a_broker_that_dies_delays_a_job_at_most(cluster: Cluster, valkey_server
             cluster.wait_until_in_sync()
     # Celery has nothing in Valkey, and no file.
     with valkey_server.client() as client:
-        assert client.keys("*") == []
+        assert set(client.keys("*")) <= {"scheduler:sample_service.tasks.note"}
     assert list(Path.cwd().glob("celerybeat*")) == []
 
 

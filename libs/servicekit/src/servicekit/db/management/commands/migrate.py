@@ -4,6 +4,7 @@ The lock is taken before Django reads which migrations are applied. It ends with
 """
 
 import fcntl
+import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -66,8 +67,8 @@ def _advisory_lock(connection: BaseDatabaseWrapper) -> Iterator[Callable[[], boo
 @contextmanager
 def _file_lock(connection: BaseDatabaseWrapper) -> Iterator[Callable[[], bool]]:
     database = Path(connection.settings_dict["NAME"])
-    # A database in memory belongs to one process, and Django reports a missing directory itself.
-    if not database.is_absolute() or not database.parent.is_dir():
+    # A database in memory belongs to one process, and Django reports a missing or read-only directory itself.
+    if not database.is_absolute() or not os.access(database.parent, os.W_OK):
         yield lambda: True
         return
 
