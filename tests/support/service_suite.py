@@ -52,6 +52,8 @@ def prepare(settings_module: str) -> None:
         "KAFKA_BOOTSTRAP_SERVERS": NOBODY,
         "ARTICLE_URL": f"http://{NOBODY}",
         "READ_VIEW_URL": f"http://{NOBODY}",
+        # The fixture `private_reading.reading` turns them on.
+        "READING_CHECKS": "off",
         **key_files(),
     }
     django.setup()

@@ -28,13 +28,17 @@ def test_there_are_six_to_begin_with() -> None:
         {"id": "5", "slug": "show", "name_ko": "자랑", "name_en": "Showcase", "staff_only": False},
         {"id": NOTICES, "slug": "notice", "name_ko": "공지", "name_en": "Notices", "staff_only": True},
     ]
-    assert boards() == [board | {"listed": True} for board in expected]
+    assert boards() == [board | {"listed": True, "reading": "everybody"} for board in expected]
 
 
 def test_staff_create_boards_that_take_articles() -> None:
     answer = post(GIVEN)
     assert answer.status_code == 201
-    assert boards()[-1] == answer.json() == GIVEN | {"id": answer.json()["id"], "staff_only": False, "listed": True}
+    assert (
+        boards()[-1]
+        == answer.json()
+        == GIVEN | {"id": answer.json()["id"], "staff_only": False, "listed": True, "reading": "everybody"}
+    )
     body = {"board_id": answer.json()["id"], "title": "t", "content": "c"}
     assert client_of(8).post("/v1/articles", body, content_type="application/json").status_code == 201
 

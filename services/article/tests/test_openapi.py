@@ -56,6 +56,9 @@ def test_it_says_which_statuses_each_has(document: Any) -> None:
         ("/v1/writers/{writer_id}/articles", "delete"): ["200"],
         ("/v1/writers/{writer_id}/likes", "get"): ["200"],
         ("/v1/writers/{writer_id}/likes", "delete"): ["200"],
+        ("/v1/reading", "get"): ["200"],
+        ("/v1/reading", "put"): ["200"],
+        ("/v1/reading/articles", "get"): ["200"],
         ("/v1/decisions", "get"): ["200"],
         ("/v1/outbox", "get"): ["200"],
     }

@@ -10,6 +10,9 @@ aggregate and its version, so a consumer keeps the highest version and can ignor
 - `article-moderation` is whether the article is locked and pinned: `article.moderated`.
 - `article-views` is the number of views: `article.viewed`.
 
+`article.created` and `article.updated` have `reading` if only members or staff could read the article at that time. Closing a
+board sends no events, so a consumer that shows articles must also ask `board_rules.reading`.
+
 `article.decided` is an entry of the moderation log: who decided what, and why. Its subject is the decision, not the article.
 """
 

@@ -10,6 +10,8 @@ from board_events.fields import POST_TEXTS
 from board_rules.decisions.api import ReasonInput
 from board_rules.excerpts import excerpt
 from board_rules.posting import limits
+from board_rules.reading.policy import AUDIENCES
+from board_rules.reading.routes import scope_of
 from drf_spectacular.extensions import OpenApiSerializerExtension
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
@@ -28,6 +30,10 @@ from article import selectors, services
 from article.models import BOARD_NAME_MAX, CONTENT_MAX, SLUG_MAX, TITLE_MAX, Article, Board
 
 
+def reading_field(*, required: bool = True) -> serializers.ChoiceField:
+    return serializers.ChoiceField(AUDIENCES, required=required, help_text="Who may read it.")
+
+
 class BoardOutput(serializers.Serializer[Board]):
     id = IdField()
     slug = serializers.CharField()
@@ -35,6 +41,7 @@ class BoardOutput(serializers.Serializer[Board]):
     name_en = serializers.CharField()
     staff_only = serializers.BooleanField(help_text="Whether only staff may write articles on it.")
     listed = serializers.BooleanField(help_text="Whether menus lead to it.")
+    reading = reading_field()
 
 
 class BoardCreateInput(serializers.Serializer[Any]):
@@ -43,6 +50,7 @@ class BoardCreateInput(serializers.Serializer[Any]):
     name_en = TextField(max_length=BOARD_NAME_MAX)
     staff_only = BooleanField(required=False)
     listed = BooleanField(required=False)
+    reading = reading_field(required=False)
 
 
 class BoardListOutput(serializers.Serializer[Any]):
@@ -155,6 +163,9 @@ class AccessOutput(serializers.Serializer[Any]):
     hidden = serializers.BooleanField()
     locked = serializers.BooleanField()
     readable = serializers.BooleanField(help_text="Whether the caller may read it.")
+    private = serializers.BooleanField(
+        required=False, help_text="Only when true: its board is closed to the caller, for whom it is `hidden`."
+    )
 
 
 class AccessListOutput(serializers.Serializer[Any]):
@@ -166,8 +177,9 @@ class BoardsView(APIView):
 
     @extend_schema(operation_id="boards_list", responses=BoardListOutput)
     def get(self, request: Request) -> Response:
-        """The boards, in the order in which they are shown."""
-        return Response(BoardListOutput({"items": selectors.board_list()}).data)
+        """The boards that the caller may read, in the order in which they are shown."""
+        boards = [board for board in selectors.board_list() if scope_of(request).may_read_board(board.id)]
+        return Response(BoardListOutput({"items": boards}).data)
 
     @extend_schema(request=BoardCreateInput, responses={201: BoardOutput})
     def post(self, request: Request) -> Response:
@@ -194,14 +206,16 @@ class ArticlesView(APIView):
     def get(self, request: Request) -> Response:
         """The articles of a board, or of all boards, newest first."""
         query = query_of(request, ArticleListQuery)
-        size, whole = query["page_size"], query["view"] == FULL
-        found = selectors.article_list(board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=whole)
+        size, whole, scope = query["page_size"], query["view"] == FULL, scope_of(request)
+        found = selectors.article_list(
+            board_id=query.get("board_id"), before_id=query["cursor"], limit=size + 1, whole=whole, scope=scope
+        )
         items, next_cursor = page(found, size, lambda article: str(article.id))
         output = ArticleItemOutput if whole else ShortItemOutput
         body = listed(output(items, many=True).data, next_cursor)  # type: ignore[arg-type]  # a list, with `many`
         if "board_id" in query and query["cursor"] is None:
             pinned: Any = selectors.pinned_list(board_id=query["board_id"], whole=whole)
-            body["pinned"] = output(pinned, many=True).data
+            body["pinned"] = output(pinned, many=True).data if scope.may_read_board(query["board_id"]) else []
         return Response(body)
 
 
@@ -212,10 +226,12 @@ class StatesView(APIView):
     def get(self, request: Request) -> Response:
         query = query_of(request, StatesQuery)
         if "ids" in query:
-            return Response(StateListOutput(listed(selectors.articles_by_id(query["ids"]), None)).data)
+            return Response(StateListOutput(listed(selectors.articles_by_id(query["ids"], scope_of(request)), None)).data)
         size = query["page_size"]
         items, next_cursor = page(
-            selectors.article_page(before_id=query["cursor"], limit=size + 1), size, lambda article: str(article.id)
+            selectors.article_page(before_id=query["cursor"], limit=size + 1, scope=scope_of(request)),
+            size,
+            lambda article: str(article.id),
         )
         return Response(StateListOutput(listed(items, next_cursor)).data)
 
@@ -226,17 +242,16 @@ class AccessView(APIView):
     @extend_schema(operation_id="articles_access", parameters=[AccessQuery], responses=AccessListOutput)
     def get(self, request: Request) -> Response:
         """Those of the articles that exist: whether each is hidden or locked, and whether the caller may read it."""
-        reader = reader_of(request)
-        items = [
-            {
-                "id": article.id,
-                "hidden": bool(article.hidden_reason),
-                "locked": article.locked,
-                "readable": selectors.may_read(article, reader),
-            }
-            for article in selectors.articles_for_access(query_of(request, AccessQuery)["ids"])
-        ]
+        items = [_access(request, article) for article in selectors.articles_for_access(query_of(request, AccessQuery)["ids"])]
         return Response(AccessListOutput({"items": items}).data)
+
+
+def _access(request: Request, article: Article) -> dict[str, Any]:
+    if not scope_of(request).may_read_board(article.board_id):
+        # A client that does not know `private` still refuses it, and does not take it for deleted.
+        return {"id": article.id, "hidden": True, "locked": False, "readable": False, "private": True}
+    readable = selectors.may_read(article, reader_of(request))
+    return {"id": article.id, "hidden": bool(article.hidden_reason), "locked": article.locked, "readable": readable}
 
 
 class ArticleView(APIView):
@@ -244,7 +259,7 @@ class ArticleView(APIView):
 
     @extend_schema(responses=ArticleOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        return Response(ArticleOutput(selectors.article_read(article_id, reader_of(request))).data)
+        return Response(ArticleOutput(selectors.article_read(article_id, reader_of(request), scope_of(request))).data)
 
     @extend_schema(request=ArticleUpdateInput, responses=ArticleOutput)
     def patch(self, request: Request, article_id: int) -> Response:
@@ -278,7 +293,7 @@ class LikesView(APIView):
 
     @extend_schema(operation_id="articles_likes_count", responses=LikesOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        return Response(LikesOutput(selectors.article_read(article_id, reader_of(request))).data)
+        return Response(LikesOutput(selectors.article_read(article_id, reader_of(request), scope_of(request))).data)
 
 
 class MyLikeView(APIView):
@@ -288,7 +303,7 @@ class MyLikeView(APIView):
 
     @extend_schema(responses=LikeOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        article = selectors.article_read(article_id, reader_of(request))
+        article = selectors.article_read(article_id, reader_of(request), scope_of(request))
         return _like(request, article, liked=selectors.is_liked(article_id=article_id, user_id=caller_of(request).id))
 
     @extend_schema(request=None, responses=LikeOutput)
@@ -303,7 +318,8 @@ class MyLikeView(APIView):
 
     @staticmethod
     def _set(request: Request, article_id: int, *, liked: bool) -> Response:
-        return _like(request, services.like_set(article_id=article_id, user_id=caller_of(request).id, liked=liked), liked=liked)
+        caller = caller_of(request)
+        return _like(request, services.like_set(article_id=article_id, user_id=caller.id, liked=liked, by=caller), liked=liked)
 
 
 class UserLikeView(MyLikeView):

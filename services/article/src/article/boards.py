@@ -1,4 +1,4 @@
-"""Changes to a board: its names, who may write on it, and its position in the menu. Boards have no events."""
+"""Changes to a board: its names, who may read and write, and its position in the menu. Boards have no events."""
 
 from typing import Any
 
@@ -6,6 +6,7 @@ from django.db import transaction
 from rest_framework.exceptions import NotFound, PermissionDenied
 from servicekit.rest.identity import Caller
 
+from article import audiences
 from article.models import Board
 
 
@@ -32,4 +33,6 @@ def board_change(board_id: int, *, by: Caller, position: int | None = None, **ch
         for place, one in enumerate(ordered, start=1):
             one.position = place
         Board.objects.bulk_update(ordered, ["position"])
+    if "reading" in changes:
+        audiences.revise()
     return board

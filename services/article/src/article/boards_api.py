@@ -12,7 +12,7 @@ from servicekit.rest.identity import caller_of
 from servicekit.rest.parsing import body_of
 
 from article import boards
-from article.api import BoardOutput
+from article.api import BoardOutput, reading_field
 from article.models import BOARD_NAME_MAX, LAST
 
 
@@ -21,6 +21,7 @@ class BoardChangeInput(serializers.Serializer[Any]):
     name_en = TextField(max_length=BOARD_NAME_MAX, required=False)
     staff_only = BooleanField(required=False)
     listed = BooleanField(required=False)
+    reading = reading_field(required=False)
     position = serializers.IntegerField(
         min_value=1, max_value=LAST, required=False, help_text="Its new place in the list, from 1. Beyond the end is the last."
     )
@@ -31,6 +32,6 @@ class BoardView(APIView):
 
     @extend_schema(request=BoardChangeInput, responses=BoardOutput)
     def patch(self, request: Request, board_id: int) -> Response:
-        """Rename a board, move it, or change who writes there. For staff."""
+        """Rename a board, move it, or change who reads or writes there. For staff."""
         given = body_of(request, BoardChangeInput)
         return Response(BoardOutput(boards.board_change(board_id, by=caller_of(request), **given)).data)

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from board_rules.reading.routes import scope_of
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -31,5 +32,7 @@ class CursorsView(APIView):
     @extend_schema(operation_id="articles_cursors", parameters=[CursorsQuery], responses=CursorsOutput)
     def get(self, request: Request) -> Response:
         """A cursor of the list of all articles for each part except the newest, the oldest first."""
-        found = selectors.article_cursors(every=query_of(request, CursorsQuery)["every"], limit=CURSORS_MAX)
+        found = selectors.article_cursors(
+            every=query_of(request, CursorsQuery)["every"], limit=CURSORS_MAX, scope=scope_of(request)
+        )
         return Response(CursorsOutput({"items": found}).data)

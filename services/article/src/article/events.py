@@ -7,24 +7,25 @@ JavaScript's numbers cannot hold 64 bits. `aggregate` names the version counter 
 from board_events import article as types
 from board_events.fields import post_texts
 from board_rules.decisions.models import Decision
+from board_rules.reading.policy import EVERYBODY
 from servicekit.envelope import format_time
 from servicekit.outbox.publishing import NewEvent
 
 from article.models import Article, Tombstone
 
 
-def created(article: Article) -> NewEvent:
-    return _content(types.CREATED, article)
+def created(article: Article, reading: str = EVERYBODY) -> NewEvent:
+    return _content(types.CREATED, article, reading)
 
 
-def updated(article: Article) -> NewEvent:
+def updated(article: Article, reading: str = EVERYBODY) -> NewEvent:
     """Build the event for the article's current state. For a hidden article that is `article.hidden`, which has no text."""
     if article.hidden_reason:
         return _without_content(types.HIDDEN, article, reason=article.hidden_reason)
-    return _content(types.UPDATED, article)
+    return _content(types.UPDATED, article, reading)
 
 
-def _content(event_type: str, article: Article) -> NewEvent:
+def _content(event_type: str, article: Article, reading: str) -> NewEvent:
     data = {
         "article_id": str(article.id),
         "board_id": str(article.board_id),
@@ -33,6 +34,7 @@ def _content(event_type: str, article: Article) -> NewEvent:
         "created_at": format_time(article.created_at),
         "modified_at": format_time(article.modified_at),
         "version": article.version,
+        **({"reading": reading} if reading != EVERYBODY else {}),
     }
     return NewEvent(event_type, article.id, data, source=types.SOURCE, aggregate=(types.ARTICLE, article.version))
 

@@ -12,7 +12,7 @@ from rest_framework import serializers
 from servicekit.outbox.publishing import publish, unit_of_work
 from servicekit.rest.fields import IdField
 
-from article import events
+from article import audiences, events
 from article.models import CONTENT_MAX, TITLE_MAX, Article, Like
 
 
@@ -47,13 +47,14 @@ def articles_import(records: Iterable[dict[str, Any]]) -> int:
     """
     articles, likes = [], []
     with unit_of_work():
+        policy = audiences.policy()
         for record in records:
             given = ArticleInput(data=record)
             given.is_valid(raise_exception=True)
             fields = dict(given.validated_data)
             given_likes = sorted(fields.pop("likes", []), key=lambda like: like["created_at"])
             article = Article(**fields, modified_at=fields["created_at"])
-            publish(events.created(article), time=article.created_at)
+            publish(events.created(article, policy.audience_of_board(article.board_id)), time=article.created_at)
             for like in given_likes:
                 article.like_count += 1
                 article.like_version += 1

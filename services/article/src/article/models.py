@@ -8,6 +8,7 @@ article's row is locked (`services.article_for_update`), so no two changes get t
 
 from board_rules import text_limits
 from board_rules.decisions.models import REASON_MAX
+from board_rules.reading.policy import EVERYBODY
 from django.db import models
 
 TITLE_MAX = text_limits.TITLE_MAX
@@ -18,6 +19,18 @@ SLUG_MAX = 50
 BOARD_NAME_MAX = 50
 # The position of a board that nobody has moved. Such boards follow the others, the oldest first.
 LAST = 2**31 - 1
+SITE_ID = 1
+
+
+class Site(models.Model):
+    """Who may read the site, and the revision of the reading policy. The only row is created by the first change."""
+
+    id = models.BigIntegerField(primary_key=True)
+    reading = models.CharField(max_length=16, default=EVERYBODY)
+    revision = models.CharField(max_length=16)
+
+    class Meta:
+        db_table = "article_site"
 
 
 class Board(models.Model):
@@ -32,6 +45,8 @@ class Board(models.Model):
     # Whether the menu links to it.
     listed = models.BooleanField(default=True, db_default=True)
     position = models.IntegerField(default=LAST, db_default=LAST)
+    # Who may read it: everybody, members or staff.
+    reading = models.CharField(max_length=16, default=EVERYBODY, db_default=EVERYBODY)
 
     class Meta:
         db_table = "board"

@@ -12,7 +12,7 @@ from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict
 
-from article import events
+from article import audiences, events
 from article.models import PINNED_MAX, Article, Board
 from article.services import article_for_update, decision_record
 
@@ -48,6 +48,7 @@ def article_move(*, article_id: int, by: Caller, board_id: int, reason: str) -> 
                 _require_room_for_pin(board_id, "board_id")
             article.board_id = board_id
             _save_version(article, "board", decision)
+            audiences.revise()
     return article
 
 
@@ -96,7 +97,7 @@ def _require_room_for_pin(board_id: int, field: str) -> None:
 def _save_version(article: Article, field: str, decision: Decision) -> None:
     article.version += 1
     article.save(update_fields=[field, "version"])
-    publish(events.updated(article), time=now())
+    publish(events.updated(article, audiences.of_article(article)), time=now())
     decision_record(decision)
 
 

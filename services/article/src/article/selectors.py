@@ -1,12 +1,14 @@
 """The queries that read articles. They take no locks and change nothing.
 
 Lists use keyset pagination: `before_id` is the id of the last article of the previous page, and None for the first page. Unlike
-an offset, it still marks the same place when articles are added or deleted.
+an offset, it still marks the same place when articles are added or deleted. `scope` limits a query to the boards that its
+reader may read.
 """
 
 from collections.abc import Sequence
 
 from board_rules.excerpts import READ_MAX
+from board_rules.reading.policy import UNRESTRICTED, Scope
 from django.core.cache import cache
 from django.core.exceptions import PermissionDenied
 from django.db.models import QuerySet
@@ -39,12 +41,14 @@ def article_get(article_id: int) -> Article:
     return article
 
 
-def article_read(article_id: int, reader: Caller | None) -> Article:
+def article_read(article_id: int, reader: Caller | None, scope: Scope = UNRESTRICTED) -> Article:
     """Return the article for `reader`, who is None for a guest.
 
-    Raises NotFound if there is none, and PermissionDenied if it is hidden and the reader is neither its author nor staff.
+    Raises NotFound if there is none in `scope`, and PermissionDenied if it is hidden from the reader.
     """
     article = article_get(article_id)
+    if not scope.may_read_board(article.board_id):
+        raise NotFound(f"article not found: {article_id}")
     if not may_read(article, reader):
         raise PermissionDenied(f"article {article_id} was hidden by staff")
     return article
@@ -57,13 +61,13 @@ def may_read(article: Article, reader: Caller | None) -> bool:
 
 def articles_for_access(article_ids: Sequence[int]) -> list[Article]:
     """Return those of the articles that exist, hidden ones too. Only the columns that decide about access are loaded."""
-    sql = f"SELECT id, writer_id, hidden_reason, locked FROM article WHERE id IN ({places(article_ids)})"  # noqa: S608 - only %s placeholders
+    sql = f"SELECT id, board_id, writer_id, hidden_reason, locked FROM article WHERE id IN ({places(article_ids)})"  # noqa: S608 - only %s placeholders
     return list(Article.objects.raw(sql, list(article_ids)))
 
 
-def articles_by_id(article_ids: Sequence[int]) -> list[Article]:
+def articles_by_id(article_ids: Sequence[int], scope: Scope = UNRESTRICTED) -> list[Article]:
     """Return those of the articles that exist and are not hidden, in no particular order."""
-    return list(_shown().filter(id__in=article_ids))
+    return [one for one in _shown().filter(id__in=article_ids) if scope.may_read_board(one.board_id)]
 
 
 def gone_ids(article_ids: Sequence[int]) -> list[int]:
@@ -72,48 +76,72 @@ def gone_ids(article_ids: Sequence[int]) -> list[int]:
     return sorted({*hidden, *Tombstone.objects.filter(id__in=article_ids).values_list("id", flat=True)})
 
 
-def article_page(*, before_id: int | None, limit: int) -> list[Article]:
+def article_page(*, before_id: int | None, limit: int, scope: Scope = UNRESTRICTED) -> list[Article]:
     """Return a page of the public articles of all boards, newest first, with their whole content."""
-    return list(_newest(_shown(), before_id, limit))
+    return article_list(board_id=None, before_id=before_id, limit=limit, whole=True, scope=scope)
 
 
-def article_list(*, board_id: int | None, before_id: int | None, limit: int, whole: bool = False) -> list[Article]:
+def article_list(
+    *, board_id: int | None, before_id: int | None, limit: int, whole: bool = False, scope: Scope = UNRESTRICTED
+) -> list[Article]:
     """Return a page of the public articles of one board, or of all boards, newest first.
 
     Each has the annotation `beginning`, enough of its content for an excerpt. `content` is deferred unless `whole` is set.
     """
-    found = _listed(whole=whole)
-    return list(_newest(found if board_id is None else found.filter(board_id=board_id), before_id, limit))
+    filters = {} if board_id is None else {"board_id": board_id}
+    if scope.sees_all:
+        return list(_newest(_listed(whole=whole).filter(**filters), before_id, limit))
+    return article_slice(
+        by_likes=False, like_count=0, skip=0, limit=limit, whole=whole, before_id=before_id, scope=scope, **filters
+    )
 
 
 def article_slice(
-    *, by_likes: bool, like_count: int, skip: int, limit: int, whole: bool, before_id: int | None = None, **filters: int
+    *,
+    by_likes: bool,
+    like_count: int,
+    skip: int,
+    limit: int,
+    whole: bool,
+    before_id: int | None = None,
+    scope: Scope = UNRESTRICTED,
+    **filters: int,
 ) -> list[Article]:
     """Return `limit` public articles after the first `skip`, in the same form as `article_list`.
 
     `filters` are `board_id` and `writer_id`. With `by_likes` the most liked come first, and `like_count` is that of `before_id`.
     """
-    found, stop = _shown().filter(**filters), skip + limit
-    most_liked = found.order_by("-like_count", "-id")
-    if not by_likes:
-        parts = [_newest(found, before_id, stop)]
-    elif before_id is None:
-        parts = [most_liked[:stop]]
-    else:
-        # Each of two queries reads one range of the index. A single one with OR would scan all earlier pages.
-        parts = [
-            _newest(found.filter(like_count=like_count), before_id, stop),
-            most_liked.filter(like_count__lt=like_count)[:stop],
-        ]
-    ids = [one for part in parts for one in part.values_list("id", flat=True)][skip:stop]
+    stop, parts = skip + limit, []
+    for found in _readable(scope, filters):
+        most_liked = found.order_by("-like_count", "-id")
+        if not by_likes:
+            parts.append(_newest(found, before_id, stop))
+        elif before_id is None:
+            parts.append(most_liked[:stop])
+        else:
+            # Each of two queries reads one range of the index. A single one with OR would scan all earlier pages.
+            parts.append(_newest(found.filter(like_count=like_count), before_id, stop))
+            parts.append(most_liked.filter(like_count__lt=like_count)[:stop])
+    order = ("like_count", "id") if by_likes else ("id",)
+    ids = [row[-1] for row in sorted((row for part in parts for row in part.values_list(*order)), reverse=True)[skip:stop]]
     articles = _listed(whole=whole).in_bulk(ids)
     return [articles[one] for one in ids if one in articles]
 
 
-def article_total(*, before_id: int | None = None, **filters: int) -> int:
-    """Count the public articles below an id. `filters` are `board_id` and `writer_id`."""
+def _readable(scope: Scope, filters: dict[str, int]) -> list[QuerySet[Article]]:
+    """Return queries that together have the articles that match the filters and are in the scope."""
     found = _shown().filter(**filters)
-    return (found if before_id is None else found.filter(id__lt=before_id)).count()
+    if scope.board_ids is None:
+        return [found]
+    if filters:
+        return [found.filter(board_id__in=[one for one in scope.board_ids if filters.get("board_id", one) == one])]
+    # Each board's query reads its own range of an index. A single query would scan past all private articles.
+    return [found.filter(board_id=one) for one in scope.board_ids]
+
+
+def article_total(*, before_id: int | None = None, scope: Scope = UNRESTRICTED, **filters: int) -> int:
+    """Count the public articles below an id. `filters` are `board_id` and `writer_id`."""
+    return sum((found if before_id is None else found.filter(id__lt=before_id)).count() for found in _readable(scope, filters))
 
 
 def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
@@ -121,14 +149,16 @@ def pinned_list(*, board_id: int, whole: bool = False) -> list[Article]:
     return list(_newest(_listed(whole=whole).filter(board_id=board_id, pinned=True), None, PINNED_MAX))
 
 
-def article_cursors(*, every: int, limit: int) -> list[int]:
+def article_cursors(*, every: int, limit: int, scope: Scope = UNRESTRICTED) -> list[int]:
     """Return the ids that divide all articles into parts of `every`. Counting starts at the oldest, so new articles move none."""
     # Cached cursors stay usable, because a deletion only shortens a part. So only the articles after the last one are counted.
-    key = f"article-cursors:{every}"
+    key = f"article-cursors:{every}:{scope.cache_key}"
     known: list[int] = cache.get(key, [])
-    sql = """SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM article WHERE id >= %s) numbered
-        WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""
-    found = known + [article_id for (article_id,) in rows(sql, max(known, default=0), every, every, limit)]
+    closed = [one for one in scope.policy.boards if not scope.may_read_board(one)]
+    where = "id >= %s" + " AND board_id <> %s" * len(closed)
+    sql = f"""SELECT id FROM (SELECT id, ROW_NUMBER() OVER (ORDER BY id) - 1 AS older FROM article WHERE {where}) numbered
+        WHERE older > 0 AND older / %s * %s = older ORDER BY id LIMIT %s"""  # noqa: S608 - only %s placeholders
+    found = known + [article_id for (article_id,) in rows(sql, max(known, default=0), *closed, every, every, limit)]
     if len(found) * every >= CURSORS_CACHED_MIN:
         cache.add(key, found, CURSORS_SECONDS)
     return found[:limit]

@@ -12,6 +12,7 @@ from board_events.fields import POST_TEXTS, post_texts
 from board_rules.decisions import log
 from board_rules.decisions.models import Decision
 from board_rules.posting import limits
+from board_rules.reading.policy import EVERYBODY, audience_of
 from django.core.exceptions import PermissionDenied
 from django.db import IntegrityError, transaction
 from rest_framework import status
@@ -22,7 +23,7 @@ from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import FieldConflict, NotFound
 
-from article import events
+from article import audiences, events
 from article.models import Article, Board, Like, Tombstone
 from article.selectors import article_find
 
@@ -45,15 +46,19 @@ class ArticleLocked(APIException):
     default_code = "article_locked"
 
 
-def board_create(*, by: Caller, slug: str, name_ko: str, name_en: str, staff_only: bool = False, listed: bool = True) -> Board:
+def board_create(
+    *, by: Caller, slug: str, name_ko: str, name_en: str, staff_only: bool = False, listed: bool = True, reading: str = EVERYBODY
+) -> Board:
     """Create a board. Raises PermissionDenied if the caller is not staff, and FieldConflict if the slug is taken."""
     if not by.is_staff:
         raise PermissionDenied("only staff may create boards")
     try:
         with transaction.atomic():
-            return Board.objects.create(
-                id=next_id(), slug=slug, name_ko=name_ko, name_en=name_en, staff_only=staff_only, listed=listed
+            board = Board.objects.create(
+                id=next_id(), slug=slug, name_ko=name_ko, name_en=name_en, staff_only=staff_only, listed=listed, reading=reading
             )
+            audiences.revise()
+            return board
     except IntegrityError as error:
         raise FieldConflict("slug", f"board {slug} already exists", "unique") from error
 
@@ -77,7 +82,8 @@ def article_create(
         if before is not None:
             return before
         board = Board.objects.filter(id=board_id).first()
-        if board is None:
+        scope = audiences.scope(audience_of(by))
+        if board is None or not scope.may_read_board(board_id):
             raise FieldConflict("board_id", f"board not found: {board_id}", "does_not_exist")
         if board.staff_only and not by.is_staff:
             raise PermissionDenied(f"only staff may write on the board {board.slug}")
@@ -90,7 +96,8 @@ def article_create(
             modified_at=time,
             **texts,
         )
-        publish(events.created(article), time=time)
+        reading = scope.policy.audience_of_board(board_id)
+        publish(events.created(article, reading), time=time)
     return article
 
 
@@ -113,6 +120,7 @@ def article_update(
     """
     with unit_of_work():
         article = article_for_update(article_id)
+        audiences.require_readable(article, by)
         if article.writer_id != by.id:
             raise PermissionDenied("only its author may change an article")
         if article.locked and not by.is_staff:
@@ -125,7 +133,7 @@ def article_update(
         article.version += 1
         article.modified_at = now()
         article.save()
-        publish(events.updated(article), time=article.modified_at)
+        publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
     return article
 
 
@@ -145,6 +153,7 @@ def article_delete(*, article_id: int, by: Caller, reason: str = "") -> None:
     with unit_of_work():
         article = article_for_update(article_id)
         if article.writer_id != by.id and not by.is_staff:
+            audiences.require_readable(article, by)
             raise PermissionDenied("only its author and staff may delete an article")
         erase(article)
         if article.writer_id != by.id:
@@ -160,6 +169,7 @@ def article_empty(*, article_id: int, by: Caller) -> None:
     with unit_of_work():
         article = article_for_update(article_id)
         if article.writer_id != by.id:
+            audiences.require_readable(article, by)
             raise PermissionDenied("only its author may empty an article")
         emptied = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE}
         if any(getattr(article, name) != text for name, text in emptied.items()):
@@ -167,7 +177,7 @@ def article_empty(*, article_id: int, by: Caller) -> None:
                 setattr(article, name, text)
             article.modified_at = now()
             article.version += 1
-            publish(events.updated(article), time=article.modified_at)
+            publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
         if article.pinned:
             article.pinned = False
             article.moderation_version += 1
@@ -175,13 +185,15 @@ def article_empty(*, article_id: int, by: Caller) -> None:
         article.save()
 
 
-def like_set(*, article_id: int, user_id: int, liked: bool) -> Article:
+def like_set(*, article_id: int, user_id: int, liked: bool, by: Caller | None = None) -> Article:
     """Add or remove a user's like, and return the article with its new count. A second call changes nothing.
 
-    Raises NotFound if there is no such article, and PermissionDenied if it is hidden.
+    Raises NotFound if there is no such article or `by` may not read its board, and PermissionDenied if it is hidden.
     """
     with unit_of_work():
         article = article_for_update(article_id)
+        if by is not None:
+            audiences.require_readable(article, by)
         if article.hidden_reason:
             raise PermissionDenied("a hidden article cannot be liked")
         like_store(article, user_id, liked=liked)

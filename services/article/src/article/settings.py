@@ -15,3 +15,7 @@ REPUBLISH = "article.republishing.PUBLISHER"
 BOARD_ZONE = environment.zone("BOARD_ZONE", "Asia/Seoul")
 # A purge gives up rewriting a PostgreSQL table when a request has waited this long, so that new posts are listed within 2 s.
 PURGE_BLOCKING_SECONDS = 1.3
+MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
+READING_SCOPE = "article.audiences.scope"
+# With "members", guests read nothing, and staff cannot change that. Otherwise the choice of staff counts.
+BOARD_READING = environment.choice("BOARD_READING", ("EVERYBODY", "PUBLIC", "MEMBERS"), "everybody").lower()

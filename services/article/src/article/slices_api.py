@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from board_rules.reading.routes import scope_of
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -53,7 +54,8 @@ class GoneView(APIView):
     @extend_schema(operation_id="articles_gone", parameters=[AccessQuery], responses=GoneOutput)
     def get(self, request: Request) -> Response:
         """Those of the ids whose articles are deleted or hidden."""
-        return Response(GoneOutput({"items": selectors.gone_ids(query_of(request, AccessQuery)["ids"])}).data)
+        gone = selectors.gone_ids(query_of(request, AccessQuery)["ids"])
+        return Response(GoneOutput({"items": sorted(scope_of(request).readable(gone))}).data)
 
 
 class SliceView(APIView):
@@ -64,7 +66,7 @@ class SliceView(APIView):
         """Public articles of a board, of a writer or of everybody, the newest or the most liked first."""
         query = dict(query_of(request, SliceQuery))
         limit, whole = query.pop("limit"), query.pop("view") == FULL
-        found: Any = selectors.article_slice(limit=limit + 1, whole=whole, **query)
+        found: Any = selectors.article_slice(limit=limit + 1, whole=whole, scope=scope_of(request), **query)
         output = ArticleItemOutput if whole else ShortItemOutput
         return Response({"items": output(found[:limit], many=True).data, "has_more": len(found) > limit})
 
@@ -75,4 +77,4 @@ class TotalView(APIView):
     @extend_schema(operation_id="articles_total", parameters=[FilterQuery], responses=TotalOutput)
     def get(self, request: Request) -> Response:
         """The number of public articles. They are counted for each request, so cache the response."""
-        return Response({"total": selectors.article_total(**query_of(request, FilterQuery))})
+        return Response({"total": selectors.article_total(scope=scope_of(request), **query_of(request, FilterQuery))})

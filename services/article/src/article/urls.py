@@ -1,35 +1,38 @@
 """The URL patterns of the article service. The converter `id` accepts a 64-bit id."""
 
 from board_rules.decisions.api import DecisionsView
+from board_rules.reading.routes import Rule, declare
 from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
 
-from article import api, boards_api, cursors_api, moderation_api, slices_api, writers_api
+from article import api, audiences_api, boards_api, cursors_api, moderation_api, slices_api, writers_api
 
 register_converter(IdConverter, "id")
 
 urlpatterns = [
-    path("v1/boards", api.BoardsView.as_view()),
-    path("v1/boards/<id:board_id>", boards_api.BoardView.as_view()),
-    path("v1/articles", api.ArticlesView.as_view()),
-    path("v1/articles/states", api.StatesView.as_view()),
-    path("v1/articles/cursors", cursors_api.CursorsView.as_view()),
-    path("v1/articles/slice", slices_api.SliceView.as_view()),
-    path("v1/articles/total", slices_api.TotalView.as_view()),
-    path("v1/articles/gone", slices_api.GoneView.as_view()),
-    path("v1/articles/access", api.AccessView.as_view()),
-    path("v1/articles/<id:article_id>", api.ArticleView.as_view()),
-    path("v1/articles/<id:article_id>/text", api.TextView.as_view()),
-    path("v1/articles/<id:article_id>/hidden", moderation_api.HiddenView.as_view()),
-    path("v1/articles/<id:article_id>/locked", moderation_api.LockedView.as_view()),
-    path("v1/articles/<id:article_id>/pinned", moderation_api.PinnedView.as_view()),
-    path("v1/articles/<id:article_id>/board", moderation_api.MoveView.as_view()),
-    path("v1/articles/<id:article_id>/likes", api.LikesView.as_view()),
-    path("v1/articles/<id:article_id>/likes/me", api.MyLikeView.as_view()),
-    path("v1/articles/<id:article_id>/likes/<id:user_id>", api.UserLikeView.as_view()),
-    path("v1/writers/<id:writer_id>/articles", writers_api.ArticlesView.as_view()),
-    path("v1/writers/<id:writer_id>/likes", writers_api.LikesView.as_view()),
-    path("v1/decisions", DecisionsView.as_view()),
-    path("v1/outbox", OutboxView.as_view()),
+    path("v1/boards", declare(Rule.POSTS, api.BoardsView.as_view())),
+    path("v1/boards/<id:board_id>", declare(Rule.STAFF, boards_api.BoardView.as_view())),
+    path("v1/articles", declare(Rule.POSTS, api.ArticlesView.as_view())),
+    path("v1/articles/states", declare(Rule.POSTS, api.StatesView.as_view())),
+    path("v1/articles/cursors", declare(Rule.POSTS, cursors_api.CursorsView.as_view())),
+    path("v1/articles/slice", declare(Rule.POSTS, slices_api.SliceView.as_view())),
+    path("v1/articles/total", declare(Rule.POSTS, slices_api.TotalView.as_view())),
+    path("v1/articles/gone", declare(Rule.POSTS, slices_api.GoneView.as_view())),
+    path("v1/articles/access", declare(Rule.POSTS, api.AccessView.as_view())),
+    path("v1/articles/<id:article_id>", declare(Rule.POSTS, api.ArticleView.as_view())),
+    path("v1/articles/<id:article_id>/text", declare(Rule.OWN, api.TextView.as_view())),
+    path("v1/articles/<id:article_id>/hidden", declare(Rule.STAFF, moderation_api.HiddenView.as_view())),
+    path("v1/articles/<id:article_id>/locked", declare(Rule.STAFF, moderation_api.LockedView.as_view())),
+    path("v1/articles/<id:article_id>/pinned", declare(Rule.STAFF, moderation_api.PinnedView.as_view())),
+    path("v1/articles/<id:article_id>/board", declare(Rule.STAFF, moderation_api.MoveView.as_view())),
+    path("v1/articles/<id:article_id>/likes", declare(Rule.POSTS, api.LikesView.as_view())),
+    path("v1/articles/<id:article_id>/likes/me", declare(Rule.POSTS, api.MyLikeView.as_view())),
+    path("v1/articles/<id:article_id>/likes/<id:user_id>", declare(Rule.POSTS, api.UserLikeView.as_view())),
+    path("v1/writers/<id:writer_id>/articles", declare(Rule.OWN, writers_api.ArticlesView.as_view())),
+    path("v1/writers/<id:writer_id>/likes", declare(Rule.OWN, writers_api.LikesView.as_view())),
+    path("v1/reading", declare(Rule.OPEN, audiences_api.PolicyView.as_view())),
+    path("v1/reading/articles", declare(Rule.OPEN, audiences_api.AudiencesView.as_view())),
+    path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),
+    path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view())),
 ]

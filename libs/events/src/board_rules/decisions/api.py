@@ -8,11 +8,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.rest.fields import ID, IdField, TextField, TimeField
-from servicekit.rest.pagination import CursorField, PageQuery, listed, page
+from servicekit.rest.pagination import CursorField, PageQuery, listed
 from servicekit.rest.parsing import query_of
 
 from board_rules.decisions import log
 from board_rules.decisions.models import REASON_MAX, Decision
+from board_rules.reading.routes import scope_of
 
 
 class HideInput(serializers.Serializer[Any]):
@@ -53,8 +54,8 @@ class DecisionsView(APIView):
 
     @extend_schema(operation_id="decisions_list", parameters=[DecisionQuery], responses=DecisionListOutput)
     def get(self, request: Request) -> Response:
-        """The decisions of staff, newest first. For everybody."""
+        """The decisions of staff, newest first, except those about articles that the caller may not read."""
         query = query_of(request, DecisionQuery)
-        size = query["page_size"]
-        items, next_cursor = page(log.newest(before_id=query["cursor"], limit=size + 1), size, lambda one: str(one.id))
+        items, last_id = log.readable_page(scope_of(request), before_id=query["cursor"], size=query["page_size"])
+        next_cursor = None if last_id is None else str(last_id)
         return Response(DecisionListOutput(listed(items, next_cursor)).data)

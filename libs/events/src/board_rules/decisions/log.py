@@ -6,9 +6,12 @@ from servicekit.ids import made_at
 from servicekit.ids.generator import next_id
 
 from board_rules.decisions.models import Decision
+from board_rules.reading.policy import Scope
 
 ARTICLE, COMMENT, USER = "article", "comment", "user"
 REPEATED_WITHIN = timedelta(minutes=15)
+# One request looks at no more than this many batches of decisions.
+BATCH, BATCHES_MAX = 100, 10
 
 
 def draft(
@@ -38,3 +41,22 @@ def newest(*, before_id: int | None, limit: int) -> list[Decision]:
     """Newest first, those with an id below `before_id`."""
     found = Decision.objects.all() if before_id is None else Decision.objects.filter(id__lt=before_id)
     return list(found.order_by("-id")[:limit])
+
+
+def readable_page(scope: Scope, *, before_id: int | None, size: int) -> tuple[list[Decision], int | None]:
+    """Return a page without the decisions about unreadable articles, and the `before_id` of the next page, if there is one.
+
+    After very many unreadable ones the page is short, and still has a next one.
+    """
+    shown: list[Decision] = []
+    limit = size + 1 if scope.sees_all else BATCH
+    for _ in range(BATCHES_MAX):
+        batch = newest(before_id=before_id, limit=limit)
+        readable = scope.readable(one.article_id for one in batch if one.article_id is not None)
+        shown += [one for one in batch if one.article_id is None or one.article_id in readable]
+        if len(shown) > size:
+            return shown[:size], shown[size - 1].id
+        if len(batch) < limit:
+            return shown, None
+        before_id = batch[-1].id
+    return shown, before_id

@@ -148,7 +148,7 @@ class Comparison:
         """`origins` are the endpoints to compare with. `log_is_read` says whether the projection has applied the whole log."""
         self._store, self._kind, self._rules, self._endpoints = store, kind, rules, origins
         self._log_is_read = log_is_read
-        self._neighbours = Neighbours(1)
+        self._neighbours = Neighbours(1, as_service=True)
         self._bookmark = Bookmark()
         # Parts that are older than the owner's data. Their events may be in flight.
         self._late: list[Difference] = []

@@ -7,6 +7,7 @@ from urllib.parse import urlencode
 import urllib3
 
 from servicekit.correlation import HEADER, require_id
+from servicekit.rest import service_key
 from servicekit.rest.problems import Unavailable
 from servicekit.rest.retrying import with_reconnect
 from servicekit.telemetry import tracing
@@ -22,7 +23,9 @@ class Neighbours:
     # Proxies in the environment are for other programs; urllib3 does not read them.
     trust_env = False
 
-    def __init__(self, connections: int, timeout_seconds: float | None = None) -> None:
+    def __init__(self, connections: int, timeout_seconds: float | None = None, *, as_service: bool = False) -> None:
+        """With `as_service`, a request without `authorization` has the service key."""
+        self._default_authorization = service_key.AS_SERVICE if as_service else None
         self._timeout_seconds = timeout_seconds
         self._http = urllib3.PoolManager(maxsize=connections, retries=False)
 
@@ -31,7 +34,9 @@ class Neighbours:
 
         Raises Unavailable if the request fails or has another status than 200.
         """
-        headers = {HEADER: require_id()} | ({"Authorization": authorization} if authorization is not None else {})
+        headers = {HEADER: require_id()}
+        if authorization := authorization or self._default_authorization:
+            headers |= service_key.headers() if authorization == service_key.AS_SERVICE else {"Authorization": authorization}
         address, timeout = f"{url}?{urlencode(query)}" if query else url, self._timeout_seconds or TIMEOUT_SECONDS
         send = partial(self._http.urlopen, "GET", address, headers=headers, timeout=timeout, redirect=False)
         try:

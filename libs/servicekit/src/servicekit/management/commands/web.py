@@ -2,8 +2,10 @@
 
 from typing import Any
 
+from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.utils.module_loading import import_string
 
 from servicekit.db.pooled import use_pools
 from servicekit.rest import revocations
@@ -26,6 +28,8 @@ class Command(BaseCommand):
         use_pools()
         public_key()  # Without it no request can be authenticated; better to know now.
         revocations.known.follow()
+        for name in getattr(settings, "SERVER_HOOKS", ()):
+            import_string(name)()
         try:
             kafka_config.client_file()  # Publishing reads it; better to know now.
             with observed("server"):

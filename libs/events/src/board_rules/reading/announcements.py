@@ -1,0 +1,66 @@
+"""The article service's announcement in Valkey: the policy's revision, and whether anything is private.
+
+It makes other processes renew their leases at once. While the article service is down, it also tells a process that has just
+started that the board is public.
+"""
+
+import logging
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
+
+from redis import Redis, RedisError
+from servicekit.runtime.project import valkey_url
+from servicekit.runtime.valkey import check_subscription, client_for
+
+from board_rules.reading.policy import Policy
+
+log = logging.getLogger(__name__)
+KEY = "article:reading"
+TIMEOUT_SECONDS = 0.25
+RETRY_SECONDS, SILENCE_SECONDS = 5.0, 60.0
+# With the flag allow-oom the script may write while Valkey is full.
+_ANNOUNCE = """#!lua flags=allow-oom
+if redis.call('GET', KEYS[1]) ~= ARGV[1] then
+    redis.call('SET', KEYS[1], ARGV[1])
+    redis.call('PUBLISH', KEYS[1], '')
+end
+"""
+
+
+@cache
+def _client(url: str | None) -> Redis:
+    return client_for(url or "", TIMEOUT_SECONDS)
+
+
+def announce(policy: Policy) -> None:
+    """Store and publish the announcement if it has changed. A failure is no error, since leases also expire by themselves."""
+    try:
+        _client(valkey_url()).eval(_ANNOUNCE, 1, KEY, f"{'public' if policy.is_public else 'private'} {policy.revision}")
+    except RedisError as error:
+        log.debug("the reading policy was not announced: %s", error)
+
+
+def says_public() -> bool | None:
+    """Whether the last announcement says that nothing is private. None if there is none, or Valkey is down."""
+    try:
+        value = _client(valkey_url()).get(KEY)
+    except RedisError:
+        return None
+    return value.startswith(b"public") if isinstance(value, bytes) else None
+
+
+def listen(renew: Callable[[], bool]) -> None:
+    """Call `renew` after each announcement, for ever. While it returns False or Valkey is down, call it every few seconds."""
+    while True:
+        with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
+            changes.subscribe(KEY)
+            # The first message confirms the subscription, so a change before it is not missed.
+            is_renewed = False
+            while True:
+                if changes.get_message(timeout=SILENCE_SECONDS if is_renewed else RETRY_SECONDS) is None:
+                    check_subscription(changes)
+                is_renewed = renew()
+        renew()
+        time.sleep(RETRY_SECONDS)

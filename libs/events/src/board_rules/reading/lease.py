@@ -1,0 +1,154 @@
+"""A process's copy of the article service's reading policy, which it may trust only for a few seconds (a lease).
+
+The policy does not come through Kafka, so neither consumer lag nor a broker outage delays it. The audiences of single posts are
+cached until the policy's revision changes.
+
+When the lease cannot be renewed, reading fails closed for all but staff. The exception is a board that is known to have nothing
+private: only the article service can change that, so the board stays readable while that service is down.
+"""
+
+import logging
+import math
+import os
+import threading
+import time
+from collections.abc import Collection
+from typing import Any
+
+from django.conf import settings
+from servicekit.rest.neighbours import Neighbours
+from servicekit.rest.pagination import PAGE_SIZE_MAX
+from servicekit.rest.problems import Unavailable
+
+from board_rules.reading import announcements
+from board_rules.reading.policy import AUDIENCES, STAFF, Policy, Scope
+
+log = logging.getLogger(__name__)
+RENEW_SECONDS, VALID_SECONDS = 2.0, 6.0
+# The pause after a renewal has failed.
+RETRY_SECONDS = 0.5
+# A public board can do without the response, so its readers wait less for it.
+TIMEOUT_SECONDS, PUBLIC_TIMEOUT_SECONDS = 2.0, 0.5
+CONNECTIONS = 8
+CACHED_POSTS_MAX = 10_000
+IN_DOUBT = "the article service does not say who may read what"
+_patient, _impatient = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neighbours(1, PUBLIC_TIMEOUT_SECONDS)
+
+
+def _ask(path: str, *, is_optional: bool = False, **query: str) -> dict[str, Any] | None:
+    return (_impatient if is_optional else _patient).get(f"{settings.ARTICLE_URL}/v1/{path}", **query)
+
+
+def _is_checking() -> bool:
+    """READING_CHECKS=off is for a service that runs without an article service. It takes everything to be public."""
+    return os.environ.get("READING_CHECKS") != "off"
+
+
+class _Revision:
+    """One revision of the policy, with the audiences of the posts that were looked up while it was current."""
+
+    def __init__(self, policy: Policy) -> None:
+        self.policy = policy
+        self.scopes = {audience: Scope(policy, audience, self._look_up) for audience in AUDIENCES}
+        self._posts: dict[int, str] = {}
+
+    def _look_up(self, article_ids: Collection[int]) -> dict[int, str]:
+        if len(self._posts) > CACHED_POSTS_MAX:
+            self._posts = {}
+        posts = self._posts
+        missing = [str(one) for one in article_ids if one not in posts]
+        for first in range(0, len(missing), PAGE_SIZE_MAX):
+            response = _ask("reading/articles", ids=",".join(missing[first : first + PAGE_SIZE_MAX]))
+            if response is None:
+                raise Unavailable(IN_DOUBT)
+            posts.update({int(item["id"]): item["reading"] for item in response["items"]})
+        return posts
+
+
+_PUBLIC = _Revision(Policy())
+# Nothing is known yet, or only that something is private.
+_UNKNOWN, _PRIVATE = _Revision(Policy(STAFF)), _Revision(Policy(STAFF))
+
+
+class Lease:
+    """The policy as this process last read it. All threads share one instance."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self.reset()
+
+    def reset(self) -> None:
+        """Forget everything, as in a process that has just started."""
+        self._held = _UNKNOWN
+        self._asked_at = self._expired_at = self._renew_at = self._valid_until = -math.inf
+
+    def scope(self, audience: str) -> Scope:
+        """Return what this audience may read. Raises Unavailable if that is in doubt, which it never is for staff."""
+        if not _is_checking():
+            return _PUBLIC.scopes[audience]
+        # One thread renews. The others wait for it only if they cannot use what is held.
+        if self._is_due() and self._lock.acquire(timeout=0 if self._is_usable() else TIMEOUT_SECONDS):
+            try:
+                if self._is_due():
+                    self._renew()
+            finally:
+                self._lock.release()
+        if audience != STAFF and time.monotonic() >= self._valid_until:
+            raise Unavailable(IN_DOUBT)
+        return self._held.scopes[audience]
+
+    def expire(self) -> None:
+        """Make the next reader ask again, because the policy has changed."""
+        self._expired_at = time.monotonic()
+
+    def follow(self) -> None:
+        """Renew after each announcement, in a thread, until the process ends."""
+        if _is_checking():
+            threading.Thread(target=announcements.listen, args=(self._renew_now,), name="reading", daemon=True).start()
+
+    def _is_due(self) -> bool:
+        return self._asked_at <= self._expired_at or time.monotonic() >= self._renew_at
+
+    def _is_usable(self) -> bool:
+        return self._asked_at > self._expired_at and time.monotonic() < self._valid_until
+
+    def _renew_now(self) -> bool:
+        self.expire()
+        with self._lock:
+            return self._renew()
+
+    def _renew(self) -> bool:
+        """Ask the article service, and return whether it has responded. The lease counts from before the request."""
+        began, has_responded = time.monotonic(), True
+        try:
+            response = _ask("reading", is_optional=self._held.policy.is_public)
+        except Unavailable as error:
+            log.debug("the reading policy was not renewed: %s", error)
+            response, has_responded = None, False
+        if response is not None:
+            policy = Policy(response["site"], {int(key): one for key, one in response["boards"].items()}, response["revision"])
+            if policy != self._held.policy:
+                self._held = _Revision(policy)
+        else:
+            self._infer(lacks_route=has_responded)
+        is_known = response is not None or self._held.policy.is_public
+        if is_known:
+            self._valid_until = began + VALID_SECONDS
+        self._asked_at, self._renew_at = began, time.monotonic() + (RENEW_SECONDS if is_known else RETRY_SECONDS)
+        return has_responded
+
+    def _infer(self, *, lacks_route: bool) -> None:
+        """Without a policy, the board is public only if something says so and nothing says otherwise.
+
+        An article service that lacks the route is of a release without private boards.
+        """
+        says_public = announcements.says_public()
+        if says_public is False and (self._held is _UNKNOWN or self._held.policy.is_public):
+            self._valid_until, self._held = -math.inf, _PRIVATE
+        elif self._held is _UNKNOWN and (says_public or lacks_route):
+            self._held = _PUBLIC
+
+
+lease = Lease()
+# For the settings READING_SCOPE and SERVER_HOOKS, which name functions.
+scope, follow = lease.scope, lease.follow

@@ -1,0 +1,117 @@
+"""Applies the reading policy to REST routes. Each route declares its rule in urls.py, and one without a rule is refused.
+
+A service opts in by adding `ReadingMiddleware` to its settings. The setting READING_SCOPE may name the function that returns an
+audience's `Scope`; by default that comes from the process's lease.
+"""
+
+from collections.abc import Callable
+from enum import Enum
+from typing import Any, TypeVar
+
+from django.conf import settings
+from django.core.exceptions import PermissionDenied
+from django.db import InterfaceError, OperationalError
+from django.http import HttpRequest, HttpResponseBase, JsonResponse
+from django.utils.module_loading import import_string
+from drf_spectacular.views import SpectacularAPIView
+from rest_framework import status
+from rest_framework.exceptions import APIException, NotAuthenticated
+from rest_framework.request import Request
+from servicekit.rest import problems, service_key
+from servicekit.rest.identity import KEYWORD, TokenAuthentication
+from servicekit.runtime import health
+
+from board_rules.reading.policy import STAFF, Scope, audience_of
+
+View = TypeVar("View", bound=Callable[..., Any])
+_SCOPE = "board_rules.reading.scope"
+
+
+class Rule(Enum):
+    """Who may use a route."""
+
+    OPEN = "Everybody, because it has nothing that members wrote."
+    SITE = "Whoever may read the site."
+    POSTS = "Whoever may read the site. The view shows only what the request's scope may read."
+    OWN = "The view demands a login, and serves the caller's own data."
+    STAFF = "The view demands staff."
+
+
+def declare(rule: Rule, view: View) -> View:
+    """Mark a view with its rule, and return it."""
+    view.reading_rule = rule  # type: ignore[attr-defined]
+    return view
+
+
+def rule_of(view: Callable[..., Any]) -> Rule | None:
+    """Return the rule of a view, or None if it has none. The routes that servicekit adds to every service are open."""
+    if view in (health.livez, health.readyz) or getattr(view, "cls", None) is SpectacularAPIView:
+        return Rule.OPEN
+    return getattr(view, "reading_rule", None)
+
+
+def scope_of(request: HttpRequest | Request) -> Scope:
+    """Return what the sender may read. Raises Unavailable if that is in doubt, and AuthenticationFailed for a bad token."""
+    if _SCOPE not in request.META:
+        request.META[_SCOPE] = _find_scope(request)
+    scope: Scope = request.META[_SCOPE]
+    return scope
+
+
+def _find_scope(request: Any) -> Scope:
+    scope_for: Callable[[str], Scope] = import_string(getattr(settings, "READING_SCOPE", "board_rules.reading.lease.scope"))
+    caller, _ = TokenAuthentication().authenticate(request) or (None, None)
+    key = request.META.get(service_key.META_NAME) if caller is None else None
+    if key is not None and service_key.is_valid(key):
+        return scope_for(STAFF)
+    scope = scope_for(audience_of(caller))
+    # A service that silently got a guest's view would take private posts for deleted ones.
+    if key is not None and not scope.sees_all:
+        raise problems.Unavailable("the service key is not the one in Valkey")
+    return scope
+
+
+def credentials_of(request: HttpRequest | Request) -> str | None:
+    """Return the `authorization` with which `Neighbours` reads from another service what the sender may read."""
+    authorization: str | None = request.META.get("HTTP_AUTHORIZATION")
+    if authorization and authorization.lower().startswith(KEYWORD.lower()):
+        return authorization
+    return service_key.AS_SERVICE if scope_of(request).audience == STAFF else None
+
+
+class ReadingMiddleware:
+    """Refuses undeclared routes, and guests of a members-only site. It also keeps private responses out of shared caches."""
+
+    def __init__(self, get_response: Callable[[HttpRequest], HttpResponseBase]) -> None:
+        self._get_response = get_response
+
+    def __call__(self, request: HttpRequest) -> HttpResponseBase:
+        response = self._get_response(request)
+        if _SCOPE in request.META and not scope_of(request).policy.is_public:
+            response.setdefault("Cache-Control", "private, no-cache")
+        return response
+
+    def process_view(self, request: HttpRequest, view: Callable[..., Any], *arguments: Any) -> HttpResponseBase | None:
+        rule = rule_of(view)
+        if rule is None:
+            return _refusal(request, PermissionDenied("this route has no reading rule; wrap its view in `declare` in urls.py"))
+        # Other methods need a token, which DRF checks.
+        if rule in (Rule.SITE, Rule.POSTS) and request.method in ("GET", "HEAD", "OPTIONS"):
+            try:
+                if not scope_of(request).may_enter:
+                    return _refusal(request, NotAuthenticated("only members may read this site; send a member's token"))
+            except (APIException, problems.Unavailable, OperationalError, InterfaceError) as error:
+                return _refusal(request, error)
+        return None
+
+
+def _refusal(request: HttpRequest, error: Exception) -> JsonResponse:
+    """Build the response that DRF would send if a view had raised this error."""
+    problem = problems.handle(error, {"request": request})
+    assert problem is not None
+    response = JsonResponse(problem.data, status=problem.status_code, content_type=problems.CONTENT_TYPE)
+    if problem.has_header("Retry-After"):
+        response["Retry-After"] = problem["Retry-After"]
+    if problem.status_code == status.HTTP_401_UNAUTHORIZED:
+        response["WWW-Authenticate"] = KEYWORD
+    return response

@@ -1,0 +1,61 @@
+"""A shared secret with which a service reads from another one on its own behalf, without a user's token.
+
+The key is in Valkey, and the first process that needs it creates it. Whoever can read it there can read the projections too, so
+it needs no distribution of its own. Deleting it rotates it. What the key allows is up to the service that receives it.
+"""
+
+import secrets
+import time
+from functools import cache
+
+from redis import RedisError
+
+from servicekit.runtime.project import valkey_url
+from servicekit.runtime.valkey import client_for
+
+HEADER, META_NAME = "X-Service-Key", "HTTP_X_SERVICE_KEY"
+KEY = "service-key"
+# As the `authorization` of `Neighbours.get`, this sends the key in place of a token.
+AS_SERVICE = "service"
+TIMEOUT_SECONDS = 0.5
+# How long a key is accepted without another look at Valkey, and how long Valkey is left alone after an error.
+CACHED_SECONDS = 2.0
+# With the flag allow-oom the script may write while Valkey is full.
+GET_OR_CREATE = """#!lua flags=allow-oom
+return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'GET') or ARGV[1]
+"""
+
+
+class _Stored:
+    """The key in one Valkey. During an outage the last one stays in force. Before the first read it is one that nobody knows."""
+
+    def __init__(self, url: str | None) -> None:
+        self._client = client_for(url, TIMEOUT_SECONDS, decode_responses=True) if url else None
+        self._key = secrets.token_urlsafe()
+        self._cached_until = self._quiet_until = 0.0
+
+    def read(self) -> str:
+        if self._client is not None and time.monotonic() >= self._quiet_until:
+            try:
+                self._key = str(self._client.eval(GET_OR_CREATE, 1, KEY, secrets.token_urlsafe()))
+                self._cached_until = time.monotonic() + CACHED_SECONDS
+            except RedisError:
+                self._quiet_until = time.monotonic() + CACHED_SECONDS
+        return self._key
+
+    def matches(self, sent: bytes) -> bool:
+        is_cached = time.monotonic() < self._cached_until and secrets.compare_digest(sent, self._key.encode())
+        return is_cached or secrets.compare_digest(sent, self.read().encode())
+
+
+_stored = cache(_Stored)
+
+
+def headers() -> dict[str, str]:
+    """Return the headers that identify a request as a service's."""
+    return {HEADER: _stored(valkey_url()).read()}
+
+
+def is_valid(sent: str) -> bool:
+    """Whether this value of the header is the key."""
+    return _stored(valkey_url()).matches(sent.encode())

@@ -1,0 +1,83 @@
+"""Stores the reading policy, of which this service is the owner. The rule itself is in `board_rules.reading`.
+
+Other services cache the audiences of posts until the policy's revision changes. So every transaction that changes the audience of
+an existing post must call `revise`.
+"""
+
+import secrets
+from collections.abc import Collection
+
+from board_rules.reading.announcements import announce
+from board_rules.reading.policy import EVERYBODY, MEMBERS, Policy, Scope, audience_of
+from django.conf import settings
+from django.core.exceptions import PermissionDenied
+from django.db import transaction
+from servicekit.db.plain_sql import places, rows
+from servicekit.outbox.publishing import unit_of_work
+from servicekit.rest.identity import Caller
+from servicekit.rest.problems import FieldConflict, NotFound
+
+from article.models import SITE_ID, Article, Site
+
+
+def is_site_fixed() -> bool:
+    return bool(settings.BOARD_READING == MEMBERS)
+
+
+def policy() -> Policy:
+    """Read the policy in one statement, so that the revision belongs to the audiences."""
+    found = rows("SELECT id, reading, NULL FROM board UNION ALL SELECT NULL, reading, revision FROM article_site")
+    site, revision = next((row[1:] for row in found if row[0] is None), (EVERYBODY, ""))
+    boards = {board_id: reading for board_id, reading, _ in found if board_id is not None}
+    return Policy(MEMBERS if is_site_fixed() else site, boards, revision)
+
+
+def scope(audience: str) -> Scope:
+    return Scope(policy(), audience, of_articles)
+
+
+def of_article(article: Article) -> str:
+    return policy().audience_of_board(article.board_id)
+
+
+def of_articles(article_ids: Collection[int]) -> dict[int, str]:
+    """Return the audiences of those articles that exist or have existed."""
+    ids = list(article_ids)
+    sql = f"""SELECT id, board_id FROM article_tombstone WHERE id IN ({places(ids)})
+        UNION ALL SELECT id, board_id FROM article WHERE id IN ({places(ids)})"""  # noqa: S608 - only %s placeholders
+    found, current = rows(sql, *ids, *ids), policy()
+    return {article_id: current.audience_of_board(board_id) for article_id, board_id in found}
+
+
+def require_readable(article: Article, reader: Caller) -> None:
+    """Raise NotFound, as for an article that does not exist, if its board is closed to the reader."""
+    if not scope(audience_of(reader)).may_read_board(article.board_id):
+        raise NotFound(f"article not found: {article.id}")
+
+
+def site_set(reading: str, *, by: Caller) -> None:
+    """Set who may read the site. Raises PermissionDenied unless the caller is staff, and FieldConflict if it is fixed."""
+    if not by.is_staff:
+        raise PermissionDenied("only staff may change who reads the site")
+    if is_site_fixed() and reading != MEMBERS:
+        raise FieldConflict("site", "BOARD_READING=members is set; first restart the board without it", "fixed")
+    with unit_of_work():
+        revise(reading=reading)
+
+
+def store_fixed_site() -> None:
+    """Store BOARD_READING=members, so that a restart or a restore without the variable does not publish everything."""
+    if is_site_fixed() and not Site.objects.filter(reading=MEMBERS).exists():
+        with unit_of_work():
+            revise(reading=MEMBERS)
+
+
+def revise(**changes: str) -> None:
+    """Give the policy a new revision, as the last step of a transaction, and announce it after the commit."""
+    # A counter would repeat its numbers after a backup is restored.
+    Site.objects.update_or_create(id=SITE_ID, defaults={"revision": secrets.token_hex(8), **changes})
+    revised = policy()
+    if not revised.is_public:
+        # If this process dies right after the commit, Valkey must not go on saying that everything is public.
+        announce(Policy(MEMBERS))
+    transaction.on_commit(lambda: announce(revised))

@@ -1,0 +1,64 @@
+"""The REST API for the reading policy. Anybody may read it, since it has only ids, and every service needs it in any outage."""
+
+from typing import Any
+
+from board_rules.reading.announcements import announce
+from board_rules.reading.policy import SITE_AUDIENCES
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.rest.fields import IdField
+from servicekit.rest.identity import caller_of
+from servicekit.rest.parsing import body_of, query_of
+
+from article import audiences
+from article.api import AccessQuery, reading_field
+
+
+class PolicyInput(serializers.Serializer[Any]):
+    site = serializers.ChoiceField(SITE_AUDIENCES, help_text="Who may read the site.")
+
+
+class PolicyOutput(PolicyInput):
+    site_is_fixed = serializers.BooleanField(help_text="Whether BOARD_READING keeps the site for members.")
+    boards = serializers.DictField(child=serializers.CharField(), help_text="The `reading` of each board, by its id.")
+    revision = serializers.CharField(allow_blank=True, help_text="Changes whenever the audience of an article may have changed.")
+
+
+class AudienceOutput(serializers.Serializer[Any]):
+    id = IdField()
+    reading = reading_field()
+
+
+class AudienceListOutput(serializers.Serializer[Any]):
+    items = AudienceOutput(many=True)
+
+
+class PolicyView(APIView):
+    """Who may read the site and its boards."""
+
+    @extend_schema(responses=PolicyOutput)
+    def get(self, request: Request) -> Response:
+        audiences.store_fixed_site()
+        policy = audiences.policy()
+        # This repairs the announcement after Valkey was emptied or down.
+        announce(policy)
+        return Response(PolicyOutput(vars(policy) | {"site_is_fixed": audiences.is_site_fixed()}).data)
+
+    @extend_schema(request=PolicyInput, responses=PolicyOutput)
+    def put(self, request: Request) -> Response:
+        """Open the site to everybody, or keep it for members. For staff. 409 when BOARD_READING says otherwise."""
+        audiences.site_set(body_of(request, PolicyInput)["site"], by=caller_of(request))
+        return self.get(request)
+
+
+class AudiencesView(APIView):
+    """Who may read some articles."""
+
+    @extend_schema(operation_id="reading_articles", parameters=[AccessQuery], responses=AudienceListOutput)
+    def get(self, request: Request) -> Response:
+        """The audiences of those that exist or have existed. They hold until the policy's `revision` changes."""
+        found = audiences.of_articles(query_of(request, AccessQuery)["ids"])
+        return Response({"items": [{"id": str(article_id), "reading": reading} for article_id, reading in found.items()]})

@@ -1,0 +1,19 @@
+"""Who may read the site and each board."""
+
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    dependencies = [("article", "0008_liked_indexes")]
+    operations = [
+        migrations.AddField("board", "reading", models.CharField(max_length=16, default="everybody", db_default="everybody")),
+        migrations.CreateModel(
+            "Site",
+            [
+                ("id", models.BigIntegerField(primary_key=True, serialize=False)),
+                ("reading", models.CharField(max_length=16, default="everybody")),
+                ("revision", models.CharField(max_length=16)),
+            ],
+            options={"db_table": "article_site"},
+        ),
+    ]
