@@ -53,6 +53,7 @@ x-service-environment: &service-environment
   BOARD_LOCAL_URL: http://127.0.0.1:${WEB_PORT:-8000}
   # Tells the cookies of a restored board from those of its original on the same machine.
   BOARD_COOKIE_SUFFIX: ${BOARD_COOKIE_SUFFIX:-}
+  BOARD_READING: ${BOARD_READING:-}
   BOARD_SIGN_UP: ${BOARD_SIGN_UP:-}
   BOARD_POSTING_LIMITS: ${BOARD_POSTING_LIMITS:-}
   BOARD_UPLOADS: ${BOARD_UPLOADS:-/data/uploads}
