@@ -79,9 +79,9 @@ def test_a_broker_that_dies_delays_a_job_at_most(cluster: Cluster, valkey_server
             jobs.wait_for_another()
             cluster.start(broker_id)
             cluster.wait_until_in_sync()
-    # Celery has nothing in Valkey, and no file.
+    # Celery has nothing in Valkey but the scheduler's lease, and no file.
     with valkey_server.client() as client:
-        assert set(client.keys("*")) <= {"scheduler:sample_service.tasks.note"}
+        assert set(client.keys("*")) <= {"sample_service:scheduler:sample_service.tasks.note"}
     assert list(Path.cwd().glob("celerybeat*")) == []
 
 

@@ -26,7 +26,7 @@ def test_one_replica_sends_until_its_lease_expires(settings: Any, tmp_path: Path
         settings.VALKEY_URL, settings.JOBS = server.url, {"job": 600}
         client.config_set("maxmemory", 1)
         assert sending(first, second, first, second) == [first, first]
-        assert 0 < client.ttl("scheduler:job") <= 600
-        client.expire("scheduler:job", 0)
+        assert 0 < client.ttl("sample_service:scheduler:job") <= 600
+        client.expire("sample_service:scheduler:job", 0)
         assert sending(second, first) == [second]
     assert sending(first, second) == [first, second]

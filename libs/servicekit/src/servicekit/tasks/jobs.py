@@ -216,7 +216,7 @@ def _hold_lease(job: str, holder: str, seconds: int) -> bool:
     """Return whether this replica sends the job. The lease lasts one interval, so another takes over if a run is missed."""
     try:
         with client_for(settings.VALKEY_URL, VALKEY_TIMEOUT_SECONDS) as valkey:
-            return bool(valkey.eval(_HOLD_LEASE, 1, f"scheduler:{job}", holder, str(math.ceil(seconds))))
+            return bool(valkey.eval(_HOLD_LEASE, 1, f"{settings.SERVICE}:scheduler:{job}", holder, str(math.ceil(seconds))))
     except RedisError as error:
         # A job that runs twice is harmless, unlike one that never runs.
         log.warning("sending %s without the scheduler's lease: %s", job, error)
