@@ -20,10 +20,14 @@ import threading
 import time
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from board_cli.processes.parenthood import die_with_parent
 
 PROGRAM = ("-P", "-m", "board_cli.processes.fork_server")
+# The REST framework imports these if they are installed, for PostgreSQL's own model fields and a test client.
+# No service uses either, and with psycopg they take about 10 MB.
+UNUSED_EXTRAS = ("django.contrib.postgres", "requests")
 ORDER_BYTES_MAX = 128 * 1024
 ADOPTION_POLL_SECONDS = 0.001
 # Fields of /proc/PID/stat, counted from behind the name of the program: the memory that has the command line.
@@ -46,9 +50,14 @@ def preload(arguments: list[str]) -> None:
         os.environ["DJANGO_SETTINGS_MODULE"], arguments = arguments[1], arguments[2:]
         importlib.import_module("django").setup()
         importlib.import_module("django.db").connections.close_all()
+    # A module that is None in sys.modules fails to import. Afterwards a process that needs one can import it as usual.
+    hidden: dict[str, Any] = {name: None for name in UNUSED_EXTRAS if name not in sys.modules}
+    sys.modules.update(hidden)
     for name in filter(str.strip, arguments):
         with contextlib.suppress(ImportError):
             importlib.import_module(name)
+    for name in hidden:
+        del sys.modules[name]
     if threading.active_count() > 1:
         sys.stderr.write("an import has started a thread, which a copy would lack\n")
         os._exit(1)
