@@ -37,6 +37,7 @@ _TAG = re.compile(r'<(/?\w+)(?: (?:start|value)="(\d+)"| alt="([^"]*)"| \w+="[^"
 # A service has cut the text off within the address of a picture.
 _CUT_PICTURE = re.compile(r"!\[([^][]*)\]\(/p[\w/.-]*$")
 _parser = parser.make()
+_cleaner = nh3.Cleaner(tags=TAGS, attributes=ATTRIBUTES, url_schemes=SCHEMES, link_rel="nofollow noopener ugc")
 
 
 @memoized(CACHE_BYTES)
@@ -53,7 +54,7 @@ def _formatted(text: str, top_heading: int) -> str:
     """Raises TooExpensive if the text exceeds its budget."""
     budget = Budget(text)
     html = _parser.render(masks.mask(text), {"budget": budget, "top_heading": top_heading})
-    clean = nh3.clean(html, tags=TAGS, attributes=ATTRIBUTES, url_schemes=SCHEMES, link_rel="nofollow noopener ugc")
+    clean = _cleaner.clean(html)
     # Wide code scrolls, also by keys.
     clean = clean.replace("<pre>", '<pre tabindex="0">')
     budget.check_html(len(clean))
