@@ -4,7 +4,8 @@ Owns URLs and the parsing of responses. An error status raises `Refused` with th
 `NoResponse`: whether the request took effect is then unknown, and callers must not assume either.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 import requests
@@ -14,6 +15,7 @@ from board_cli.deployment.loopback import new_session
 
 TIMEOUT_SECONDS = 10.0
 PAGE_SIZE = 100
+SERVICE_KEY_HEADER = "X-Service-Key"
 Json = dict[str, Any]
 
 
@@ -33,17 +35,27 @@ class Board:
     """The services of one board."""
 
     def __init__(
-        self, urls: dict[str, str], tokens: dict[str, str] | None = None, timeout_seconds: float = TIMEOUT_SECONDS
+        self,
+        urls: dict[str, str],
+        tokens: dict[str, str] | None = None,
+        timeout_seconds: float = TIMEOUT_SECONDS,
+        find_key: Callable[[], str | None] | None = None,
     ) -> None:
-        """`tokens`: by user id, for the users who write."""
+        """`tokens`: by user id, for the users who write. With `find_key`, which returns the service key, it reads all boards."""
+        self._find_key, self._key = find_key, ""
         self.urls = urls
         self._tokens = tokens or {}
         self._timeout_seconds = timeout_seconds
         self._session = new_session()
 
     @classmethod
-    def of(cls, layout: Layout, tokens: dict[str, str] | None = None) -> "Board":
-        return cls(layout.urls(), tokens)
+    def of(cls, layout: Layout, tokens: dict[str, str] | None = None, timeout_seconds: float = TIMEOUT_SECONDS) -> "Board":
+        def find_key() -> str | None:
+            from board_cli.clients.valkey import service_key  # noqa: PLC0415 - only a private board needs a Valkey client
+
+            return service_key(layout)
+
+        return cls(layout.urls(), tokens, timeout_seconds, find_key)
 
     def close(self) -> None:
         self._session.close()
@@ -56,13 +68,24 @@ class Board:
         Raises Refused if the status is 400 or above, and NoResponse if no response arrives.
         """
         url = f"{self.urls[service]}/v1/{path}"
-        headers = {"Authorization": f"Bearer {self._tokens[by]}"} if by is not None else None
+        headers = {"Authorization": f"Bearer {self._tokens[by]}"} if by is not None else {}
+        send = partial(self._session.request, method, url, json=body, params=query, timeout=self._timeout_seconds)
         try:
-            response = self._session.request(method, url, json=body, params=query, headers=headers, timeout=self._timeout_seconds)
+            response = self._read(send, headers) if method == "GET" else send(headers=headers)
         except requests.RequestException as error:
             raise NoResponse(f"{method} {url}: {type(error).__name__}") from error
         if response.status_code >= requests.codes.bad_request:
             raise Refused(response.status_code, f"{method} {url}: {response.text[:300]}")
+        return response
+
+    def _read(self, send: Callable[..., requests.Response], headers: dict[str, str]) -> requests.Response:
+        """Send a GET with the service key. It is empty at first: a service that needs it, or a newer one, responds with 503."""
+        if self._find_key is None:
+            return send(headers=headers)
+        response = send(headers=headers | {SERVICE_KEY_HEADER: self._key})
+        if response.status_code == requests.codes.service_unavailable and (key := self._find_key()) and key != self._key:
+            self._key = key
+            return send(headers=headers | {SERVICE_KEY_HEADER: key})
         return response
 
     def find(self, service: str, path: str, *, by: str | None = None, **query: str) -> requests.Response | None:

@@ -29,7 +29,7 @@ def run(layout: Layout) -> None:
     # Staff may write to any board.
     ((user, token),) = log_in(layout, STAFF, staff=True, sample=True).items()
     try:
-        with closing(Board(layout.urls(), {user: token}, TIMEOUT_SECONDS)) as board, new_session() as session:
+        with closing(Board.of(layout, {user: token}, TIMEOUT_SECONDS)) as board, new_session() as session:
             session.headers["Authorization"] = f"Bearer {token}"
             _write_and_read(board, session, user)
     except (Refused, NoResponse, requests.RequestException) as error:

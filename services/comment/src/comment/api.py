@@ -6,6 +6,7 @@ from typing import Any
 
 from board_rules.decisions.api import ReasonInput
 from board_rules.posting import limits
+from board_rules.reading.routes import credentials_of, scope_of
 from django.http import HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
@@ -123,18 +124,18 @@ def for_caller(request: Request, output: type[serializers.Serializer[Any]], foun
 
 
 def token_of(request: Request) -> str | None:
-    """The caller's header, for the article service. One that is not valid has been refused by now."""
-    return request.headers.get("Authorization") or None
+    """The caller's credentials, for the article service. Invalid ones have been refused by now."""
+    return credentials_of(request)
 
 
 def _require_writable(request: Request, article_id: int) -> None:
-    articles.require(article_id, token_of(request), to_write=True, by_staff=caller_of(request).is_staff)
+    articles.require(article_id, token_of(request), scope_of(request), to_write=True, by_staff=caller_of(request).is_staff)
 
 
 def _comment(request: Request, comment_id: int) -> Comment:
     """The comment, if its article may be read."""
     comment = selectors.comment_get(comment_id)
-    articles.require(comment.article_id, token_of(request))
+    articles.require(comment.article_id, token_of(request), scope_of(request))
     return comment
 
 
@@ -166,7 +167,7 @@ class CommentsView(APIView):
         """
         query = query_of(request, CommentListQuery)
         article_id, size = query["article_id"], query["page_size"]
-        articles.require(article_id, token_of(request))
+        articles.require(article_id, token_of(request), scope_of(request))
         # Before the comments are read, so that a tag is never newer than its page.
         for_all, for_this_caller = _tags(request, article_id)
         if (known := request.META.get("HTTP_IF_NONE_MATCH")) in (for_all, for_this_caller):
@@ -194,7 +195,7 @@ class StatesView(APIView):
     def get(self, request: Request) -> Response:
         """Those of the comments that are not deleted, and that the caller may read."""
         found = selectors.comments_by_id(query_of(request, StatesQuery)["ids"])
-        readable = articles.readable((comment.article_id for comment in found), token_of(request))
+        readable = articles.readable((comment.article_id for comment in found), token_of(request), scope_of(request))
         items = [one for one in found if one.article_id in readable and selectors.may_read(one, reader_of(request))]
         return Response(for_caller(request, StateListOutput, {"items": items}))
 
@@ -241,7 +242,7 @@ class FirstView(APIView):
     def get(self, request: Request, article_id: int) -> Response:
         """The first comment in thread order, from `cursor` on, that another than the caller wrote after `since`."""
         query = query_of(request, FirstQuery)
-        articles.require(article_id, token_of(request))
+        articles.require(article_id, token_of(request), scope_of(request))
         since = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=query["since"])
         found = selectors.first_comment_since(article_id, since, after_path=query["cursor"], reader=reader_of(request))
         path = selectors.path_before_page_of(found, query["page_size"]) if found is not None else None
@@ -253,7 +254,7 @@ class LastView(APIView):
 
     @extend_schema(responses=LastOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        articles.require(article_id, token_of(request))
+        articles.require(article_id, token_of(request), scope_of(request))
         return Response(LastOutput({"article_id": article_id, "comment_id": selectors.last_comment_id(article_id)}).data)
 
 
@@ -262,7 +263,7 @@ class CountView(APIView):
 
     @extend_schema(responses=CountOutput)
     def get(self, request: Request, article_id: int) -> Response:
-        articles.require(article_id, token_of(request))
+        articles.require(article_id, token_of(request), scope_of(request))
         thread = selectors.thread_get(article_id)
         return Response(CountOutput(thread).data)
 
@@ -273,7 +274,9 @@ class CountsView(APIView):
     @extend_schema(operation_id="comment_counts", parameters=[CountsQuery], responses=CountListOutput)
     def get(self, request: Request) -> Response:
         threads = selectors.threads_get(query_of(request, CountsQuery)["ids"])
-        readable = articles.readable((thread.article_id for thread in threads if thread.comment_version), token_of(request))
+        readable = articles.readable(
+            (thread.article_id for thread in threads if thread.comment_version), token_of(request), scope_of(request)
+        )
         items = [one if one.article_id in readable or not one.comment_version else _withheld(one) for one in threads]
         return Response(CountListOutput({"items": items}).data)
 

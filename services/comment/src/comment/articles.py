@@ -1,9 +1,9 @@
-"""Decides whose comments may be read and written: those of articles that are neither deleted nor hidden.
+"""Decides whose comments may be read and written: those of articles that are not deleted, hidden or private.
 
 Below a locked article only staff write. Nothing about articles is stored here. The article service is asked on every request, so
 a change counts at once. read-view is asked whether an article that the article service lacks was deleted or never written, and
 for everything while that service is down. When neither responds, comments stay open, except those of articles that this process
-has cached as closed (ADR 0045).
+has cached as closed (ADR 0045). There is no such fallback for a reader to whom any board is closed (ADR 0099).
 """
 
 import logging
@@ -12,12 +12,13 @@ from collections.abc import Iterable
 from enum import Enum, auto
 from typing import Any
 
+from board_rules.reading.policy import UNRESTRICTED, Scope
 from django.conf import settings
 from rest_framework import status
 from rest_framework.exceptions import APIException
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import SHORT
-from servicekit.rest.problems import Unavailable
+from servicekit.rest.problems import NotFound, Unavailable
 from servicekit.rest.server import WEB_THREADS
 
 log = logging.getLogger(__name__)
@@ -36,6 +37,7 @@ class Access(Enum):
     READ_ONLY = auto()
     HIDDEN = auto()
     GONE = auto()
+    PRIVATE = auto()
 
     @property
     def may_read(self) -> bool:
@@ -65,9 +67,19 @@ class Articles:
         self._open_until: dict[str, float] = {}
         self._closed: dict[int, Access] = {}
 
-    def require(self, article_id: int, authorization: str | None, *, to_write: bool = False, by_staff: bool = False) -> None:
-        """Raises ArticleGone, ArticleHidden or ArticleLocked if the caller may not read the comments, or write one."""
-        access = self.access([article_id], authorization)[article_id]
+    def require(
+        self,
+        article_id: int,
+        authorization: str | None,
+        scope: Scope = UNRESTRICTED,
+        *,
+        to_write: bool = False,
+        by_staff: bool = False,
+    ) -> None:
+        """Raises NotFound, ArticleGone, ArticleHidden or ArticleLocked if the caller may not read the comments, or write one."""
+        access = self.access([article_id], authorization, scope)[article_id]
+        if access == Access.PRIVATE:
+            raise NotFound(f"article not found: {article_id}")
         if access == Access.GONE:
             raise ArticleGone(f"article {article_id} is no longer available")
         if access == Access.HIDDEN or (to_write and access == Access.READ_ONLY):
@@ -75,17 +87,24 @@ class Articles:
         if access == Access.LOCKED and to_write and not by_staff:
             raise ArticleLocked(f"article {article_id} was locked by staff")
 
-    def readable(self, article_ids: Iterable[int], authorization: str | None) -> set[int]:
+    def readable(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> set[int]:
         """Those whose comments the caller may read."""
-        return {one for one, access in self.access(article_ids, authorization).items() if access.may_read}
+        return {one for one, access in self.access(article_ids, authorization, scope).items() if access.may_read}
 
-    def access(self, article_ids: Iterable[int], authorization: str | None) -> dict[int, Access]:
-        """Of up to 100 articles. One that was never written is open."""
+    def access(self, article_ids: Iterable[int], authorization: str | None, scope: Scope = UNRESTRICTED) -> dict[int, Access]:
+        """Of up to 100 articles. One that was never written is open, unless a board is closed to `scope`."""
         wanted = set(article_ids)
         response = self._ask(f"{settings.ARTICLE_URL}/v1/articles/access", wanted, authorization)
         found = {int(item["id"]): _access(item) for item in response["items"]} if response is not None else {}
         missing = wanted - found.keys()
-        view = self._ask(f"{settings.READ_VIEW_URL}/v1/articles", missing, None, view=SHORT)
+        if not scope.sees_all:
+            if missing and response is None:
+                raise Unavailable("the article service does not say who may read these articles")
+            deleted = scope.readable(missing)
+            return found | {one: Access.GONE if one in deleted else Access.PRIVATE for one in missing}
+        # A guest's view is the whole one only on a public board.
+        reader = None if scope.policy.is_public else authorization
+        view = self._ask(f"{settings.READ_VIEW_URL}/v1/articles", missing, reader, view=SHORT)
         if view is not None:
             # To read-view a hidden article is deleted. One that it still shows, and its owner lacks, was deleted just now.
             gone = view["deleted"] + ([item["id"] for item in view["items"]] if response is not None else [])
@@ -124,6 +143,8 @@ class Articles:
 
 
 def _access(item: dict[str, Any]) -> Access:
+    if item.get("private"):
+        return Access.PRIVATE
     if not item["hidden"]:
         return _open_or_locked(item)
     return Access.READ_ONLY if item["readable"] else Access.HIDDEN

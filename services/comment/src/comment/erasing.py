@@ -19,7 +19,7 @@ TIMEOUT_SECONDS = 20.0
 
 def delete_orphans(began: datetime) -> None:
     """Delete the comments of all deleted articles. Raises NotErased if a service does not respond."""
-    neighbours, last = Neighbours(1, TIMEOUT_SECONDS), -1
+    neighbours, last = Neighbours(1, TIMEOUT_SECONDS, as_service=True), -1
     threads = Thread.objects.order_by("article_id").values_list("article_id", flat=True)
     while ids := list(threads.filter(article_id__gt=last)[:PAGE_SIZE]):
         last = ids[-1]

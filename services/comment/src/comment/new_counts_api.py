@@ -3,6 +3,7 @@
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from board_rules.reading.routes import scope_of
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -47,7 +48,7 @@ class NewCountsView(APIView):
         """How many comments each person wrote below some articles after a time; none for one that the caller may not read."""
         visits = [one.split("-") for one in query_of(request, NewCountsQuery)["since"].split(",")]
         since = {int(article_id): datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(at)) for article_id, at in visits}
-        readable = articles.readable(since, token_of(request))
+        readable = articles.readable(since, token_of(request), scope_of(request))
         found = selectors.counts_by_writer({one: since[one] for one in readable}, limit=ITEMS_MAX + 1)
         items = [dict(zip(("article_id", "writer_id", "count"), one, strict=True)) for one in found[:ITEMS_MAX]]
         return Response(NewsOutput({"items": items, "has_more": len(found) > ITEMS_MAX}).data)

@@ -1,6 +1,7 @@
 """Paths of the comment service."""
 
 from board_rules.decisions.api import DecisionsView
+from board_rules.reading.routes import Rule, declare
 from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
@@ -10,17 +11,17 @@ from comment import api, moderation_api, new_counts_api, writers_api
 register_converter(IdConverter, "id")
 
 urlpatterns = [
-    path("v1/comments", api.CommentsView.as_view()),
-    path("v1/comments/states", api.StatesView.as_view()),
-    path("v1/comments/<id:comment_id>", api.CommentView.as_view()),
-    path("v1/comments/<id:comment_id>/hidden", moderation_api.HiddenView.as_view()),
-    path("v1/comments/<id:comment_id>/place", api.PlaceView.as_view()),
-    path("v1/writers/<id:writer_id>/comments", writers_api.CommentsView.as_view()),
-    path("v1/articles/<id:article_id>/comment-count", api.CountView.as_view()),
-    path("v1/articles/<id:article_id>/first-comment", api.FirstView.as_view()),
-    path("v1/articles/<id:article_id>/last-comment", api.LastView.as_view()),
-    path("v1/comment-counts", api.CountsView.as_view()),
-    path("v1/comment-counts/new", new_counts_api.NewCountsView.as_view()),
-    path("v1/decisions", DecisionsView.as_view()),
-    path("v1/outbox", OutboxView.as_view()),
+    path("v1/comments", declare(Rule.POSTS, api.CommentsView.as_view())),
+    path("v1/comments/states", declare(Rule.POSTS, api.StatesView.as_view())),
+    path("v1/comments/<id:comment_id>", declare(Rule.POSTS, api.CommentView.as_view())),
+    path("v1/comments/<id:comment_id>/hidden", declare(Rule.STAFF, moderation_api.HiddenView.as_view())),
+    path("v1/comments/<id:comment_id>/place", declare(Rule.POSTS, api.PlaceView.as_view())),
+    path("v1/writers/<id:writer_id>/comments", declare(Rule.POSTS, writers_api.CommentsView.as_view())),
+    path("v1/articles/<id:article_id>/comment-count", declare(Rule.POSTS, api.CountView.as_view())),
+    path("v1/articles/<id:article_id>/first-comment", declare(Rule.POSTS, api.FirstView.as_view())),
+    path("v1/articles/<id:article_id>/last-comment", declare(Rule.POSTS, api.LastView.as_view())),
+    path("v1/comment-counts", declare(Rule.POSTS, api.CountsView.as_view())),
+    path("v1/comment-counts/new", declare(Rule.POSTS, new_counts_api.NewCountsView.as_view())),
+    path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),
+    path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view())),
 ]

@@ -1,6 +1,7 @@
 """The REST API for the comments of one person."""
 
 from board_rules.decisions.api import ReasonInput, RemovalOutput
+from board_rules.reading.routes import scope_of
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.exceptions import NotAuthenticated
@@ -46,7 +47,7 @@ class CommentsView(APIView):
                 writer_id=writer_id,
                 before_id=before_id,
                 size=size,
-                readable=lambda article_ids: articles.readable(article_ids, token_of(request)),
+                readable=lambda article_ids: articles.readable(article_ids, token_of(request), scope_of(request)),
                 reader=reader,
                 containing=containing,
             )

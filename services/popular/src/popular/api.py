@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from board_rules.reading.routes import scope_of
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import serializers
@@ -38,4 +39,4 @@ class PopularView(APIView):
     @extend_schema(parameters=[DATE], responses=PopularOutput)
     def get(self, request: Request) -> Response:
         day = selectors.parse_day(request.query_params.get("date"))
-        return Response({"date": day.isoformat(), "items": selectors.popular_list(day)})
+        return Response({"date": day.isoformat(), "items": selectors.popular_list(day, scope_of(request))})

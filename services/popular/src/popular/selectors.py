@@ -1,11 +1,13 @@
 """Reading: ten are cut here; all that have points are kept."""
 
 import re
+from dataclasses import replace
 from datetime import date, datetime, timedelta
 from functools import cache
 from typing import Any
 from zoneinfo import ZoneInfo
 
+from board_rules.reading.policy import UNRESTRICTED, Scope
 from django.conf import settings
 from servicekit.consuming.positions import DependencyDown
 from servicekit.consuming.projecting import live_store
@@ -16,6 +18,8 @@ from servicekit.rest.problems import BadInput, NotFound, Unavailable
 from popular import projection
 
 SIZE = 10
+# If some of a day's best are private, further ones are read in batches, up to about this many.
+BATCH, CANDIDATES_MAX = 100, 1000
 DAYS = 7
 DAY = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
@@ -47,15 +51,23 @@ def parse_day(text: str | None) -> date:
     return day
 
 
-def popular_list(day: date) -> list[dict[str, Any]]:
-    """The best of a day, with what their points are made of. Raises Unavailable if Valkey is down."""
-    try:
-        result = _store().read(projection.ARTICLE, Ranking(f"day:{day.isoformat()}", SIZE))
-    except DependencyDown as error:
-        raise Unavailable(str(error)) from error
-    # A document that was damaged is passed over.
-    shown = [(one.id, one.document) for one in result.found if one.document is not None and projection.is_shown(one.document)]
-    return [_item(rank, *one) for rank, one in enumerate(shown, start=1)]
+def popular_list(day: date, scope: Scope = UNRESTRICTED) -> list[dict[str, Any]]:
+    """The best of a day within the scope, with what their points are made of. Raises Unavailable if Valkey is down."""
+    shown: dict[str, Document] = {}
+    ranking = Ranking(f"day:{day.isoformat()}", SIZE if scope.sees_all else 2 * SIZE)
+    while len(shown) < SIZE and ranking.skip < CANDIDATES_MAX:
+        try:
+            found = _store().read(projection.ARTICLE, ranking).found
+        except DependencyDown as error:
+            raise Unavailable(str(error)) from error
+        # A document that was damaged is passed over.
+        known = {one.id: one.document for one in found if one.document is not None and projection.is_shown(one.document)}
+        readable = scope.readable(key for key, one in known.items() if scope.may_read_board(one["content"]["board_id"]))
+        shown |= {key: one for key, one in known.items() if key in readable}
+        if len(found) < ranking.limit:
+            break
+        ranking = replace(ranking, skip=ranking.skip + ranking.limit, limit=BATCH)
+    return [_item(rank, *one) for rank, one in enumerate(list(shown.items())[:SIZE], start=1)]
 
 
 def _item(rank: int, article_id: str, document: Document) -> dict[str, Any]:

@@ -1,5 +1,6 @@
 """Paths of the popular service."""
 
+from board_rules.reading.routes import Rule, declare
 from django.urls import path
 from servicekit.consuming.replay_api import ReplaysView
 from servicekit.consuming.report_api import ComparisonView
@@ -7,7 +8,7 @@ from servicekit.consuming.report_api import ComparisonView
 from popular import api
 
 urlpatterns = [
-    path("v1/popular", api.PopularView.as_view()),
-    path("v1/comparison", ComparisonView.as_view()),
-    path("v1/replays", ReplaysView.as_view()),
+    path("v1/popular", declare(Rule.POSTS, api.PopularView.as_view())),
+    path("v1/comparison", declare(Rule.OPEN, ComparisonView.as_view())),
+    path("v1/replays", declare(Rule.STAFF, ReplaysView.as_view())),
 ]

@@ -9,6 +9,7 @@ import json
 from collections.abc import Mapping
 from typing import Any, TypeVar
 
+from board_rules.reading.routes import credentials_of, scope_of
 from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
@@ -18,6 +19,7 @@ from rest_framework.views import APIView
 from servicekit.rest.fields import ID, IdField, IdsField
 from servicekit.rest.pagination import FULL, CursorField, PageQuery, ViewField
 from servicekit.rest.parsing import query_of
+from servicekit.rest.problems import NotFound
 
 from read_view import selectors
 from read_view.projection import NEW, SORTS
@@ -138,9 +140,11 @@ class ArticlesView(ReadingView):
     def get(self, request: Request) -> HttpResponse:
         query = query_of(request, ArticleListQuery)
         if "ids" in query:
-            return _respond(request, selectors.articles_by_id([str(one) for one in query["ids"]], whole=query["view"] == FULL))
-        board_id, page = str(query["board_id"]) if "board_id" in query else None, _page(query)
-        return _respond(request, selectors.article_list(board_id, page, page.behind.sort if page.behind else query["sort"]))
+            return _respond_list(
+                request, selectors.articles_by_id([str(one) for one in query["ids"]], whole=query["view"] == FULL)
+            )
+        board_id, page = str(query["board_id"]) if "board_id" in query else None, _page(request, query)
+        return _respond_list(request, selectors.article_list(board_id, page, page.behind.sort if page.behind else query["sort"]))
 
 
 class WriterView(ReadingView):
@@ -148,11 +152,20 @@ class WriterView(ReadingView):
 
     @extend_schema(operation_id="writers_articles_list", parameters=[WriterQuery], responses=ArticleListOutput)
     def get(self, request: Request, writer_id: int) -> HttpResponse:
-        return _respond(request, selectors.articles_of_writer(str(writer_id), _page(query_of(request, WriterQuery))))
+        return _respond_list(
+            request, selectors.articles_of_writer(str(writer_id), _page(request, query_of(request, WriterQuery)))
+        )
 
 
-def _page(query: Mapping[str, Any]) -> selectors.Page:
-    return selectors.Page(query["page_size"], query["page"], query["cursor"], whole=query["view"] == FULL)
+def _page(request: Request, query: Mapping[str, Any]) -> selectors.Page:
+    return selectors.Page(
+        query["page_size"],
+        query["page"],
+        query["cursor"],
+        whole=query["view"] == FULL,
+        scope=scope_of(request),
+        authorization=credentials_of(request),
+    )
 
 
 class ArticleView(ReadingView):
@@ -163,11 +176,20 @@ class ArticleView(ReadingView):
         versions = query_of(request, ArticleQuery)
         # DRF has already refused an invalid token. A valid one is passed on to the article service.
         authorization = request.headers.get("Authorization")
-        return _respond(request, selectors.article_get(str(article_id), authorization=authorization, **versions))
+        scope = scope_of(request)
+        if scope.readable([article_id]):
+            result = selectors.article_get(str(article_id), authorization=authorization, **versions)
+            if scope.may_read_board(result.body["board_id"]):
+                return _respond(request, result)
+        raise NotFound(f"article not found: {article_id}")
 
     def handle_exception(self, exc: Exception) -> Response:
         response = super().handle_exception(exc)
         return _marked(response, exc.provenance) if isinstance(exc, selectors.Missing | selectors.Deleted) else response
+
+
+def _respond_list(request: Request, result: selectors.Result) -> HttpResponse:
+    return _respond(request, selectors.only_readable(result, scope_of(request)))
 
 
 def _respond(request: HttpRequest | Request, result: selectors.Result) -> HttpResponse:

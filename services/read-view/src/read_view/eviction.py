@@ -29,7 +29,7 @@ class LeastRecentlyActive:
     """See `servicekit.consuming.eviction.Policy`."""
 
     def __init__(self) -> None:
-        self._neighbours = Neighbours(1)
+        self._neighbours = Neighbours(1, as_service=True)
 
     def evict(self, store: EvictingStore) -> bool:
         # The generation with the oldest articles gives way, so a rebuild and the live projection end up with the same ones.

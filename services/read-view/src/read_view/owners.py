@@ -6,6 +6,8 @@ requests that the projection can serve alone must not suffer. Three patterns see
 - Bulkhead: only WAITING_MAX request threads wait for articles at a time. A wait for a like has a short timeout instead.
 - Circuit breaker: after a slow failure, no request of that kind is sent for CIRCUIT_OPEN_SECONDS.
 - Request coalescing (single flight): concurrent reads of the same articles share one request.
+
+What goes into the projection is read with the service key. Lists are read with the `authorization` of their reader.
 """
 
 import logging
@@ -23,6 +25,7 @@ from servicekit.consuming.store import Change, Document, ProjectionStore, replac
 from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import FULL, SHORT
 from servicekit.rest.problems import Unavailable
+from servicekit.rest.service_key import AS_SERVICE
 from servicekit.runtime import crash_points
 
 from read_view import projection
@@ -119,7 +122,9 @@ class OwningServices:
             return flight
 
     def _fetch(self, article_ids: tuple[str, ...]) -> list[Document | None]:
-        response = self._neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/states", ids=",".join(article_ids))
+        response = self._neighbours.get(
+            f"{settings.ARTICLE_URL}/v1/articles/states", authorization=AS_SERVICE, ids=",".join(article_ids)
+        )
         articles = {article["id"]: article for article in (response or {"items": []})["items"]}
         counts = self._comment_counts(list(articles))
         crash_points.reach("projection.after-origin-before-write")
@@ -132,7 +137,9 @@ class OwningServices:
             return {}
         began = time.monotonic()
         try:
-            response = self._neighbours.get(f"{settings.COMMENT_URL}/v1/comment-counts", ids=",".join(article_ids))
+            response = self._neighbours.get(
+                f"{settings.COMMENT_URL}/v1/comment-counts", authorization=AS_SERVICE, ids=",".join(article_ids)
+            )
         except Unavailable as error:
             log.warning("articles are shown without their comments: %s", error)
             if time.monotonic() - began >= SLOW_SECONDS:
@@ -153,13 +160,22 @@ class OwningServices:
             self._absent = {}
         self._absent |= dict.fromkeys(article_ids, time.monotonic() + ABSENT_SECONDS)
 
-    def page(self, board_id: str | None, *, number: int, size: int, cursor: str | None, whole: bool = False) -> Page:
+    def page(
+        self,
+        board_id: str | None,
+        *,
+        number: int,
+        size: int,
+        cursor: str | None,
+        whole: bool = False,
+        authorization: str | None = None,
+    ) -> Page:
         """Fetch page `number` of the article service's list, counted from `cursor`. Nothing is written to the projection.
 
         That service has only cursors, so reaching page N takes N requests. Raises Unavailable if it does not respond.
         """
         url = f"{settings.ARTICLE_URL}/v1/articles"
-        query: dict[str, Any] = {"page_size": size, "view": FULL if whole else SHORT}
+        query: dict[str, Any] = {"page_size": size, "view": FULL if whole else SHORT, "authorization": authorization}
         query |= {"board_id": board_id} if board_id is not None else {}
         with self._waiting():
             found = self._neighbours.get(url, **query, **({"cursor": cursor} if cursor is not None else {})) or NO_PAGE
@@ -182,17 +198,22 @@ class OwningServices:
             counts = self._comment_counts([article["id"] for article in found["items"]])
         return [(article, counts.get(article["id"])) for article in found["items"]], found["has_more"]
 
-    def total(self, **query: Any) -> int:
+    def count(self, **query: Any) -> int:
+        """Return /v1/articles/total. Raises Unavailable if the article service is down."""
+        with self._waiting():
+            return int(self._require("total", **query)["total"])
+
+    def total(self, scope_key: str = "", authorization: str | None = None, **query: Any) -> int:
         """Return /v1/articles/total, cached. While the article service is down, it is the last known number, or 0."""
-        key = repr(query)
+        key = repr((scope_key, query))
         expires_at, total = self._totals.get(key, (0.0, 0))
         if expires_at <= time.monotonic():
             if len(self._totals) >= TOTALS_MAX:
                 self._totals = {}
             # Meanwhile, and for a while after a failure, other requests take the former number and do not wait.
             self._totals[key] = time.monotonic() + 2 * TIMEOUT_SECONDS, total
-            with suppress(Unavailable), self._waiting():
-                total = self._require("total", **query)["total"]
+            with suppress(Unavailable):
+                total = self.count(authorization=authorization, **query)
                 self._totals[key] = time.monotonic() + TOTAL_SECONDS, total
         return total
 
@@ -201,7 +222,7 @@ class OwningServices:
         if not article_ids:
             return []
         with self._waiting():
-            return list(self._require("gone", ids=",".join(article_ids))["items"])
+            return list(self._require("gone", authorization=AS_SERVICE, ids=",".join(article_ids))["items"])
 
     def _require(self, name: str, **query: Any) -> dict[str, Any]:
         found = self._neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/{name}", **query)

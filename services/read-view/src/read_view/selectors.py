@@ -17,6 +17,7 @@ from functools import cache
 from typing import Any, Self, TypeGuard
 
 from board_events.topics import ARTICLE_TOPIC, PARTITIONS
+from board_rules.reading.policy import UNRESTRICTED, Scope
 from rest_framework import status
 from rest_framework.exceptions import APIException
 from servicekit.consuming.positions import DependencyDown
@@ -84,6 +85,9 @@ class Page:
     behind: Position | None = None
     # Whether the items have their `content`.
     whole: bool = False
+    # What the reader may read, and the credentials for which the article service lists the same.
+    scope: Scope = UNRESTRICTED
+    authorization: str | None = None
 
     @property
     def is_first(self) -> bool:
@@ -275,9 +279,9 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
     if that page is empty, or if the projection has no such list yet.
     """
     pinned = projection.pinned_index(board_id) if board_id is not None and page.is_first else None
-    name, filters = (f"board:{board_id}", {"board_id": board_id}) if board_id is not None else (ALL_BOARDS, {})
+    names, filters = _list_names(board_id, page.scope), {"board_id": board_id} if board_id is not None else {}
     with _needing_the_store():
-        read = _read_page(projection.index(name, sort), page, pinned)
+        read = _read_page(_indexes(names, sort), page, pinned)
         # After an upgrade, the projection in the older document format is read until its rebuild ends. The only lists that every
         # older format has are those of single boards, newest first.
         has_list = read.is_current or (board_id is not None and sort == NEW)
@@ -290,8 +294,38 @@ def article_list(board_id: str | None, page: Page, sort: str = NEW) -> Result:
                     raise
                 log.warning("the list may not be complete: %s", error)
         elif read.cutoff is not None or read.is_full:
-            return _PartialList(name, filters, read, page).result(sort, with_pinned=pinned is not None)
+            return _PartialList(names, filters, read, page).result(sort, with_pinned=pinned is not None)
     return _page_result(read, page, sort, with_pinned=pinned is not None)
+
+
+def _list_names(board_id: str | None, scope: Scope) -> list[str]:
+    """Return the lists to merge. Filtering the list of all boards would cost more with every private article."""
+    if board_id is not None:
+        return [f"board:{board_id}"] if scope.may_read_board(board_id) else []
+    return [ALL_BOARDS] if scope.board_ids is None else [f"board:{one}" for one in scope.board_ids]
+
+
+def _indexes(names: Sequence[str], sort: str) -> str | tuple[str, ...]:
+    indexes = tuple(projection.index(name, sort) for name in names)
+    return indexes[0] if len(indexes) == 1 else indexes
+
+
+def only_readable(result: Result, scope: Scope) -> Result:
+    """Remove from a list what the reader may not read now. The projection may not have heard of a move yet.
+
+    The board in the projection counts too: a text that was edited and then moved to a public board must not show as it was.
+    """
+    if scope.sees_all:
+        return result
+    body = dict(result.body)
+    items = [*body["items"], *body.get("pinned", ())]
+    readable = scope.readable([*(one["id"] for one in items if scope.may_read_board(one["board_id"])), *body.get("deleted", ())])
+    for name in body.keys() & {"items", "pinned"}:
+        body[name] = [one for one in body[name] if one["id"] in readable]
+    if "deleted" in body:
+        body["deleted"] = [one for one in body["deleted"] if one in readable]
+    body["total"] -= len(result.body["items"]) - len(body["items"])
+    return Result(body, result.provenance)
 
 
 def articles_of_writer(writer_id: str, page: Page) -> Result:
@@ -302,14 +336,19 @@ def articles_of_writer(writer_id: str, page: Page) -> Result:
     """
     with _needing_the_store():
         read = _read_page(f"writer:{writer_id}", page)
+        partial = _PartialList([f"writer:{writer_id}"], {"writer_id": writer_id}, read, page)
+        # A writer's index mixes all boards, so only the article service can page through some of them.
+        if not page.scope.sees_all:
+            total = _owners().count(writer_id=writer_id, authorization=page.authorization)
+            return Result(partial.from_owner(NEW) | {"total": total}, _provenance(OWNER, read))
         if read.is_current and (read.cutoff is not None or read.is_full):
-            return _PartialList(f"writer:{writer_id}", {"writer_id": writer_id}, read, page).result(NEW)
+            return partial.result(NEW)
     if not read.is_current or not (read.found or read.has_seen_end(ARTICLE_PARTITIONS)):
         raise Unavailable("the lists of writers are being built; try again soon")
     return _page_result(read, page, NEW)
 
 
-def _read_page(index: str, page: Page, beside: str | None = None) -> ReadResult:
+def _read_page(index: str | tuple[str, ...], page: Page, beside: str | None = None) -> ReadResult:
     """Read a page of an index, and one more item to learn whether a next page exists. `beside` names a second index to read."""
     ranking = Ranking(index, page.size + 1, skip=(page.number - 1) * page.size, beside=beside)
     if page.behind is not None:
@@ -337,7 +376,9 @@ def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Resu
     if page.behind is not None and page.behind.sort != NEW:
         raise Unavailable(f"the next page of the order {page.behind.sort} is not known yet; try again soon")
     cursor = page.behind.cursor() if page.behind is not None else None
-    listed = _owners().page(board_id, number=page.number, size=page.size, cursor=cursor, whole=page.whole)
+    listed = _owners().page(
+        board_id, number=page.number, size=page.size, cursor=cursor, whole=page.whole, authorization=page.authorization
+    )
     items = _listed_items(listed.items, board_id, whole=page.whole)
     earlier = (page.number - 1) * page.size if listed.items else 0
     total = max(read.total, earlier + len(items) + (listed.next_cursor is not None))
@@ -351,10 +392,10 @@ def _list_from_owner(board_id: str | None, read: ReadResult, page: Page) -> Resu
 class _PartialList:
     """A page of a list that the projection may have only in part, because articles were evicted or Valkey is full.
 
-    `name` is the list's index, `filters` select the same list at the article service, and `read` is the projection's page.
+    `names` are the list's indexes, `filters` select the same list at the article service, and `read` is the projection's page.
     """
 
-    name: str
+    names: Sequence[str]
     filters: dict[str, str]
     read: ReadResult
     page: Page
@@ -369,7 +410,7 @@ class _PartialList:
         try:
             if sort == ACTIVE and read.cutoff is not None and not (read.is_full and page.behind is None):
                 return Result(body | self._by_activity(read.cutoff), _provenance(OWNER, read))
-            body |= self._from_owner(LIKED if sort == LIKED else NEW)
+            body |= self.from_owner(LIKED if sort == LIKED else NEW)
         except Unavailable as error:
             if not page.is_first or not read.found:
                 raise
@@ -394,15 +435,15 @@ class _PartialList:
         cutoff = self.read.cutoff
         if cutoff is None:
             return self.read.total
-        old = _owners().total(before_id=cutoff.id, **self.filters)
-        return max(self.read.total, old + _store().count_from(self.name, cutoff.id))
+        old = _owners().total(self.page.scope.cache_key, self.page.authorization, before_id=cutoff.id, **self.filters)
+        return max(self.read.total, old + sum(_store().count_from(name, cutoff.id) for name in self.names))
 
-    def _from_owner(self, sort: str) -> dict[str, Any]:
+    def from_owner(self, sort: str) -> dict[str, Any]:
         page = self.page
         query: dict[str, Any] = {"by_likes": sort == LIKED, "skip": (page.number - 1) * page.size, "limit": page.size}
         if page.behind is not None:
             query |= {"before_id": page.behind.article_id, "like_count": page.behind.score}
-        listed, has_more = _owners().slice(whole=page.whole, **query, **self.filters)
+        listed, has_more = _owners().slice(whole=page.whole, authorization=page.authorization, **query, **self.filters)
         cursor = Position(listed[-1][0]["id"], sort, listed[-1][0]["like_count"]).cursor() if has_more else None
         items = _listed_items(listed, self.filters.get("board_id"), whole=page.whole)
         return {"items": items, "next_cursor": cursor, "sort": sort}
@@ -415,11 +456,13 @@ class _PartialList:
         page, skip = self.page, (self.page.number - 1) * self.page.size
         active = [one for one in self.read.found if one.score > cutoff.score]
         if skip:
-            earlier = _read_page(projection.index(self.name, ACTIVE), Page(skip, behind=page.behind)).found[:skip]
+            earlier = _read_page(_indexes(self.names, ACTIVE), Page(skip, behind=page.behind)).found[:skip]
             skip -= sum(one.score > cutoff.score for one in earlier)
         before_id = page.behind.article_id if page.behind is not None and page.behind.score == 0 else str(cutoff.id)
         limit = page.size - len(active)
-        listed, has_more = _owners().slice(whole=page.whole, before_id=before_id, skip=skip, limit=limit, **self.filters)
+        listed, has_more = _owners().slice(
+            whole=page.whole, authorization=page.authorization, before_id=before_id, skip=skip, limit=limit, **self.filters
+        )
         others = [one for one in listed if projection.score(projection.take_responses(None, *one), ACTIVE) <= cutoff.score]
         items = _items(_with_texts(active, OWNER)[0] if page.whole else active, whole=page.whole)
         shown = {item["id"] for item in items}

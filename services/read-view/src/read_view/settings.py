@@ -17,3 +17,5 @@ ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.
 COMMENT_URL = environment.url("COMMENT_URL", ("http", "https"), "http://127.0.0.1:8002")
 # The worker has read the log from its beginning, so it need not apply what a purge only repeats.
 SKIPS_REDUNDANT_EVENTS = True
+MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
+SERVER_HOOKS = ["board_rules.reading.lease.follow"]

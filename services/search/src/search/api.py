@@ -5,6 +5,8 @@ import re
 from datetime import datetime
 from typing import Any
 
+from board_rules.reading.routes import scope_of
+from django.core.exceptions import PermissionDenied
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import extend_schema, extend_schema_field
 from rest_framework import serializers
@@ -129,14 +131,14 @@ def _digest(entry: Entry) -> str:
 
 
 class SearchView(APIView):
-    """Articles and comments that everybody may read."""
+    """Articles and comments that the caller may read."""
 
     @extend_schema(operation_id="search", parameters=[SearchQuery], responses=SearchOutput)
     def get(self, request: Request) -> Response:
         """Find words in titles, texts and comments. 503 when the index is behind and the results cannot be checked."""
         query = query_of(request, SearchQuery)
         filters = filter_terms(query.get("kind"), query.get("board_id"), query.get("writer_id"))
-        options = {name: query[name] for name in ("since", "until", "sort")}
+        options = {name: query[name] for name in ("since", "until", "sort")} | {"scope": scope_of(request)}
         position, by_stems, _ = (query["cursor"] or "").partition(BY_STEMS)
         cursor = Cursor(*map(int, position.split("-"))) if position else None
         found = selectors.search(query["q"], filters, size=query["page_size"], cursor=cursor, by_stems=bool(by_stems), **options)
@@ -152,7 +154,9 @@ class EntriesView(APIView):
 
     @extend_schema(operation_id="entries_list", parameters=[EntriesQuery], responses=EntriesOutput)
     def get(self, request: Request) -> Response:
-        """The newest first."""
+        """The newest first. 403 unless the caller may read all boards."""
+        if not scope_of(request).sees_all:
+            raise PermissionDenied("only those who may read all boards may list the index")
         query = query_of(request, EntriesQuery)
         is_readable = IndexPositions(LIVE).has_current_shape()
         found = Entries(LIVE).below(query["cursor"] or PLACE_MAX, query["page_size"] + 1) if is_readable else []

@@ -6,7 +6,7 @@ Neither engine reads words itself (`text` does), and neither ranks: both would l
 import fcntl
 import itertools
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -40,6 +40,8 @@ class Match:
     without: Sequence[Terms]
     lowest: int
     highest: int
+    # Yields those of some numbers that the reader may see, in their order. `scanning` applies it, and the engines do not.
+    keep: Callable[[Sequence[int]], Iterator[int]] | None = None
 
 
 def run(statement: str, values: Sequence[Any] | None = None) -> list[Any]:

@@ -3,11 +3,12 @@
 Invariant: an entry has its terms in the engine if, and only if, it has a board. What nobody may read has none.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 from board_events.fields import OPTIONAL_COMMENT_TEXTS, OPTIONAL_POST_TEXTS
+from board_rules.reading.policy import Scope
 from servicekit.db import advisory_locks, plain_sql
 
 from search import text
@@ -20,6 +21,7 @@ ARTICLE = 0
 # article and a comment may have the same.
 SEQUENCE_BITS = 12
 PLACE_MAX = 2**63 - 1
+CHECKED_TOGETHER = 100
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -108,12 +110,21 @@ class Entries:
         return found[0] if found else (None, False)
 
     def at(self, places: Sequence[int]) -> list[Entry]:
-        """Those that everybody may read, in this order."""
+        """Those that are neither hidden nor deleted, in this order."""
         found = {one.place: one for one in self._where(f"board_id IS NOT NULL AND place IN ({plain_sql.places(places)})", places)}
         return [found[place] for place in places if place in found]
 
+    def within(self, scope: Scope, places: Sequence[int]) -> Iterator[int]:
+        """Yield the places whose texts the scope may read, both on their board in the index and on their current one."""
+        for first in range(0, len(places), CHECKED_TOGETHER):
+            some = places[first : first + CHECKED_TOGETHER]
+            rows = run(f"SELECT place, article_id, board_id FROM {self._table} WHERE place IN ({plain_sql.places(some)})", some)  # noqa: S608 - fixed names
+            articles = {place: article_id for place, article_id, board_id in rows if board_id and scope.may_read_board(board_id)}
+            readable = scope.readable(articles.values())
+            yield from (place for place in some if articles.get(place) in readable)
+
     def below(self, place: int, limit: int) -> list[Entry]:
-        """Those that everybody may read, the newest first."""
+        """Those that are neither hidden nor deleted, the newest first."""
         return self._where("board_id IS NOT NULL AND place < %s ORDER BY place DESC LIMIT %s", [place, limit])
 
     def beginnings(self, places: Sequence[int], length: int) -> list[tuple[int, str, str]]:
@@ -122,7 +133,7 @@ class Entries:
         return run(f"SELECT {columns} FROM {self._table} WHERE place IN ({plain_sql.places(places)})", places)  # noqa: S608 - fixed names and a number
 
     def headings(self, article_ids: Sequence[int]) -> dict[int, tuple[str, int]]:
-        """The title and the writer of those that everybody may read."""
+        """The title and the writer of those that are neither hidden nor deleted."""
         condition = f"comment_id = 0 AND board_id IS NOT NULL AND article_id IN ({plain_sql.places(article_ids)})"
         found = run(f"SELECT article_id, title, writer_id FROM {self._table} WHERE {condition}", article_ids)  # noqa: S608 - a fixed table; values are parameters
         return {article_id: (title, writer_id) for article_id, title, writer_id in found}

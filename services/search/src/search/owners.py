@@ -13,11 +13,11 @@ from search.entries import ARTICLE, Entry
 
 # Two requests of this length still end before a page times out on this service.
 TIMEOUT_SECONDS = 1.2
-_neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
+_neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS, as_service=True)
 
 
 def confirm(found: Sequence[Entry]) -> tuple[list[Entry], dict[int, tuple[str, int]]]:
-    """Return the entries that a guest can still read unchanged, and the current title and writer of their articles.
+    """Return the entries that are unchanged and not hidden, and the current title and writer of their articles.
 
     Raises Unavailable if a service does not respond.
     """

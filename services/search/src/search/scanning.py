@@ -2,9 +2,11 @@
 
 An index finds candidates, which are the texts that have all terms. A phrase of common words has nearly every text as a candidate,
 and perhaps no match. So a scan stops after CANDIDATES_MAX of them, and says where the next scan continues.
+Texts that the reader may not see are dropped here too, so that no count, order or suggestion depends on them.
 """
 
 from dataclasses import replace
+from itertools import islice
 from typing import NamedTuple
 
 from search.engines import Engine, Match
@@ -32,14 +34,16 @@ class Scan(NamedTuple):
 
 def scan(engine: Engine, match: Match, limit: int) -> Scan:
     """Return the newest `limit` matches. There are fewer only if no more exist, or if the scan was cut."""
-    if all(len(terms) == 1 for terms in match.phrases):
+    is_exact = all(len(terms) == 1 for terms in match.phrases)
+    if is_exact and match.keep is None:
         places = engine.find(match, limit)
         return Scan(places, max(places, default=0))
     places, start, left, size = [], 0, CANDIDATES_MAX, limit + limit // 4
     while left:
         size = min(size, left)
-        batch = engine.candidates(match, size + 1)
-        places += [place for place, is_match in batch[:size] if is_match]
+        batch = [(place, True) for place in engine.find(match, size + 1)] if is_exact else engine.candidates(match, size + 1)
+        matches = [place for place, is_match in batch[:size] if is_match]
+        places += matches if match.keep is None else islice(match.keep(matches), limit - len(places))
         if len(places) >= limit or len(batch) <= size:
             return Scan(places[:limit], max(places, default=0))
         start = max(start, batch[0][0])

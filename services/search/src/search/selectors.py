@@ -1,4 +1,4 @@
-"""Searching: a page of results, the same for everybody.
+"""Searching: a page of results, of the boards that the reader may read.
 
 Invariant: nothing is returned that the log has called hidden, deleted or edited for more than a moment. Either the index has just
 had all that the log has, or the owning services have confirmed the page. What still waits in an outbox is not known here.
@@ -7,8 +7,10 @@ had all that the log has, or the owning services have confirmed the page. What s
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from itertools import islice
 
+from board_rules.reading.policy import UNRESTRICTED, Scope
 from servicekit.rest.problems import Unavailable
 
 from search import queries, ranking, text
@@ -71,6 +73,7 @@ def search(
     cursor: Cursor | None,
     size: int,
     by_stems: bool = False,
+    scope: Scope = UNRESTRICTED,
 ) -> Page:
     """Return a page of results. `filters` come from `entries.filter_terms`. `by_stems` says that the page before had `stems`.
 
@@ -80,12 +83,12 @@ def search(
     standing, phrases = positions.standing(), queries.parse(typed)
     if not phrases or (state_of(standing) == BUILDING and not positions.has_current_shape()):
         return Page([], None, 0, False, standing)
-    match, stems = _match(phrases, filters, since, until), None
+    match, stems = _match(phrases, filters, since, until, scope), None
     first = Scan([]) if by_stems else ranking.newest(match)
     if by_stems or (first.has_no_match and cursor is None):
         shorter = queries.without_particles(typed)
         if (others := queries.parse(shorter)) and (by_stems or others != phrases):
-            phrases, match = others, _match(others, filters, since, until)
+            phrases, match = others, _match(others, filters, since, until, scope)
             first = ranking.newest(match)
             stems = None if first.has_no_match else shorter
     ordered = ranking.by_date(match, first, cursor) if sort == NEWEST else ranking.by_relevance(match, phrases, first, cursor)
@@ -101,9 +104,12 @@ def search(
     return Page(hits, next_cursor, min(len(first.places), ranking.BLOCK), has_more, standing, stems, is_partial)
 
 
-def _match(phrases: Sequence[queries.Phrase], filters: Sequence[str], since: datetime | None, until: datetime | None) -> Match:
+def _match(
+    phrases: Sequence[queries.Phrase], filters: Sequence[str], since: datetime | None, until: datetime | None, scope: Scope
+) -> Match:
     wanted = [*(phrase.terms for phrase in phrases), *([term] for term in filters)]
-    return Match(wanted, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX)
+    keep = None if scope.sees_all else partial(Entries(LIVE).within, scope)
+    return Match(wanted, (), first_place(since) if since else 0, first_place(until) - 1 if until else PLACE_MAX, keep=keep)
 
 
 def _is_trusted(standing: Standing) -> bool:

@@ -1,12 +1,13 @@
 """Paths of the search service."""
 
+from board_rules.reading.routes import Rule, declare
 from django.urls import path
 from servicekit.consuming.replay_api import ReplaysView
 
 from search import api
 
 urlpatterns = [
-    path("v1/search", api.SearchView.as_view()),
-    path("v1/entries", api.EntriesView.as_view()),
-    path("v1/replays", ReplaysView.as_view(make_projection="search.projection.Indexing")),
+    path("v1/search", declare(Rule.POSTS, api.SearchView.as_view())),
+    path("v1/entries", declare(Rule.POSTS, api.EntriesView.as_view())),
+    path("v1/replays", declare(Rule.STAFF, ReplaysView.as_view(make_projection="search.projection.Indexing"))),
 ]

@@ -1,20 +1,19 @@
 """Valkey's append-only files have every value that a key ever had. A rewrite replaces them by the present ones."""
 
 import time
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
-from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
 
-from redis import Redis, ResponseError, Sentinel
+from redis import Redis, ResponseError
 
+from board_cli.clients.valkey import connect, server_urls
 from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 from board_cli.upkeep.purging.waiting import wait_for
 
 TIMEOUT_SECONDS = 10.0
 REWRITE_SECONDS = 600.0
-SENTINEL_PORT = 26379
 TITLE = "rewriting Valkey's files"
 
 
@@ -24,44 +23,15 @@ def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = 
     Raises CliError if the rewrite fails or times out, RedisError if Valkey cannot be reached, and OSError if a file cannot be
     read or removed.
     """
-    password = Path(password_file).read_text("utf-8-sig").strip() if password_file else ""
     began = time.time()
     for server in server_urls(url):
-        with Redis.from_url(
-            server, password=password or None, socket_timeout=TIMEOUT_SECONDS, socket_connect_timeout=TIMEOUT_SECONDS
-        ) as client:
+        with connect(server, password_file, TIMEOUT_SECONDS) as client:
             began = _rewrite_one(client, terminal)
     # What a killed rewrite has left, and what somebody's SAVE has written; Valkey loads neither.
     for path in [*directory.glob("temp-*"), *directory.glob("*.rdb")]:
         with suppress(FileNotFoundError):
             if path.stat().st_mtime < began:
                 path.unlink()
-
-
-def server_urls(url: str) -> list[str]:
-    """Return the URL itself, or for a Sentinel URL those of the primary and its live replicas, which have files of their own.
-
-    The services have checked the URL (`servicekit.runtime.valkey`). Raises RedisError if no Sentinel knows a primary.
-    """
-    parts = urlsplit(url)
-    scheme, _, kind = parts.scheme.partition("+")
-    if kind != "sentinel":
-        return [url]
-    login, at, hosts = parts.netloc.rpartition("@")
-    name = unquote(parts.path.split("/")[1])
-    options = dict(parse_qsl(parts.query))
-    sentinel_login = {key: options.pop(f"sentinel_{key}", None) for key in ("username", "password")}
-    query = urlencode(options)
-    sentinel: Any = Sentinel([])  # type: ignore[no-untyped-call]
-    with ExitStack() as clients:
-        for host in hosts.split(","):
-            client = Redis.from_url(
-                f"{scheme}://{host}?{query}", port=SENTINEL_PORT, socket_timeout=TIMEOUT_SECONDS, **sentinel_login
-            )
-            sentinel.sentinels.append(clients.enter_context(client))
-        servers = [sentinel.discover_master(name), *sentinel.discover_slaves(name)]
-    addresses = [f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in servers]
-    return [f"{scheme}://{login}{at}{address}?{query}" for address in addresses]
 
 
 def _rewrite_one(client: Redis, terminal: Terminal) -> float:

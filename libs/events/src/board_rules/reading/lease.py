@@ -21,7 +21,7 @@ from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
 
 from board_rules.reading import announcements
-from board_rules.reading.policy import AUDIENCES, STAFF, Policy, Scope
+from board_rules.reading.policy import AUDIENCES, MEMBERS, STAFF, Policy, Scope
 
 log = logging.getLogger(__name__)
 RENEW_SECONDS, VALID_SECONDS = 2.0, 6.0
@@ -142,7 +142,7 @@ class Lease:
 
         An article service that lacks the route is of a release without private boards.
         """
-        says_public = announcements.says_public()
+        says_public = os.environ.get("BOARD_READING", "").lower() != MEMBERS and announcements.says_public()
         if says_public is False and (self._held is _UNKNOWN or self._held.policy.is_public):
             self._valid_until, self._held = -math.inf, _PRIVATE
         elif self._held is _UNKNOWN and (says_public or lacks_route):

@@ -61,8 +61,8 @@ def scope_of(request: HttpRequest | Request) -> Scope:
 def _find_scope(request: Any) -> Scope:
     scope_for: Callable[[str], Scope] = import_string(getattr(settings, "READING_SCOPE", "board_rules.reading.lease.scope"))
     caller, _ = TokenAuthentication().authenticate(request) or (None, None)
-    key = request.META.get(service_key.META_NAME) if caller is None else None
-    if key is not None and service_key.is_valid(key):
+    key = request.META.get(service_key.META_NAME)
+    if key and service_key.is_valid(key):
         return scope_for(STAFF)
     scope = scope_for(audience_of(caller))
     # A service that silently got a guest's view would take private posts for deleted ones.

@@ -65,7 +65,37 @@ local function take(index, first, limit)
     end
 end
 
-if ask.index then
+-- A k-way merge of several indexes. It reads no more of each than the page could need.
+local function take_merged(names)
+    local lists, heads, stop = {}, {}, ask.skip + ask.limit
+    for number, name in ipairs(names) do
+        local index = prefix .. 'index:' .. name
+        local first = ask.before and rank(index, ask.score, ask.before) or 0
+        total = total + redis.call('ZCARD', index)
+        lists[number], heads[number] = redis.call('ZREVRANGE', index, first, first + stop - 1, 'WITHSCORES'), 1
+    end
+    for place = 1, stop do
+        local best, best_member, best_score
+        for number, list in ipairs(lists) do
+            local member, score = list[heads[number]], list[heads[number] + 1]
+            if member and (not best or (score == best_score and member > best_member)
+                    or (score ~= best_score and tonumber(score) > tonumber(best_score))) then
+                best, best_member, best_score = number, member, score
+            end
+        end
+        if not best then return end
+        heads[best] = heads[best] + 2
+        if place > ask.skip then
+            ids[#ids + 1] = string.gsub(best_member, '^0+', '')
+            scores[#scores + 1] = best_score
+        end
+    end
+end
+
+if type(ask.index) == 'table' then
+    ids = {}
+    take_merged(ask.index)
+elseif ask.index then
     local index = prefix .. 'index:' .. ask.index
     total = redis.call('ZCARD', index)
     ids = {}
@@ -114,7 +144,8 @@ class Ranking:
     trip, such as the pinned posts of a list.
     """
 
-    index: str
+    # Several indexes are read as one. They must have no document in common.
+    index: str | tuple[str, ...]
     limit: int
     skip: int = 0
     before: str | None = None

@@ -1,0 +1,62 @@
+"""Finds the board's Valkey, and reads the service key from it (`servicekit.rest.service_key`)."""
+
+import secrets
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
+
+from redis import Redis, RedisError, Sentinel
+
+from board_cli.deployment.layout import Layout
+from board_cli.services import SERVICES
+
+TIMEOUT_SECONDS = 2.0
+SENTINEL_PORT = 26379
+SERVICE_KEY = "service-key"
+_GET_OR_CREATE = """#!lua flags=allow-oom
+return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'GET') or ARGV[1]
+"""
+
+
+def connect(url: str, password_file: str, timeout_seconds: float) -> Redis:
+    """Return a client of one server. Raises OSError if there is a password file and it cannot be read."""
+    password = Path(password_file).read_text("utf-8-sig").strip() if password_file else ""
+    return Redis.from_url(url, password=password or None, socket_timeout=timeout_seconds, socket_connect_timeout=timeout_seconds)
+
+
+def service_key(layout: Layout) -> str | None:
+    """Return the key with which a request reads all boards, or None if Valkey cannot be reached."""
+    env = layout.service_env(SERVICES["article"])
+    try:
+        with connect(server_urls(env["VALKEY_URL"])[0], env.get("VALKEY_PASSWORD_FILE", ""), TIMEOUT_SECONDS) as client:
+            key: Any = client.eval(_GET_OR_CREATE, 1, SERVICE_KEY, secrets.token_urlsafe())
+    except (RedisError, OSError):
+        return None
+    return str(key, "ascii")
+
+
+def server_urls(url: str) -> list[str]:
+    """Return the URL itself, or for a Sentinel URL those of the primary and its live replicas, which have files of their own.
+
+    The services have checked the URL (`servicekit.runtime.valkey`). Raises RedisError if no Sentinel knows a primary.
+    """
+    parts = urlsplit(url)
+    scheme, _, kind = parts.scheme.partition("+")
+    if kind != "sentinel":
+        return [url]
+    login, at, hosts = parts.netloc.rpartition("@")
+    name = unquote(parts.path.split("/")[1])
+    options = dict(parse_qsl(parts.query))
+    sentinel_login = {key: options.pop(f"sentinel_{key}", None) for key in ("username", "password")}
+    query = urlencode(options)
+    sentinel: Any = Sentinel([])  # type: ignore[no-untyped-call]
+    with ExitStack() as clients:
+        for host in hosts.split(","):
+            client = Redis.from_url(
+                f"{scheme}://{host}?{query}", port=SENTINEL_PORT, socket_timeout=TIMEOUT_SECONDS, **sentinel_login
+            )
+            sentinel.sentinels.append(clients.enter_context(client))
+        servers = [sentinel.discover_master(name), *sentinel.discover_slaves(name)]
+    addresses = [f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in servers]
+    return [f"{scheme}://{login}{at}{address}?{query}" for address in addresses]

@@ -1,0 +1,78 @@
+"""Boards and a site for members or staff."""
+
+from typing import Any
+
+import pytest
+from django.test import Client
+from service_suite import client_of
+from servicekit.envelope import decode
+from servicekit.outbox.models import OutboxEvent
+
+pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.full]
+JSON = "application/json"
+
+
+@pytest.fixture
+def staff(database: Any) -> Client:
+    """Board 2 is for members, and board 3 for staff."""
+    client = client_of(9, staff=True)
+    for board_id, reading in ((2, "members"), (3, "staff")):
+        assert client.patch(f"/v1/boards/{board_id}", {"reading": reading}, JSON).json()["reading"] == reading
+    return client
+
+
+def write(client: Client, board_id: int) -> Any:
+    return client.post("/v1/articles", {"board_id": str(board_id), "title": "minutes", "content": ""}, JSON)
+
+
+def items(client: Client, path: str, name: str = "id") -> list[Any]:
+    return [one[name] for one in client.get(f"/v1/{path}").json()["items"]]
+
+
+def test_every_list_has_what_its_reader_may_read(staff: Client) -> None:
+    posts = {write(staff, board_id).json()["id"]: board_id for board_id in (1, 4, 2, 1, 3, 3)}
+    events = [decode(bytes(one.value)).data.get("reading") for one in OutboxEvent.objects.order_by("id")]
+    assert events == [None, None, "members", None, "staff", "staff"]
+    for one in posts:
+        staff.put(f"/v1/articles/{one}/pinned", {}, JSON)
+    for client, closed in ((Client(), {2, 3}), (client_of(7), {3}), (staff, set())):
+        expected = [one for one in reversed(posts) if posts[one] not in closed]
+        for path in ("", "/states", "/slice", "/slice?by_likes=true", "/slice?writer_id=9"):
+            assert items(client, f"articles{path}") == expected
+        assert items(client, f"articles?page_size=2&cursor={expected[0]}") == expected[1:3]
+        assert set(items(client, f"articles/states?ids={','.join(posts)}")) == set(expected)
+        assert items(client, "decisions?page_size=3", "article_id") == expected[:3]
+        assert client.get("/v1/articles/total").json()["total"] == len(expected)
+        assert client.get("/v1/articles/cursors?every=100").json() == {"items": []}
+        assert set(map(int, items(client, "boards"))) == set(range(1, 7)) - closed
+        assert (b"minutes" in client.get("/v1/articles?board_id=3").content) == (not closed)
+
+
+def test_an_author_can_only_export_and_delete_what_was_moved_out_of_reach(staff: Client) -> None:
+    author = client_of(7)
+    article_id, before = write(author, 1).json()["id"], Client().get("/v1/reading").json()["revision"]
+    path = f"/v1/articles/{article_id}"
+    staff.put(f"{path}/board", {"board_id": "3"}, JSON)
+    assert Client().get("/v1/reading").json()["revision"] != before
+    refused = [author.get(path + part) for part in ("", "/likes", "/likes/me")]
+    refused += [author.put(f"{path}/likes/me"), author.patch(path, {"title": "t", "version": 9}, JSON), client_of(8).delete(path)]
+    assert {one.status_code for one in refused} == {404}
+    assert write(author, 3).status_code == write(author, 33).status_code == 409
+    assert items(author, f"articles/access?ids={article_id}", "readable") == [False]
+    assert items(author, "writers/7/articles") == [article_id]
+    assert author.delete(path).status_code == 204
+    assert items(Client(), f"reading/articles?ids={article_id},5", "reading") == ["staff"]
+
+
+def test_the_variable_closes_the_site_until_staff_open_it(staff: Client, settings: Any) -> None:
+    def open_site(client: Client) -> int:
+        return client.put("/v1/reading", {"site": "everybody"}, JSON).status_code
+
+    settings.BOARD_READING = "members"
+    assert Client().get("/v1/reading").json()["site_is_fixed"]
+    assert open_site(staff) == 409
+    settings.BOARD_READING = "everybody"
+    assert Client().get("/v1/boards").status_code == Client().head("/v1/articles").status_code == 401
+    assert "private" in client_of(7).get("/v1/boards")["Cache-Control"]
+    assert [open_site(one) for one in (Client(), client_of(7), staff)] == [401, 403, 200]
+    assert Client().get("/v1/boards").status_code == 200

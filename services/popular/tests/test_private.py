@@ -1,0 +1,91 @@
+"""The popular list with private boards, and the lease on the reading policy in outages."""
+
+from datetime import date
+from types import SimpleNamespace
+
+import pytest
+from board_rules.reading.announcements import announce, says_public
+from board_rules.reading.lease import RENEW_SECONDS, VALID_SECONDS, lease
+from board_rules.reading.policy import EVERYBODY, MEMBERS, Policy
+from django.test import Client
+from django.urls import resolve
+from event_histories import History
+from popular import selectors
+from private_reading import Reading, reading
+from reading_suite import Feed
+from redis import Redis
+from service_suite import client_of
+from servicekit.rest import service_key
+
+__all__ = ["reading"]
+OPEN, MEMBERS_ONLY, IN_DOUBT = [200, 200, 200], [401, 200, 200], [503, 503, 200]
+
+
+def statuses() -> list[int]:
+    return [one.get("/v1/popular").status_code for one in (Client(), client_of(7), client_of(9, staff=True))]
+
+
+@pytest.fixture
+def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    found = SimpleNamespace(now=0.0, monotonic=lambda: found.now)
+    monkeypatch.setattr("board_rules.reading.lease.time", found)
+    return found
+
+
+@pytest.mark.full
+def test_the_list_is_filled_up_with_what_the_reader_may_read(reading: Reading, feed: Feed) -> None:
+    posts = {number: "1" if number < 13 else "2" for number in range(1, 40)}
+    for number, board_id in posts.items():
+        post = History(str(number), board_id)
+        feed.deliver(post.create(), post.like())
+    reading.set(boards={1: EVERYBODY, 2: MEMBERS}, posts=posts | {12: "2"})
+    found = selectors.popular_list(date(2026, 3, 1), lease.scope(EVERYBODY))
+    assert [(one["rank"], int(one["article_id"])) for one in found] == [(rank, 12 - rank) for rank in range(1, 11)]
+
+
+def test_the_lease_ends_without_any_announcement(reading: Reading, clock: SimpleNamespace) -> None:
+    assert statuses() == OPEN
+    reading.site = MEMBERS
+    clock.now += RENEW_SECONDS
+    assert statuses() == MEMBERS_ONLY
+    reading.is_down = True
+    announce(Policy())
+    clock.now += VALID_SECONDS
+    assert statuses() == IN_DOUBT
+    reading.is_down = False
+    clock.now += RENEW_SECONDS
+    assert statuses() == MEMBERS_ONLY
+
+
+@pytest.mark.parametrize(
+    ("was_public", "announced", "expected"),
+    [(True, None, OPEN), (False, EVERYBODY, OPEN), (True, MEMBERS, IN_DOUBT), (False, None, IN_DOUBT)],
+)
+def test_without_the_article_service_only_a_board_known_to_be_public_is_read(
+    reading: Reading, clock: SimpleNamespace, client: Redis, was_public: bool, announced: str | None, expected: list[int]
+) -> None:
+    if was_public:
+        statuses()
+    if announced:
+        announce(Policy(announced))
+    reading.is_down = True
+    for _ in range(2):
+        clock.now += 3600
+        assert statuses() == expected
+        client.flushall()
+
+
+def test_a_full_valkey_still_takes_the_announcement_and_the_key(client: Redis) -> None:
+    before = client.config_get("maxmemory")["maxmemory"]
+    client.config_set("maxmemory", 1)
+    try:
+        announce(Policy(MEMBERS))
+        assert says_public() is False
+        assert service_key.headers()[service_key.HEADER] == client.get(service_key.KEY)
+    finally:
+        client.config_set("maxmemory", before)
+
+
+def test_a_route_without_a_rule_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(resolve("/v1/popular").func, "reading_rule")
+    assert statuses() == [403] * 3

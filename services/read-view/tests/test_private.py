@@ -1,0 +1,77 @@
+"""Private boards are left out of every list, whatever the projection has heard of so far."""
+
+from typing import Any
+
+import pytest
+from django.test import Client
+from event_histories import History
+from private_reading import Reading, reading
+from read_view.projection import SORTS
+from reading_suite import Feed
+from service_suite import client_of
+from servicekit.consuming.projecting import configured_projection
+from servicekit.consuming.store import ProjectionStore
+from servicekit.rest import service_key
+
+__all__ = ["reading"]
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture(autouse=True)
+def _posts(reading: Reading, feed: Feed, store: ProjectionStore, no_owner: None) -> None:
+    """The posts 90 to 119. The last digit decides the board, and most are for staff."""
+    posts = [History(str(number), "1231444444"[number % 10]) for number in range(90, 120)]
+    for post in posts:
+        feed.deliver(post.create(), *(post.like() for _ in range(int(post.article_id) % 3)))
+    feed.deliver(posts[0].pin(), posts[9].pin(), posts[3].comment())
+    store.mark_ends(configured_projection().partitions)
+    reading.set(
+        boards={1: "everybody", 2: "everybody", 3: "members", 4: "staff"}, posts={one.article_id: one.board_id for one in posts}
+    )
+
+
+def listed(client: Client, **query: Any) -> Any:
+    return client.get("/v1/articles", {"page_size": 100, **query}).json()
+
+
+@pytest.mark.parametrize("sort", SORTS)
+def test_pages_are_full_and_in_order_when_most_posts_are_private(sort: str) -> None:
+    everything = listed(client_of(9, staff=True), sort=sort)["items"]
+    assert len(everything) == 30
+    for client, boards in ((Client(), "12"), (client_of(7), "123")):
+        expected, cursor = [one for one in everything if one["board_id"] in boards], ""
+        for number, first in enumerate(range(0, len(expected), 4), start=1):
+            page = listed(client, sort=sort, page_size=4, cursor=cursor)
+            assert (page["items"], page["total"]) == (expected[first : first + 4], len(expected))
+            assert page == listed(client, sort=sort, page_size=4, page=number)
+            cursor = page["next_cursor"]
+        assert cursor is None
+
+
+def test_a_closed_board_looks_like_one_that_does_not_exist(reading: Reading) -> None:
+    assert listed(Client(), board_id=4) == listed(Client(), board_id=44)
+    reading.set(boards={1: "staff", 2: "members"})
+    assert (listed(Client())["items"], listed(Client())["total"]) == ([], 0)
+
+
+def test_a_move_counts_before_its_event_arrives(reading: Reading) -> None:
+    assert Client().get("/v1/articles/90").status_code == 200
+    reading.set(posts={90: 4})
+    assert Client().get("/v1/articles/90").status_code == 404
+    for query in ({}, {"board_id": 1}, {"ids": "90,91"}):
+        page = listed(Client(), **query)
+        assert "90" not in [one["id"] for one in page["items"] + page.get("pinned", [])]
+        assert page["total"] == len(page["items"]) > 0
+
+
+def test_a_list_is_looked_up_once_for_all_readers(reading: Reading) -> None:
+    for client in (client_of(7), client_of(8), Client()):
+        listed(client)
+    assert reading.asked.count("reading/articles") == 1
+
+
+def test_a_service_reads_everything_or_nothing(reading: Reading) -> None:
+    assert Client(headers={service_key.HEADER: "wrong"}).get("/v1/articles").status_code == 503
+    reading.set(site="members")
+    assert Client().get("/v1/articles").status_code == 401
+    assert listed(Client(headers=service_key.headers()))["total"] == 30

@@ -1,0 +1,42 @@
+"""Neither results nor counts tell anything about texts that the reader may not read."""
+
+import pytest
+from django.test import Client
+from private_reading import Reading, reading
+from search import selectors
+from searching import Index, post
+from service_suite import client_of
+
+__all__ = ["reading"]
+pytestmark = pytest.mark.full
+
+
+def test_a_move_counts_before_its_event_arrives(index: Index, reading: Reading) -> None:
+    index.take()
+    nothing = index.ask("댓글")
+    minutes = index.write("댓글")
+    index.take(minutes.comment())
+    reading.set(boards={1: "everybody", 2: "members"}, posts={minutes.article_id: 1})
+    assert index.ask("댓글")["count"] == 2
+    reading.set(posts={minutes.article_id: 2})
+    assert index.ask("댓글") == nothing
+    assert client_of(7).get("/v1/search", {"q": "댓글"}).json()["count"] == 2
+    assert Client().get("/v1/entries").status_code == 403
+
+
+def test_paging_finds_every_readable_text_among_private_ones(
+    index: Index, reading: Reading, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("search.ranking.BLOCK", 3)
+    monkeypatch.setattr("search.scanning.CANDIDATES_MAX", 12)
+    written = [post("club minutes", board_id="2" if number % 6 else "1") for number in range(40)]
+    index.take(*(event for _, event in written))
+    reading.set(boards={1: "everybody", 2: "staff"}, posts={one.article_id: one.board_id for one, _ in written})
+    for sort in selectors.SORTS:
+        for query in ("club", '"club minutes"'):
+            seen, cursor = [], ""
+            while cursor is not None:
+                page = index.ask(query, sort=sort, page_size=2, cursor=cursor)
+                seen += [one["article_id"] for one in page["items"]]
+                cursor = page["next_cursor"]
+            assert sorted(seen) == sorted(one.article_id for one, _ in written[::6])
