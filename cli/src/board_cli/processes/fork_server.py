@@ -50,8 +50,10 @@ def preload(arguments: list[str]) -> None:
         os.environ["DJANGO_SETTINGS_MODULE"], arguments = arguments[1], arguments[2:]
         importlib.import_module("django").setup()
         importlib.import_module("django.db").connections.close_all()
+    # redis-py imports OpenTelemetry if it is installed, which only a board that sends traces needs.
+    unused = UNUSED_EXTRAS if any(name.startswith("opentelemetry") for name in arguments) else (*UNUSED_EXTRAS, "opentelemetry")
     # A module that is None in sys.modules fails to import. Afterwards a process that needs one can import it as usual.
-    hidden: dict[str, Any] = {name: None for name in UNUSED_EXTRAS if name not in sys.modules}
+    hidden: dict[str, Any] = {name: None for name in unused if name not in sys.modules}
     sys.modules.update(hidden)
     for name in filter(str.strip, arguments):
         with contextlib.suppress(ImportError):
