@@ -13,6 +13,7 @@ from typing import Any
 
 from board_events import article as types
 from board_events.fields import POST_TEXTS
+from board_rules.reading.policy import Policy
 from servicekit.upkeep.republishing.tables import (
     Count,
     Fact,
@@ -25,7 +26,7 @@ from servicekit.upkeep.republishing.tables import (
     set_versions,
 )
 
-from article import events
+from article import audiences, events
 from article.models import Article, Like, Tombstone
 
 
@@ -61,9 +62,10 @@ class Articles(Table):
         tombstones = Tombstone.objects.in_bulk(logged.keys() - articles.keys())
         recent = [one.id for one in articles.values() if one.like_version and is_recent(one.created_at)]
         first_likes = first_counts(Like.objects.filter(article_id__in=recent), "article_id")
+        policy = audiences.policy()
         for article_id, in_log in logged.items():
             if article_id in articles:
-                yield from _present(articles[article_id], in_log, first_likes.get(article_id))
+                yield from _present(articles[article_id], in_log, first_likes.get(article_id), policy)
             elif tombstone := tombstones.get(article_id) or _tombstone_from(article_id, in_log):
                 # Note whether the log still shows the article, and raise the deletion's version above the log's if necessary.
                 in_log.note_deletion(events.deleted(tombstone))
@@ -71,7 +73,7 @@ class Articles(Table):
                 yield Restated(events.deleted(tombstone))
 
 
-def _present(article: Article, in_log: Logged, first_likes: Count | None) -> Iterator[Restated]:
+def _present(article: Article, in_log: Logged, first_likes: Count | None, policy: Policy) -> Iterator[Restated]:
     """Yield the events for an existing article.
 
     Consumers ignore an event unless its version is higher than theirs. So if the log is ahead of the database or disagrees with
@@ -83,7 +85,7 @@ def _present(article: Article, in_log: Logged, first_likes: Count | None) -> Ite
         like_version=in_log.version_for(events.likes_counted(article.id, article.like_count, article.like_version)),
         moderation_version=in_log.version_for(events.moderated(article)),
     )
-    yield Restated(events.updated(article))
+    yield Restated(events.updated(article, policy.audience_of_board(article.board_id)))
     # A version of 0 means that the article was never locked or pinned, or never liked, so there is nothing to publish.
     if article.moderation_version:
         yield Restated(events.moderated(article))
