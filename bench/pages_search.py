@@ -99,7 +99,7 @@ def measure_alone(rounds: int) -> list[Figures]:
         directory, servers = Path(name), broker.bootstrap_servers
         create_topics(servers)
         environment = {"DATABASE_URL": f"sqlite:///{directory}/db", "KAFKA_BOOTSTRAP_SERVERS": servers, **key_files()}
-        environment |= {"VALKEY_URL": f"redis://{NOBODY}/0", "ARTICLE_URL": f"http://{NOBODY}"}
+        environment |= {"VALKEY_URL": f"redis://{NOBODY}/0", "ARTICLE_URL": f"http://{NOBODY}", "READING_CHECKS": "off"}
         subprocess.run([sys.executable, manage, "migrate", "--verbosity", "0"], env=os.environ | environment, check=True)
         with (
             ServiceProcess(manage, "worker", directory / "worker.log", **environment) as worker,

@@ -33,6 +33,18 @@ def _boards_as_they_were(own_board: EmbeddedBoard) -> Iterator[None]:
         assert own_board.ask("article", "PATCH", f"boards/{board['id']}", board | {"position": position}, headers=staff).ok
 
 
+@pytest.fixture(autouse=True)
+def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
+    """It also makes the site and boards private, and later tests read as guests."""
+    yield
+    if name == "article":
+        staff = {"Authorization": f"Bearer {own_board.staff_token()}"}
+        assert own_board.ask("article", "PUT", "reading", {"site": "everybody"}, headers=staff).ok
+        for board_id, reading in own_board.made("article", "GET", "reading")["boards"].items():
+            if reading != "everybody":
+                assert own_board.ask("article", "PATCH", f"boards/{board_id}", {"reading": "everybody"}, headers=staff).ok
+
+
 @pytest.mark.parametrize("name", SERVICES)
 def test_every_answer_is_as_the_document_says(own_board: EmbeddedBoard, name: str, tmp_path: Path) -> None:
     done = subprocess.run(
