@@ -54,6 +54,7 @@ MIDDLEWARE = [
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "board_web.pages.middleware.PagesMiddleware",
+    "board_web.ui.reading.ReadingMiddleware",
 ]
 TEMPLATES = [
     {

@@ -94,18 +94,18 @@ class ReadingMiddleware:
     def process_view(self, request: HttpRequest, view: Callable[..., Any], *arguments: Any) -> HttpResponseBase | None:
         rule = rule_of(view)
         if rule is None:
-            return _refusal(request, PermissionDenied("this route has no reading rule; wrap its view in `declare` in urls.py"))
+            return refusal(request, PermissionDenied("this route has no reading rule; wrap its view in `declare` in urls.py"))
         # Other methods need a token, which DRF checks.
         if rule in (Rule.SITE, Rule.POSTS) and request.method in ("GET", "HEAD", "OPTIONS"):
             try:
                 if not scope_of(request).may_enter:
-                    return _refusal(request, NotAuthenticated("only members may read this site; send a member's token"))
+                    return refusal(request, NotAuthenticated("only members may read this site; send a member's token"))
             except (APIException, problems.Unavailable, OperationalError, InterfaceError) as error:
-                return _refusal(request, error)
+                return refusal(request, error)
         return None
 
 
-def _refusal(request: HttpRequest, error: Exception) -> JsonResponse:
+def refusal(request: HttpRequest, error: Exception) -> JsonResponse:
     """Build the response that DRF would send if a view had raised this error."""
     problem = problems.handle(error, {"request": request})
     assert problem is not None

@@ -13,7 +13,7 @@ from django.http import HttpRequest, HttpResponse
 from django.utils.cache import patch_vary_headers
 from django.utils.translation import get_language
 
-from board_web.clients import board
+from board_web.clients import board, reader
 from board_web.live.update_counter import updates
 from board_web.site.current import current
 from board_web.ui.context import choices_of
@@ -49,7 +49,8 @@ _cache = PageCache()
 def cache_key(request: HttpRequest) -> tuple[Any, ...]:
     """Return a key that is equal for guests who get the same page, as long as the posts on it stay the same."""
     address = origin_of(request) + request.get_full_path()
-    return address, get_language(), current.revision, board.boards.revision, *choices_of(request).items()
+    revisions = current.revision, board.boards.revision, reader.scope().cache_key
+    return address, get_language(), revisions, *choices_of(request).items()
 
 
 def cached_for_guests(view: View) -> View:

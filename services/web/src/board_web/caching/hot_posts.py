@@ -1,8 +1,8 @@
 """A one-second cache for hot posts: the services' responses to one reader serve the others, and guests share the page.
 
 The services write a note to Valkey for each change of a post or its comments, before they respond to its writer
-(`servicekit.outbox.changes`). The cache is bypassed while there is such a note, or while Valkey is down. It holds only what
-everybody may read; names, blocks and a reader's rights are added for each view.
+(`servicekit.outbox.changes`). The cache is bypassed while there is such a note, or while Valkey is down. Only readers who
+may read the same boards share an entry. Names, blocks and a reader's rights are added for each view.
 """
 
 import threading
@@ -15,7 +15,7 @@ from django.http import HttpResponse
 from servicekit.outbox.changes import changes
 
 from board_web.accounts.models import User
-from board_web.clients import like_cache
+from board_web.clients import like_cache, reader
 from board_web.clients.schemas import Article, ThreadPage
 
 # Shorter than a note lasts (`changes.NOTED_SECONDS`), so that no note comes and goes unseen.
@@ -37,7 +37,7 @@ class _Page:
     for_guests: tuple[Hashable, bytes] | None = None
 
 
-_pages = LRUCache[tuple[int, str | None], _Page](PAGES_MAX)
+_pages = LRUCache[tuple[int, str | None, str], _Page](PAGES_MAX)
 _lock = threading.Lock()
 
 
@@ -45,11 +45,12 @@ class PageView:
     """One view of a page of a post. Make it before any service is asked."""
 
     def __init__(self, article_id: int, cursor: str | None) -> None:
+        key = article_id, cursor, reader.scope().cache_key
         with _lock:
-            page, now = _pages.get((article_id, cursor)), time.monotonic()
+            page, now = _pages.get(key), time.monotonic()
             if page is None or now >= page.until:
                 goes_on = page is not None and page.views >= HOT_VIEWS and now < page.until + TTL_SECONDS
-                page = _pages[article_id, cursor] = _Page(now + TTL_SECONDS, is_hot=goes_on)
+                page = _pages[key] = _Page(now + TTL_SECONDS, is_hot=goes_on)
             page.views += 1
         self._page = page
         self._is_shared = (page.is_hot or page.views >= HOT_VIEWS) and changes.is_quiet(str(article_id))

@@ -1,6 +1,7 @@
 """What pages ask of the other services, in the board's words: boards, articles, comments, likes.
 
-Responses are the services' own JSON. Each function is one request. `user` is who asks, None for guests.
+Responses are the services' own JSON. Each function is one request. `user` is who asks; without one it is the
+reader of the current request (`reader.py`).
 """
 
 import json
@@ -13,11 +14,13 @@ from datetime import date, datetime
 from http import HTTPStatus
 from typing import Any, TypeVar
 
+from board_rules.reading.lease import lease
 from django.conf import settings
+from servicekit.rest import service_key
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 
 from board_web.accounts.models import User
-from board_web.clients import comment_cache, like_cache
+from board_web.clients import comment_cache, like_cache, reader
 from board_web.clients.http import Refused, ask
 from board_web.clients.schemas import (
     Article,
@@ -55,7 +58,6 @@ def popular(day: date | None = None) -> list[PopularArticle]:
 
 
 def search(query: Json) -> SearchPage:
-    """The results are the same for everybody."""
     found: SearchPage = ask("GET", f"{settings.SEARCH_URL}/v1/search", query=query).body
     return found
 
@@ -123,7 +125,7 @@ def articles_by_id(article_ids: list[str]) -> list[Article]:
 
 
 def article_states(article_ids: list[str]) -> list[Article]:
-    """Those of them that everybody can read, whole, as the article service has them."""
+    """Those of them that are neither hidden nor closed to the reader, whole, as the article service has them."""
     query = {"ids": ",".join(article_ids)}
     items: list[Article] = ask("GET", f"{settings.ARTICLE_URL}/v1/articles/states", query=query).body["items"]
     return items
@@ -241,6 +243,8 @@ def comments_by(writer_id: int, *, page_size: int, cursor: str | None) -> Commen
     """The comments of one writer, newest first."""
     url = f"{settings.COMMENT_URL}/v1/writers/{writer_id}/comments"
     found: CommentPage = ask("GET", url, query={"page_size": page_size, "cursor": cursor}).body
+    # With their tokens, the writer and staff get hidden ones too.
+    found["items"] = [one for one in found["items"] if not one.get("hidden_reason")]
     return found
 
 
@@ -304,7 +308,10 @@ def may_write(user: User | None, shown: Board) -> bool:
 
 
 class Boards:
-    """The boards, asked for once a minute however many pages there are: no page waits for them but the first."""
+    """The boards, asked for once a minute however many pages there are: no page waits for them but the first.
+
+    It holds the private ones too, and returns only those that the request's reader may read.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -312,9 +319,17 @@ class Boards:
         self._ask_at = 0.0
         # Another number whenever they were asked for.
         self.revision = 0
+        self._policy_revision = ""
 
     def all(self) -> list[Board]:
         """In their order; the last known ones while their service is down, none before it was ever up."""
+        scope = reader.scope()
+        return [board for board in self._known() if scope.sees_all or scope.may_read_board(board["id"])]
+
+    def _known(self) -> list[Board]:
+        # A new revision of the reading policy may mean that another process has added or changed a board.
+        if (revision := reader.scope().policy.revision) and revision != self._policy_revision:
+            self._policy_revision, self._ask_at = revision, 0.0
         if time.monotonic() >= self._ask_at and self._lock.acquire(blocking=not self._items):
             try:
                 self._refresh()
@@ -336,7 +351,7 @@ class Boards:
         if time.monotonic() < self._ask_at:
             return  # Another page did it while this one waited.
         try:
-            self._items = ask("GET", f"{settings.ARTICLE_URL}/v1/boards").body["items"]
+            self._items = ask("GET", f"{settings.ARTICLE_URL}/v1/boards", headers=service_key.headers()).body["items"]
             self.revision += 1
             self._ask_at = time.monotonic() + BOARDS_SECONDS
         except (Refused, Unavailable) as error:
@@ -345,13 +360,14 @@ class Boards:
 
     def by_slug(self, slug: str) -> Board | None:
         """None when there is no such board. Raises Unavailable if no boards are known yet."""
-        known = self.all()
-        if not known:
+        reader.require_scope()
+        if not self._known():
             raise Unavailable("the boards are not known yet")
-        return next((board for board in known if board["slug"] == slug), None)
+        return next((board for board in self.all() if board["slug"] == slug), None)
 
     def by_id(self, board_id: str) -> Board | None:
-        return next((board for board in self.all() if board["id"] == board_id), None)
+        found = next((board for board in self._known() if board["id"] == board_id), None)
+        return found if found is not None and reader.scope().may_read_board(board_id) else None
 
 
 boards = Boards()
@@ -360,10 +376,24 @@ boards = Boards()
 def board_create(user: User, fields: Json) -> None:
     """For staff. Menus have it at once."""
     ask("POST", f"{settings.ARTICLE_URL}/v1/boards", user=user, body=fields)
+    lease.expire()
     boards.reload()
 
 
 def board_change(user: User, board_id: str, fields: Json) -> None:
     """For staff. Lists and menus follow at once."""
     ask("PATCH", f"{settings.ARTICLE_URL}/v1/boards/{board_id}", user=user, body=fields)
+    lease.expire()
     boards.reload()
+
+
+def site_reading() -> Json:
+    """Who may read the site (`site`), and whether BOARD_READING prescribes that (`site_is_fixed`)."""
+    found: Json = ask("GET", f"{settings.ARTICLE_URL}/v1/reading").body
+    return found
+
+
+def site_reading_change(user: User, audience: str) -> None:
+    """For staff. Raises Refused with 409 if BOARD_READING says otherwise."""
+    ask("PUT", f"{settings.ARTICLE_URL}/v1/reading", user=user, body={"site": audience})
+    lease.expire()

@@ -25,6 +25,7 @@ from servicekit.telemetry import tracing
 
 from board_web.accounts import keys
 from board_web.accounts.models import User
+from board_web.clients import reader
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -105,7 +106,7 @@ def ask(
     body: dict[str, Any] | None = None,
     headers: dict[str, str] | None = None,
 ) -> Response:
-    """One request, signed for `user`; parameters that are None are left out.
+    """One request, signed for `user`, or a GET for the request's reader. Parameters that are None are left out.
 
     Raises Refused if a service rejects a request, and Unavailable if a service is down.
 
@@ -115,6 +116,8 @@ def ask(
     if method == "GET" and _breaker.is_open(service):
         raise Unavailable(f"{service} has not answered lately")
     sent = {HEADER: require_id(), **(headers or {})}
+    if user is None and method == "GET":
+        user = reader.user()
     if user is not None:
         sent["Authorization"] = f"{KEYWORD} {keys.recent_token_for(user, TOKEN_LIFETIME)}"
     parameters = urlencode({name: value for name, value in (query or {}).items() if value is not None})

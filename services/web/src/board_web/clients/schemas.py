@@ -16,6 +16,7 @@ class Board(TypedDict):
     name_en: str
     staff_only: bool
     listed: bool
+    reading: str
 
 
 class AddedByPages(TypedDict, total=False):

@@ -3,7 +3,7 @@
 Everybody may read it where BOARD_CONSOLE=everybody, as on the embedded demo, and under Docker Compose while the port is on the
 loopback interface; elsewhere only staff may. Only staff change anything, by POST. Drills are for staff, and for
 every member who sits at the machine that runs the board. On a public board, pages that only staff may see do not exist for
-others, and lessons and drills are among them.
+others, and lessons and drills are among them. While the site or a board is private, only staff read the console.
 """
 
 from collections.abc import Callable
@@ -18,6 +18,7 @@ from django.shortcuts import render
 from django.views.decorators.http import require_POST, require_safe
 
 from board_web.accounts.models import User
+from board_web.clients import reader
 from board_web.deployment import is_loopback
 from board_web.ui.signed_in import signed_in, user_of
 
@@ -52,6 +53,9 @@ def _is_at_this_machine(request: HttpRequest) -> bool:
 
 
 def _is_public(request: HttpRequest) -> bool:
+    # Even without their texts, the records tell what happens to private posts, and when.
+    if not reader.scope().policy.is_public:
+        return False
     return bool(settings.CONSOLE_IS_PUBLIC) and not (settings.CONSOLE_IS_LOCAL and _is_from_elsewhere(request))
 
 

@@ -1,5 +1,6 @@
 """Paths of the console."""
 
+from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.console import (
@@ -15,18 +16,22 @@ from board_web.console import (
 
 app_name = "console"
 urlpatterns = [
-    path("console", views.show_map, name="map"),
-    path("console/topics", topic_pages.show_all, name="topics"),
-    path("console/topics/<str:topic>", topic_pages.show, name="topic"),
-    path("console/topics/<str:topic>/<int:partition>", record_pages.show, name="partition"),
-    path("console/groups", group_pages.show_all, name="groups"),
+    path("console", declare(Rule.SITE, views.show_map), name="map"),
+    path("console/topics", declare(Rule.SITE, topic_pages.show_all), name="topics"),
+    path("console/topics/<str:topic>", declare(Rule.SITE, topic_pages.show), name="topic"),
+    path("console/topics/<str:topic>/<int:partition>", declare(Rule.SITE, record_pages.show), name="partition"),
+    path("console/groups", declare(Rule.SITE, group_pages.show_all), name="groups"),
     # The name of a group may contain any character.
-    path("console/groups/<path:group>", group_pages.show, name="group"),
-    path("console/queues", queue_pages.show, name="queues"),
-    path("console/transactions", transaction_pages.show, name="transactions"),
-    path("console/quorum", group_pages.show_quorum, name="quorum"),
-    path("console/journey/<id:article_id>", journey_pages.show, name="journey"),
-    path("console/outbox", letter_pages.show_outbox, name="outbox"),
-    path("console/dead-letters", letter_pages.show, name="dead-letters"),
-    path("console/dead-letters/<str:topic>/<int:partition>/<int:offset>", letter_pages.decide, name="dead-letter"),
+    path("console/groups/<path:group>", declare(Rule.SITE, group_pages.show), name="group"),
+    path("console/queues", declare(Rule.SITE, queue_pages.show), name="queues"),
+    path("console/transactions", declare(Rule.SITE, transaction_pages.show), name="transactions"),
+    path("console/quorum", declare(Rule.SITE, group_pages.show_quorum), name="quorum"),
+    path("console/journey/<id:article_id>", declare(Rule.SITE, journey_pages.show), name="journey"),
+    path("console/outbox", declare(Rule.SITE, letter_pages.show_outbox), name="outbox"),
+    path("console/dead-letters", declare(Rule.SITE, letter_pages.show), name="dead-letters"),
+    path(
+        "console/dead-letters/<str:topic>/<int:partition>/<int:offset>",
+        declare(Rule.STAFF, letter_pages.decide),
+        name="dead-letter",
+    ),
 ]

@@ -3,13 +3,14 @@
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 
+from board_rules.reading.policy import EVERYBODY
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.views.decorators.http import require_safe
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
 
-from board_web.clients import board
+from board_web.clients import board, reader
 from board_web.clients.schemas import Article
 from board_web.discovery.documents import add, document, xml_response
 from board_web.ui.origin import origin_of
@@ -27,6 +28,8 @@ NOT_FOR_CRAWLERS = (
 
 @require_safe
 def robots(request: HttpRequest) -> HttpResponse:
+    if reader.require_scope().policy.site != EVERYBODY:
+        return HttpResponse("User-agent: *\nDisallow: /\n", content_type="text/plain; charset=utf-8")
     lines = [
         "User-agent: *",
         *(f"Disallow: {path}" for path in NOT_FOR_CRAWLERS),

@@ -38,7 +38,7 @@ def xml_response(root: Element) -> HttpResponse:
 
 
 def document(media_type: str) -> Callable[[View], View]:
-    """Decorate a view whose `xml_response` is the same for everybody. The ETag and the 304 come from a middleware."""
+    """Decorate a view whose `xml_response` is the same for all guests. The ETag and the 304 come from a middleware."""
 
     def decorate(view: View) -> View:
         cached = cached_for_guests(view)

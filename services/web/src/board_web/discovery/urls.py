@@ -1,16 +1,18 @@
 """Paths of what programs read."""
 
+from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.discovery import crawlers, feeds
+from board_web.ui.reading import accepts_tokens
 
 app_name = "discovery"
 urlpatterns = [
-    path("feed.atom", feeds.newest, name="feed"),
-    path("b/<slug:slug>.atom", feeds.of_board, name="board-feed"),
-    path("popular.atom", feeds.popular, name="popular-feed"),
-    path("robots.txt", crawlers.robots, name="robots"),
-    path("sitemap.xml", crawlers.sitemap, name="sitemap"),
-    path("sitemap-newest.xml", crawlers.sitemap_part, name="sitemap-newest"),
-    path("sitemap-<id:before>.xml", crawlers.sitemap_part, name="sitemap-before"),
+    path("feed.atom", declare(Rule.POSTS, accepts_tokens(feeds.newest)), name="feed"),
+    path("b/<slug:slug>.atom", declare(Rule.POSTS, accepts_tokens(feeds.of_board)), name="board-feed"),
+    path("popular.atom", declare(Rule.POSTS, accepts_tokens(feeds.popular)), name="popular-feed"),
+    path("robots.txt", declare(Rule.OPEN, crawlers.robots), name="robots"),
+    path("sitemap.xml", declare(Rule.POSTS, crawlers.sitemap), name="sitemap"),
+    path("sitemap-newest.xml", declare(Rule.POSTS, crawlers.sitemap_part), name="sitemap-newest"),
+    path("sitemap-<id:before>.xml", declare(Rule.POSTS, crawlers.sitemap_part), name="sitemap-before"),
 ]

@@ -2,6 +2,7 @@
 
 from http import HTTPStatus
 
+from board_rules.reading.lease import lease
 from django.conf import settings
 
 from board_web.accounts.models import User
@@ -48,5 +49,6 @@ def decide(kind: Kind, subject_id: int, action: str, *, by: User, reason: str, b
         response = ask("DELETE", f"{url}/{subject_id}/{CLEARS[action]}", user=by, query=why)
     else:
         response = ask("PUT", f"{url}/{subject_id}/board", user=by, body=why | {"board_id": board_id})
+        lease.expire()
     found: Article | Comment = response.body
     return found

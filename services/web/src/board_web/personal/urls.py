@@ -1,5 +1,6 @@
 """Paths of these pages, and of the download in the REST API."""
 
+from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.personal import api
@@ -7,18 +8,18 @@ from board_web.personal.views import data, exports, passwords
 
 app_name = "personal"
 urlpatterns = [
-    path("forgot", passwords.forgot, name="forgot"),
-    path("forgot/sent", passwords.sent, name="forgot-sent"),
-    path("reset", passwords.reset, name="reset"),
-    path("reset/done", passwords.done, name="reset-done"),
-    path("reset/ended", passwords.ended, name="reset-ended"),
-    path("mod/reset/<str:name>", passwords.hand_out, name="reset-link"),
-    path("settings/email", data.change_email, name="change-email"),
-    path("settings/data", data.download, name="download"),
-    path("settings/export", exports.export, name="export"),
-    path("settings/export/file", exports.file, name="export-file"),
-    path("settings/delete", data.delete, name="delete"),
-    path("mod/delete/<str:name>", data.delete_for, name="delete-other"),
-    path("deleted", data.deleted, name="deleted"),
-    path("v1/accounts/me/data", api.DataView.as_view(), name="api-data"),
+    path("forgot", declare(Rule.OPEN, passwords.forgot), name="forgot"),
+    path("forgot/sent", declare(Rule.OPEN, passwords.sent), name="forgot-sent"),
+    path("reset", declare(Rule.OPEN, passwords.reset), name="reset"),
+    path("reset/done", declare(Rule.OPEN, passwords.done), name="reset-done"),
+    path("reset/ended", declare(Rule.OPEN, passwords.ended), name="reset-ended"),
+    path("mod/reset/<str:name>", declare(Rule.STAFF, passwords.hand_out), name="reset-link"),
+    path("settings/email", declare(Rule.OWN, data.change_email), name="change-email"),
+    path("settings/data", declare(Rule.OWN, data.download), name="download"),
+    path("settings/export", declare(Rule.OWN, exports.export), name="export"),
+    path("settings/export/file", declare(Rule.OWN, exports.file), name="export-file"),
+    path("settings/delete", declare(Rule.OWN, data.delete), name="delete"),
+    path("mod/delete/<str:name>", declare(Rule.STAFF, data.delete_for), name="delete-other"),
+    path("deleted", declare(Rule.OPEN, data.deleted), name="deleted"),
+    path("v1/accounts/me/data", declare(Rule.OWN, api.DataView.as_view()), name="api-data"),
 ]

@@ -1,13 +1,15 @@
 """Paths of pictures."""
 
+from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.pictures import api, views
+from board_web.ui.reading import accepts_tokens
 
 app_name = "pictures"
 urlpatterns = [
-    path("pictures", views.add, name="add"),
-    path("pictures/<str:name>", views.show, name="picture"),
-    path("v1/pictures", api.PicturesView.as_view(), name="api-pictures"),
-    path("v1/pictures/<slug:picture_id>", api.PictureView.as_view(), name="api-picture"),
+    path("pictures", declare(Rule.OWN, views.add), name="add"),
+    path("pictures/<str:name>", declare(Rule.POSTS, accepts_tokens(views.show)), name="picture"),
+    path("v1/pictures", declare(Rule.OWN, api.PicturesView.as_view()), name="api-pictures"),
+    path("v1/pictures/<slug:picture_id>", declare(Rule.OWN, api.PictureView.as_view()), name="api-picture"),
 ]

@@ -6,9 +6,6 @@ from django.core.files.storage import default_storage
 from django.http import FileResponse, Http404, HttpRequest, HttpResponseBase, JsonResponse
 from django.utils.cache import get_conditional_response
 from django.views.decorators.http import require_POST, require_safe
-from rest_framework.exceptions import AuthenticationFailed
-from rest_framework.request import Request
-from servicekit.rest.identity import TokenAuthentication
 
 from board_web.accounts.models import User
 from board_web.markup import picture_addresses
@@ -17,6 +14,7 @@ from board_web.pictures import attaching, receiving, uses
 from board_web.pictures.adding import picture_add
 from board_web.pictures.models import Picture, file_name
 from board_web.pictures.refusals import NotTaken
+from board_web.ui.reading import reader_of
 from board_web.ui.signed_in import user_of
 
 PIECE_BYTES = 1 << 17
@@ -26,7 +24,7 @@ PIECE_BYTES = 1 << 17
 def show(request: HttpRequest, name: str) -> HttpResponseBase:
     """Browsers keep it and ask again each time, so it goes as soon as its text does. A hidden one is like one that never was."""
     address = picture_addresses.parse(request.path)
-    if address is None or (owner_id := _owner_if_visible(address, _reader(request))) is None:
+    if address is None or (owner_id := _owner_if_visible(address, reader_of(request))) is None:
         raise Http404
     tag = f'"{name}"'
     response: HttpResponseBase | None = get_conditional_response(request, tag)
@@ -50,15 +48,6 @@ def _owner_if_visible(address: picture_addresses.Address, reader: User | None) -
         return reported.owner_id
     picture = Picture.objects.select_related("owner").filter(id=address.id).first()
     return picture.owner_id if picture is not None and picture.address == address and uses.may_see(picture, reader) else None
-
-
-def _reader(request: HttpRequest) -> User | None:
-    """Programs send their token."""
-    try:
-        found = TokenAuthentication().authenticate(Request(request))
-    except AuthenticationFailed:
-        found = None
-    return User.objects.filter(id=found[0].id).first() if found else user_of(request)
 
 
 @require_POST

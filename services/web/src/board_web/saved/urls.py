@@ -1,11 +1,12 @@
 """Paths of saved posts."""
 
+from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.saved import views
 
 app_name = "saved"
 urlpatterns = [
-    path("saved", views.show, name="list"),
-    path("a/<id:article_id>/save", views.save, name="save"),
+    path("saved", declare(Rule.OWN, views.show), name="list"),
+    path("a/<id:article_id>/save", declare(Rule.OWN, views.save), name="save"),
 ]

@@ -15,6 +15,7 @@ from typing import Any, cast
 from board_events.fields import POST_HEADINGS
 from django.contrib.sessions.backends.base import SessionBase
 
+from board_web.clients import reader
 from board_web.clients.schemas import Article, Likes
 from board_web.ui.people import EMPTY_TITLE
 
@@ -140,7 +141,8 @@ class OwnWrites:
         """The articles that this visitor changed and a list lacks, the last change first."""
         known = {item["id"] for item in items}
         rows = [write["row"] for write in reversed(self._writes.values()) if write.get("row")]
-        return [row | {"comment_count": 0, "on_its_way": True} for row in rows if row["id"] not in known]
+        missing = reader.scope().readable(row["id"] for row in rows if row["id"] not in known)
+        return [row | {"comment_count": 0, "on_its_way": True} for row in rows if row["id"] in missing]
 
     def complete_items(self, items: list[Article], board_id: str | None = None) -> list[Article]:
         """The articles of any list, without those that this visitor deleted, hid, or moved away from its board."""

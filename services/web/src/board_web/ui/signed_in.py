@@ -43,6 +43,18 @@ def enter(request: HttpRequest, form: LogInForm) -> User | None:
     return user
 
 
+def ask_to_log_in(request: HttpRequest) -> HttpResponse | None:
+    """Return the response that asks a guest to log in. None for a member, who may have logged in with this very form."""
+    if user_of(request) is not None:
+        return None
+    if request.method != "POST":
+        return HttpResponseRedirect(f"{settings.LOGIN_URL}?{urlencode({'next': request.get_full_path()})}")
+    form = LogInForm(request.POST if f"{PREFIX}-name" in request.POST else None, prefix=PREFIX)
+    if form.is_bound and enter(request, form) is not None:
+        return None
+    return resend_page(request, _("You have been logged out."), form)
+
+
 def signed_in(
     view: Callable[Concatenate[HttpRequest, User, P], HttpResponse],
 ) -> Callable[Concatenate[HttpRequest, P], HttpResponse]:
@@ -50,14 +62,10 @@ def signed_in(
 
     @wraps(view)
     def guarded(request: HttpRequest, /, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
+        if (response := ask_to_log_in(request)) is not None:
+            return response
         user = user_of(request)
-        if user is None and request.method != "POST":
-            return HttpResponseRedirect(f"{settings.LOGIN_URL}?{urlencode({'next': request.get_full_path()})}")
-        if user is None:
-            form = LogInForm(request.POST if f"{PREFIX}-name" in request.POST else None, prefix=PREFIX)
-            user = enter(request, form) if form.is_bound else None
-            if user is None:
-                return resend_page(request, _("You have been logged out."), form)
+        assert user is not None
         return view(request, user, *args, **kwargs)
 
     return guarded

@@ -1,4 +1,4 @@
-"""The public log of what staff have decided.
+"""The log of what staff have decided, without the decisions about posts that the reader may not read.
 
 Each service keeps its own decisions. Their ids grow with time, so the logs merge by id, and one id is the cursor of all. A
 decision has ids alone: names are joined here, and no title or text is shown, since it may have been hidden or deleted.
@@ -16,6 +16,7 @@ from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_safe
 from servicekit.rest.fields import parse_id
 
+from board_web.clients import reader
 from board_web.clients.board import Json
 from board_web.clients.http import ask, part, part_or_none
 from board_web.clients.schemas import Decision
@@ -55,7 +56,8 @@ def show(request: HttpRequest) -> HttpResponse:
     if before is None and request.GET.get("before"):
         raise Http404
     asked = [part(partial(_newest_of, url, before)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
-    own = [cast("Decision", DecisionOutput(one).data) for one in log.newest(before_id=before, limit=ROWS + 1)]
+    readable = log.readable_page(reader.scope(), before_id=before, size=ROWS + 1)[0]
+    own = [cast("Decision", DecisionOutput(one).data) for one in readable]
     logs = [own, *map(part_or_none, asked)]
     merged = sorted((one for found in logs for one in found or []), key=lambda one: -int(one["id"]))
     entries = [_entry(one) for one in merged[:ROWS]]

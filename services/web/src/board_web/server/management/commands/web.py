@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from board_rules.reading.lease import lease
 from django.apps import apps
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.utils.module_loading import import_string
@@ -27,6 +28,7 @@ class Command(BaseCommand):
         use_pools()
         keys.require()
         revocations.known.follow()
+        lease.follow()
         # Apps that stand on the pages name what has to run beside them.
         for path in (path for app in apps.get_app_configs() for path in getattr(app, "beside_pages", ())):
             import_string(path)()

@@ -1,0 +1,85 @@
+"""Applies the rule that each route declares in its urls.py (docs/private.md).
+
+It refuses routes without a rule, and leads guests of a members-only site to the log-in page. Single posts are withheld by the
+services, which get the reader's token (`clients.reader`).
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+from board_rules.reading.routes import Rule, View, refusal, rule_of
+from django.contrib.auth.signals import user_logged_in
+from django.core.exceptions import ImproperlyConfigured
+from django.db import InterfaceError, OperationalError
+from django.dispatch import receiver
+from django.http import HttpRequest, HttpResponse
+from rest_framework.exceptions import AuthenticationFailed, NotAuthenticated
+from rest_framework.request import Request
+from servicekit.rest import problems
+from servicekit.rest.identity import TokenAuthentication
+
+from board_web.accounts.models import User
+from board_web.clients import reader
+from board_web.ui import errors
+from board_web.ui.signed_in import ask_to_log_in, user_of
+
+
+def accepts_tokens(view: View) -> View:
+    """Mark a view outside the REST API that programs may read with a token in place of a session."""
+    view.accepts_tokens = True  # type: ignore[attr-defined]
+    return view
+
+
+def reader_of(request: HttpRequest) -> User | None:
+    """Return who sent the request, by token where the route accepts one. A suspended member is a guest, which is None."""
+    view = request.resolver_match and request.resolver_match.func
+    if not (request.path.startswith(errors.API) or getattr(view, "accepts_tokens", False)):
+        return user_of(request)
+    try:
+        found = TokenAuthentication().authenticate(Request(request))
+    except AuthenticationFailed:
+        found = None
+    user = User.objects.filter(id=found[0].id).first() if found else user_of(request)
+    return user if user is not None and user.is_active else None
+
+
+@receiver(user_logged_in)
+def _forget_the_guest(**arguments: Any) -> None:
+    """A form can bring a name and a password along, and its view then runs for that member."""
+    if (current := reader.current.get()) is not None:
+        current.forget()
+
+
+class ReadingMiddleware:
+    """Sets the request's reader, and checks the route's rule."""
+
+    def __init__(self, get_response: Callable[[HttpRequest], HttpResponse]) -> None:
+        self._get_response = get_response
+
+    def __call__(self, request: HttpRequest) -> HttpResponse:
+        token = reader.current.set(reader.Reader(lambda: reader_of(request)))
+        try:
+            response = self._get_response(request)
+        finally:
+            reader.current.reset(token)
+        # No shared cache may store a response, since even a public post can be made private. Browsers revalidate theirs.
+        response.headers.setdefault("Cache-Control", "private, no-cache")
+        return response
+
+    def process_view(self, request: HttpRequest, view: Callable[..., Any], *arguments: Any) -> HttpResponse | None:
+        rule = rule_of(view)
+        if rule is None:
+            raise ImproperlyConfigured(f"{request.path} has no reading rule; wrap its view in `declare` in urls.py")
+        if rule == Rule.OPEN:
+            return None
+        is_api = request.path.startswith(errors.API)
+        try:
+            # This reads the session now. The threads that ask the services for parts of a page must not use the database.
+            reader.scope()
+            if rule in (Rule.OWN, Rule.STAFF) or reader.require_scope().may_enter:
+                return None
+        except (problems.Unavailable, OperationalError, InterfaceError) as error:
+            return refusal(request, error) if is_api else errors.unavailable(request)
+        if is_api:
+            return refusal(request, NotAuthenticated("only members may read this site; send a member's token"))
+        return ask_to_log_in(request)
