@@ -69,4 +69,4 @@ class Release:
         return log
 
     def verify(self) -> None:
-        self.inside("board", "verify", "--timeout", TIMEOUT_SECONDS)
+        print(self.inside("board", "verify", "--timeout", TIMEOUT_SECONDS))

@@ -41,6 +41,7 @@ def under_load(release: Release) -> Iterator[list[str]]:
         finally:
             reports.append(process.communicate(timeout=TIMEOUT_SECONDS)[0])
             print(*reports)
+    assert process.returncode == 0
     assert re.search(r"[1-9]\d* promises in the ledger", reports[0])
     release.verify()
     print(release.inside("python3", "-c", VISITOR, "check"))
@@ -62,7 +63,7 @@ def test_a_rolling_upgrade_refuses_no_request_and_keeps_the_secrets(release: Rel
 
     before, old_pods = secrets(), release.pods("web")
     with under_load(release) as reports:
-        release.upgrade("podAnnotations.rolled=once", "env.BOARD_ZONE=UTC", "partitions=4")
+        release.upgrade("podAnnotations.rolled=once", "env.BOARD_PICTURE_QUOTA_MB=400", "partitions=4")
         release.kubectl("wait", "--for=delete", "pod", *old_pods, "--timeout=120s")
     assert NO_ERROR in reports[0]
     assert "the visitor had 0 failures" in reports[0]

@@ -6,3 +6,5 @@ wait
 while grep --quiet --no-messages --null-data --line-regexp 'board_cl[i]' /proc/[0-9]*/cmdline; do
   sleep 1
 done
+# A command that has just ended needs a moment to hand its exit status to kubectl.
+sleep 3
