@@ -16,6 +16,7 @@ from redis import Redis
 from repeats import soak_after
 from running_board import EmbeddedBoard
 from servicekit.outbox import changes
+from servicekit.rest import service_key
 from waiting import wait_until
 
 COMMANDS = Path(__file__).resolve().parents[2] / "docs" / "commands.md"
@@ -46,7 +47,7 @@ def test_a_falsified_count_is_right_after_the_next_comparison(kind: str, request
         wait_until(lambda: like_counts() == (20, 20), "the counts of the origin")
         # Celery has nothing in Valkey.
         owners = {changes.KEY_PREFIX, *(one.package for one in SERVICES.values())}
-        assert {key.split(":")[0] for key in valkey.keys("*")} <= owners
+        assert {key.split(":")[0] for key in valkey.keys("*") if key != service_key.KEY} <= owners
     status = board.must("status")
     assert "read-view and its origins: compared " in status
     assert "popular and its origins: compared " in status

@@ -13,7 +13,7 @@ from board_cli.services import SERVICES
 
 TIMEOUT_SECONDS = 2.0
 SENTINEL_PORT = 26379
-SERVICE_KEY = "service-key"
+SERVICE_KEY = "servicekit:service-key"
 _GET_OR_CREATE = """#!lua flags=allow-oom
 return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'GET') or ARGV[1]
 """

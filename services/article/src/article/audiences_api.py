@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from board_rules.reading.announcements import announce
+from board_rules.reading import announcements
 from board_rules.reading.policy import SITE_AUDIENCES
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
@@ -44,7 +44,7 @@ class PolicyView(APIView):
         audiences.store_fixed_site()
         policy = audiences.policy()
         # This repairs the announcement after Valkey was emptied or down.
-        announce(policy)
+        announcements.repeat(policy)
         return Response(PolicyOutput(vars(policy) | {"site_is_fixed": audiences.is_site_fixed()}).data)
 
     @extend_schema(request=PolicyInput, responses=PolicyOutput)

@@ -5,6 +5,7 @@ started that the board is public.
 """
 
 import logging
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -27,6 +28,7 @@ if redis.call('GET', KEYS[1]) ~= ARGV[1] then
     redis.call('PUBLISH', KEYS[1], '')
 end
 """
+_repeating = threading.Lock()
 
 
 @cache
@@ -40,6 +42,19 @@ def announce(policy: Policy) -> None:
         _client(valkey_url()).eval(_ANNOUNCE, 1, KEY, f"{'public' if policy.is_public else 'private'} {policy.revision}")
     except RedisError as error:
         log.debug("the reading policy was not announced: %s", error)
+
+
+def repeat(policy: Policy) -> None:
+    """Announce from another thread, unless one is at it already, so that a hanging Valkey delays no renewal of a lease."""
+
+    def run() -> None:
+        try:
+            announce(policy)
+        finally:
+            _repeating.release()
+
+    if _repeating.acquire(blocking=False):
+        threading.Thread(target=run, name="announce", daemon=True).start()
 
 
 def says_public() -> bool | None:

@@ -87,15 +87,19 @@ class Lease:
         if not _is_checking():
             return _PUBLIC.scopes[audience]
         # One thread renews. The others wait for it only if they cannot use what is held.
-        if self._is_due() and self._lock.acquire(timeout=0 if self._is_usable() else TIMEOUT_SECONDS):
+        is_public = self._held.policy.is_public
+        timeout = PUBLIC_TIMEOUT_SECONDS if is_public else TIMEOUT_SECONDS
+        if self._is_due() and self._lock.acquire(timeout=0 if self._is_usable() else timeout):
             try:
                 if self._is_due():
-                    self._renew()
+                    self._renew(is_optional=is_public)
             finally:
                 self._lock.release()
-        if audience != STAFF and time.monotonic() >= self._valid_until:
+        # `_renew` writes these in the opposite order, so a new lease is never paired with the former policy.
+        valid_until, held = self._valid_until, self._held
+        if audience != STAFF and not held.policy.is_public and time.monotonic() >= valid_until:
             raise Unavailable(IN_DOUBT)
-        return self._held.scopes[audience]
+        return held.scopes[audience]
 
     def expire(self) -> None:
         """Make the next reader ask again, because the policy has changed."""
@@ -117,11 +121,11 @@ class Lease:
         with self._lock:
             return self._renew()
 
-    def _renew(self) -> bool:
+    def _renew(self, *, is_optional: bool = False) -> bool:
         """Ask the article service, and return whether it has responded. The lease counts from before the request."""
         began, has_responded = time.monotonic(), True
         try:
-            response = _ask("reading", is_optional=self._held.policy.is_public)
+            response = _ask("reading", is_optional=is_optional)
         except Unavailable as error:
             log.debug("the reading policy was not renewed: %s", error)
             response, has_responded = None, False

@@ -14,7 +14,7 @@ from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import client_for
 
 HEADER, META_NAME = "X-Service-Key", "HTTP_X_SERVICE_KEY"
-KEY = "service-key"
+KEY = "servicekit:service-key"
 # As the `authorization` of `Neighbours.get`, this sends the key in place of a token.
 AS_SERVICE = "service"
 TIMEOUT_SECONDS = 0.5
