@@ -15,6 +15,7 @@ from django.db import Error, close_old_connections
 from django.http import HttpRequest, parse_cookie
 from servicekit.runtime.valkey_async import client_for
 
+from board_web.accounts.models import User
 from board_web.asgi import Scope
 
 log = logging.getLogger(__name__)
@@ -25,7 +26,7 @@ _threads = ThreadPoolExecutor(1, thread_name_prefix="sessions of streams")
 
 
 class NotKnown(Exception):
-    """The database does not say whose session it is."""
+    """The database does not say whose session it is, or the article service does not say what they may read."""
 
 
 class Badges:
@@ -59,6 +60,12 @@ badges = Badges()
 
 
 async def member_of(scope: Scope) -> int | None:
+    """Return the id of `user_of`."""
+    user = await user_of(scope)
+    return None if user is None else user.id
+
+
+async def user_of(scope: Scope) -> User | None:
     """Who is logged in with the cookie of this request, right now; None for a guest.
 
     Raises NotKnown if the session cannot be read.
@@ -69,17 +76,17 @@ async def member_of(scope: Scope) -> int | None:
         return None
     try:
         async with asyncio.timeout(SESSION_SECONDS):
-            return await asyncio.get_running_loop().run_in_executor(_threads, _member_of, key)
+            return await asyncio.get_running_loop().run_in_executor(_threads, _user_of, key)
     except (TimeoutError, Error) as error:
         log.warning("the member of a stream is not known: %r", error)
         raise NotKnown from error
 
 
-def _member_of(session_key: str) -> int | None:
+def _user_of(session_key: str) -> User | None:
     request = HttpRequest()
     request.session = SessionStore(session_key)
     try:
-        member_id: int | None = get_user(request).pk
-        return member_id
+        user = get_user(request)
+        return user if isinstance(user, User) else None
     finally:
         close_old_connections()

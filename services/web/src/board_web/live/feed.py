@@ -40,6 +40,12 @@ MESSAGES_MAX = 20
 # The worker says every few seconds which brokers are up. When it says nothing, nobody knows.
 BROKERS_SECONDS = 10.0
 Json = dict[str, Any]
+DATA = b"data: "
+
+
+def encode(update: Json) -> bytes:
+    """Return a server-sent event."""
+    return DATA + json.dumps(update, separators=(",", ":")).encode() + b"\n\n"
 
 
 class TooMany(Exception):
@@ -187,8 +193,7 @@ class Feed:
     def _message(self, articles: dict[str, Json] | None, member_id: int | None = None) -> bytes:
         """`articles` is null when the page has to be reloaded."""
         own = {} if member_id is None else {"member": str(member_id), "unseen": badges.of(member_id)}
-        text = json.dumps({"brokers": self._brokers, "articles": articles, **own}, separators=(",", ":"))
-        return f"data: {text}\n\n".encode()
+        return encode({"brokers": self._brokers, "articles": articles, **own})
 
     @contextmanager
     def viewer(self, age_seconds: float, member_id: int | None = None) -> Iterator[Viewer]:

@@ -1,6 +1,6 @@
 """Responses that stay open (server-sent events). They stand before Django, because they need no thread while they are open.
 
-- `GET /live?age=MS` tells a page of this age what has changed on the board, the same for everybody; and a member how many
+- `GET /live?age=MS` tells a page of this age what has changed in the posts that its viewer may read; and a member how many
   notifications they have not seen.
 - `GET /live/page?of=PATH` tells a page that follows the cluster which of its parts are new (`board_web.live.pages`).
 """
@@ -14,6 +14,7 @@ from urllib.parse import parse_qs
 from board_web.asgi import Application, Receive, Scope, Send, refuse
 from board_web.live.badges import NotKnown, member_of
 from board_web.live.feed import Feed, TooMany, Viewer
+from board_web.live.filtering import NotAdmitted, SharedFilter, StreamFilter
 from board_web.live.pages import NoPage, Pages
 from board_web.request_threads import environ_of
 
@@ -21,7 +22,7 @@ UPDATES_PATH, PAGE_PATH = "/live", "/live/page"
 # A page was made some time before the browser knows of it.
 ALLOWANCE_SECONDS = 3.0
 # A comment, so that a connection that is gone is noticed, and proxies keep one that is not.
-KEEPALIVE_SECONDS = 20.0
+KEEPALIVE, KEEPALIVE_SECONDS = b":\n\n", 20.0
 HEADERS = [(b"content-type", b"text/event-stream"), (b"cache-control", b"no-store"), (b"x-accel-buffering", b"no")]
 # What a page is rendered for must get all of it, as plain text.
 NOT_PASSED_ON = (b"accept-encoding", b"if-none-match", b"if-modified-since")
@@ -34,6 +35,7 @@ class Streams:
         self._application = application
         self._feed = feed
         self._pages = pages
+        self._filter = SharedFilter()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["path"] not in (UPDATES_PATH, PAGE_PATH) or scope["method"] != "GET":
@@ -41,9 +43,15 @@ class Streams:
             return
         query = parse_qs(scope["query_string"].decode("latin-1"))
         try:
-            await _stream(
-                self._updates(scope, query) if scope["path"] == UPDATES_PATH else self._page(scope, query), receive, send
-            )
+            if scope["path"] == UPDATES_PATH:
+                rights = StreamFilter(self._filter, scope)
+                # A viewer who would get nothing is refused before the response begins.
+                await rights.apply(KEEPALIVE)
+                await _stream(self._updates(scope, query), receive, send, rights)
+            else:
+                await _stream(self._page(scope, query), receive, send)
+        except NotAdmitted:
+            await refuse(send, HTTPStatus.FORBIDDEN, "only members may read this site")
         except ValueError as error:
             await refuse(send, HTTPStatus.BAD_REQUEST, str(error))
         except NoPage as error:
@@ -51,7 +59,7 @@ class Streams:
         except TooMany:
             await refuse(send, HTTPStatus.SERVICE_UNAVAILABLE, "too many open pages")
         except NotKnown:
-            await refuse(send, HTTPStatus.SERVICE_UNAVAILABLE, "the sessions cannot be read right now")
+            await refuse(send, HTTPStatus.SERVICE_UNAVAILABLE, "the sessions or the reading policy cannot be read right now")
 
     @asynccontextmanager
     async def _updates(self, scope: Scope, query: dict[str, list[str]]) -> AsyncIterator[Viewer]:
@@ -87,7 +95,9 @@ class Streams:
         return self._pages.viewer(environ_of(scope | asked, b""))
 
 
-async def _stream(viewers: AbstractAsyncContextManager[Viewer], receive: Receive, send: Send) -> None:
+async def _stream(
+    viewers: AbstractAsyncContextManager[Viewer], receive: Receive, send: Send, rights: StreamFilter | None = None
+) -> None:
     async with viewers as viewer:
 
         async def leave() -> None:
@@ -98,16 +108,27 @@ async def _stream(viewers: AbstractAsyncContextManager[Viewer], receive: Receive
         leaving = asyncio.create_task(leave())
         try:
             await send({"type": "http.response.start", "status": HTTPStatus.OK, "headers": HEADERS})
-            while True:
-                try:
-                    # `wait_for` would start a task for each message to each viewer.
-                    async with asyncio.timeout(KEEPALIVE_SECONDS):
-                        message = await viewer.next()
-                except TimeoutError:
-                    message = b":\n\n"
-                if message is None:
-                    break
+            while (message := await _next(viewer, rights)) is not None:
                 await send({"type": "http.response.body", "body": message, "more_body": True})
             await send({"type": "http.response.body"})
         finally:
             leaving.cancel()
+
+
+async def _next(viewer: Viewer, rights: StreamFilter | None) -> bytes | None:
+    """Return the next message or a keepalive. None ends the stream, also when the viewer's rights are gone or in doubt."""
+    deadline = asyncio.get_running_loop().time() + KEEPALIVE_SECONDS
+    while True:
+        try:
+            # `wait_for` would start a task for each message to each viewer.
+            async with asyncio.timeout_at(deadline):
+                message = await viewer.next()
+        except TimeoutError:
+            return KEEPALIVE
+        if message is None or rights is None:
+            return message
+        try:
+            if message := await rights.apply(message):
+                return message
+        except (NotAdmitted, NotKnown):
+            return None

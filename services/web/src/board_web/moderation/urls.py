@@ -4,7 +4,7 @@ from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.moderation.models import Kind
-from board_web.moderation.views import accounts, boards, copies, members, modlog, site, staff
+from board_web.moderation.views import accounts, boards, copies, members, modlog, reading, site, staff
 
 app_name = "moderation"
 urlpatterns = [
@@ -28,6 +28,7 @@ urlpatterns = [
     path("mod/u/<str:name>", declare(Rule.STAFF, accounts.show), name="account"),
     path("modlog", declare(Rule.POSTS, modlog.show), name="log"),
     path("mod/site", declare(Rule.STAFF, site.edit), name="site"),
+    path("mod/reading", declare(Rule.STAFF, reading.edit), name="reading"),
     path("mod/boards", declare(Rule.STAFF, boards.show_all), name="boards"),
     path("mod/boards/<slug:slug>", declare(Rule.STAFF, boards.edit), name="board"),
     path("mod/boards/<slug:slug>/position", declare(Rule.STAFF, boards.move), name="move-board"),

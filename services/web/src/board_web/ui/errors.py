@@ -17,6 +17,7 @@ from django.utils.translation import get_language
 from django.utils.translation import gettext as _
 from servicekit.rest import problems
 
+from board_web.clients import reader
 from board_web.clients.http import Refused
 from board_web.ui.forms import Form
 from board_web.ui.senders import Sender, sender_of
@@ -72,7 +73,7 @@ def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
     if refusal.problem.get("code") == LOCKED:
         return _page(request, 403, _("This post is locked."), _("It takes no new comments or edits."))
     if refusal.status == HTTPStatus.FORBIDDEN and (request.method != "POST" or is_about_the_post(refusal)):
-        # Everybody may read everything else.
+        # A private post gives 404, so this one is hidden.
         return _page(request, 403, _("This post was hidden by a moderator."), _("Its author can still read it."))
     if refusal.status == HTTPStatus.FORBIDDEN:
         return _not_allowed(request)
@@ -81,6 +82,10 @@ def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
 
 
 def _nothing_here(request: HttpRequest) -> HttpResponse:
+    # A private page and a missing one look the same, so a guest is offered to log in on both.
+    if request.method == "GET" and not reader.scope().policy.is_public and reader.user() is None:
+        context = {"title": _("Page not found."), "text": _("It may be for members only."), "offers_log_in": True}
+        return _render(request, "pages/error.html", context, 404, alone=False)
     text = _("The page may have been deleted, or the address may be wrong.")
     return _page(request, 404, _("Page not found."), text)
 

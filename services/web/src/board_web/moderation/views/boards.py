@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from board_rules.reading.policy import EVERYBODY, MEMBERS, STAFF
 from django import forms
 from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse, reverse_lazy
@@ -22,6 +23,7 @@ from board_web.ui.signed_in import for_staff
 NAME_MAX = SLUG_MAX = 50
 SLUG = r"^[A-Za-z0-9]+(-[A-Za-z0-9]+)*\Z"
 SAVED = reverse_lazy("moderation:boards", query={"saved": 1})
+AUDIENCE_NAMES = {EVERYBODY: _("Everybody"), MEMBERS: _("Members only"), STAFF: _("Staff only")}
 
 
 class BoardForm(Form):
@@ -29,11 +31,20 @@ class BoardForm(Form):
 
     name_ko = WholeField(label=_("Name in Korean"), max_length=NAME_MAX, required=False)
     name_en = WholeField(label=_("Name in English"), max_length=NAME_MAX, required=False, help_text=_("One name is enough."))
+    reading = forms.ChoiceField(
+        label=_("Who can read"),
+        choices=list(AUDIENCE_NAMES.items()),
+        required=False,
+        help_text=_("This also applies to existing posts. On a site for members, guests can read no board."),
+    )
     staff_only = forms.BooleanField(label=_("Only staff write posts here"), required=False)
     listed = forms.BooleanField(label=_("Show in the menu"), required=False, initial=True)
 
     def clean(self) -> dict[str, Any]:
         given = self.cleaned_data
+        # A form without this field must not make a private board public.
+        if not given.get("reading"):
+            given.pop("reading", None)
         korean, english = given.get("name_ko"), given.get("name_en")
         if korean == english == "":
             self.add_error("name_ko", gettext("Enter the board's name."))

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from board_events.fields import COMMENT_TEXTS, POST_HEADINGS
 from board_lessons.text import PROGRAM
+from board_rules.reading.policy import EVERYBODY
 from django import template
 from django.conf import settings
 from django.template.defaultfilters import stringfilter
@@ -24,6 +25,7 @@ from board_web.clients.schemas import Article, Board, Comment
 from board_web.markup import direction
 from board_web.markup import markdown as texts
 from board_web.memoize import memoized
+from board_web.moderation.views.boards import AUDIENCE_NAMES
 from board_web.pages import threads
 from board_web.pages.threads import Entry
 from board_web.ui import people
@@ -229,6 +231,25 @@ def _time(time: datetime, shown: str) -> SafeString:
 def name(board: Board | None) -> str:
     """The name of a board in the reader's language."""
     return direction.isolated(board["name_ko"] if _language() == "ko" else board["name_en"]) if board else ""
+
+
+@register.filter
+def audience(board: Board | None) -> str:
+    """Who may read a private board, in the reader's language. Empty for a public one."""
+    reading = board.get("reading", EVERYBODY) if board else EVERYBODY
+    return "" if reading == EVERYBODY else str(AUDIENCE_NAMES[reading])
+
+
+@register.filter
+def private_mark(board: Board | None) -> str:
+    """The mark that stands behind the name of a private board."""
+    return format_html(' <span class="tag">{}</span>', label) if (label := audience(board)) else ""
+
+
+@register.filter
+def option_label(board: Board) -> str:
+    """A board's name in a list of choices, with its audience if it is private."""
+    return f"{name(board)} ({label})" if (label := audience(board)) else name(board)
 
 
 @register.filter

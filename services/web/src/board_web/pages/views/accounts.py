@@ -5,6 +5,7 @@ import re
 from contextlib import suppress
 from http import HTTPStatus
 
+from board_rules.reading.policy import MEMBERS
 from django.conf import settings
 from django.contrib.auth import login, logout, update_session_auth_hash
 from django.core.exceptions import ValidationError
@@ -20,7 +21,7 @@ from servicekit.rest.problems import BadInput, Unavailable
 
 from board_web.accounts import admission, limits, services
 from board_web.accounts.models import User
-from board_web.clients import board
+from board_web.clients import board, reader
 from board_web.clients.http import Refused
 from board_web.pages.forms import PasswordForm, SignUpForm
 from board_web.ui.errors import not_accepted, resend_page
@@ -110,6 +111,8 @@ def log_in(request: HttpRequest) -> HttpResponse:
         return _go_on(request, user)
     address = safe_next(request)
     reason = next((text for wanted, text in REASONS.items() if wanted.fullmatch(address)), None)
+    if reader.scope().policy.site == MEMBERS:
+        reason = gettext_lazy("Only members can read this site.")
     return form_page(request, "pages/log_in.html", form, next=address, reason=reason)
 
 

@@ -24,7 +24,7 @@ from board_web.moderation.models import Kind
 from board_web.pages import new_comments
 from board_web.pages.forms import ArticleForm, CommentForm, EditForm
 from board_web.pages.read_counts import add_views
-from board_web.pages.templatetags.board import name
+from board_web.pages.templatetags.board import option_label
 from board_web.pictures.attaching import attach, note_posted
 from board_web.saved.posts import saved_and_blocked
 from board_web.ui import people
@@ -104,7 +104,7 @@ def write(request: HttpRequest, user: User, slug: str) -> HttpResponse:
         raise Http404
     offered = board.boards.for_people()
     offered = offered if shown in offered else [*offered, shown]
-    choices = [(one["slug"], name(one)) for one in offered if board.may_write(user, one)]
+    choices = [(one["slug"], option_label(one)) for one in offered if board.may_write(user, one)]
     form = ArticleForm(request.POST or None, choices, slug)
     attach(request, user, form)
     if form.is_valid() and PREVIEW not in request.POST:

@@ -1,0 +1,108 @@
+"""Takes the updates of private posts out of a stream's messages, at the moment when each is sent (docs/private.md).
+
+A stream outlives the rights with which it was opened. So the policy is checked for every message, and the viewer's session
+whenever a message has something that a guest would not get. Each message is filtered once for each audience.
+"""
+
+import asyncio
+import json
+import math
+import time
+from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
+
+from board_rules.reading.lease import lease
+from board_rules.reading.policy import EVERYBODY, audience_of
+from cachetools import TTLCache
+from servicekit.rest.problems import Unavailable
+
+from board_web.asgi import Scope
+from board_web.live.badges import NotKnown, user_of
+from board_web.live.feed import DATA, encode
+
+# How long a session is trusted before it is read again.
+SESSION_SECONDS = 5.0
+# The viewers of one broadcast take it within this time.
+SHARED_SECONDS, SHARED_MAX = 0.25, 64
+TIMEOUT_SECONDS = 3.0
+# The lease may have to ask the article service, which must not block the event loop.
+_threads = ThreadPoolExecutor(2, thread_name_prefix="rights of streams")
+
+
+class NotAdmitted(Exception):
+    """The site is for members, and the viewer is none."""
+
+
+class Filtered(NamedTuple):
+    """A message as one audience gets it. `is_emptied` says that all its articles were private."""
+
+    message: bytes
+    is_emptied: bool = False
+    brokers: object = None
+
+
+def _filter(message: bytes, audience: str) -> Filtered | None:
+    """Return None if the audience may not read the site. Raises Unavailable when in doubt."""
+    scope = lease.scope(audience)
+    if not scope.may_enter:
+        return None
+    if not message.startswith(DATA):
+        return Filtered(message)
+    update = json.loads(message.removeprefix(DATA))
+    articles = update["articles"] or {}
+    readable = scope.readable(articles)
+    if len(readable) < len(articles):
+        message = encode(update | {"articles": {key: facts for key, facts in articles.items() if key in readable}})
+    return Filtered(message, bool(articles) and not readable and "member" not in update, update["brokers"])
+
+
+class SharedFilter:
+    """Filters messages for all streams of one event loop."""
+
+    def __init__(self) -> None:
+        self._results = TTLCache[tuple[bytes, str], asyncio.Task[Filtered | NotKnown | None]](SHARED_MAX, SHARED_SECONDS)
+
+    async def apply(self, message: bytes, audience: str) -> Filtered | NotKnown | None:
+        """Return what `_filter` does, or NotKnown when in doubt."""
+        task = self._results.get((message, audience))
+        if task is None:
+            task = self._results[message, audience] = asyncio.create_task(self._run(message, audience))
+        return await asyncio.shield(task)
+
+    async def _run(self, message: bytes, audience: str) -> Filtered | NotKnown | None:
+        try:
+            async with asyncio.timeout(TIMEOUT_SECONDS):
+                return await asyncio.get_running_loop().run_in_executor(_threads, _filter, message, audience)
+        except (Unavailable, TimeoutError):
+            return NotKnown()
+
+
+class StreamFilter:
+    """Filters the messages of one stream."""
+
+    def __init__(self, shared: SharedFilter, scope: Scope) -> None:
+        self._shared = shared
+        self._scope = scope
+        self._audience, self._trusted_until = EVERYBODY, -math.inf
+        self._brokers: object = None
+
+    async def apply(self, message: bytes) -> bytes:
+        """Return what the viewer may read of a message. That is empty if the message would only betray private activity.
+
+        Raises NotAdmitted if the viewer may not read the site, and NotKnown when in doubt.
+        """
+        found = await self._shared.apply(message, EVERYBODY)
+        if not isinstance(found, Filtered) or found.message != message:
+            found = await self._shared.apply(message, await self._current_audience())
+        if not isinstance(found, Filtered):
+            raise NotAdmitted if found is None else NotKnown
+        if found.is_emptied and found.brokers == self._brokers:
+            return b""
+        if found.brokers is not None:
+            self._brokers = found.brokers
+        return found.message
+
+    async def _current_audience(self) -> str:
+        if (now := time.monotonic()) >= self._trusted_until:
+            self._audience, self._trusted_until = audience_of(await user_of(self._scope)), now + SESSION_SECONDS
+        return self._audience

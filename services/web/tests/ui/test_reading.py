@@ -1,0 +1,169 @@
+"""Private reading in web: the rule of every route, the reader's token, shared caches and open streams."""
+
+import asyncio
+import json
+import re
+from collections.abc import Callable, Iterator
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from board_rules.reading.lease import lease
+from board_rules.reading.routes import Rule, rule_of
+from board_services import BoardServices, Question, Refusal
+from board_web.accounts import keys, standing
+from board_web.accounts.models import User
+from board_web.caching import guest_pages, hot_posts
+from board_web.live import badges, filtering
+from board_web.live.feed import encode
+from board_web.live.update_counter import updates
+from django.db import connections
+from django.urls import URLResolver, get_resolver, resolve
+from page_visitor import PASSWORD, Visitor
+from private_reading import Reading, reading
+
+__all__ = ["reading"]
+Join = Callable[..., Visitor]
+# All that a guest of a members-only site can open.
+OPEN = {
+    *("livez", "readyz", "robots.txt", "rules", "settings", "preferences"),
+    *("v1/openapi", "v1/site", "v1/accounts", "v1/tokens"),
+    *("login", "logout", "signup", "deleted", "forgot", "forgot/sent", "reset", "reset/done", "reset/ended"),
+}
+
+
+def routes(resolver: Any = None, prefix: str = "") -> Iterator[tuple[str, Rule | None]]:
+    for one in (resolver or get_resolver()).url_patterns:
+        route = prefix + str(one.pattern)
+        yield from routes(one, route) if isinstance(one, URLResolver) else [(route, rule_of(one.callback))]
+
+
+def paths(*rules: Rule) -> list[str]:
+    return ["/" + re.sub("<[^>]+>", "1", route) for route, rule in routes() if rule in rules]
+
+
+@pytest.fixture
+def minutes(services: BoardServices, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> str:
+    """The id of a post on the first board. While that is private, the services withhold it from requests without a token."""
+    answer, article_id = services.answer, services.article(title="the minutes")["id"]
+
+    def withhold(asked: Question) -> Any:
+        found = answer(asked)
+        if reading.boards[1] == "everybody" or asked.caller is not None or "the minutes" not in str(found):
+            return found
+        if "items" not in found:
+            raise Refusal(404, "not_found")
+        return found | {"items": []}
+
+    monkeypatch.setattr(services, "answer", withhold)
+    reading.set(boards={one["id"]: "everybody" for one in services.boards}, posts={article_id: 1})
+    return str(article_id)
+
+
+def test_every_route_has_a_rule() -> None:
+    assert [route for route, rule in routes() if rule is None] == [], "wrap the view in `declare` in its urls.py"
+    assert {route for route, rule in routes() if rule == Rule.OPEN} == OPEN
+
+
+def test_a_route_without_a_rule_is_not_served(guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(resolve("/rules").func, "reading_rule")
+    assert guest.get("/rules").status == 500
+
+
+@pytest.mark.full
+def test_every_route_keeps_to_its_rule(join: Join, guest: Visitor, reading: Reading) -> None:
+    member, suspended = join("mina"), join("spammer")
+    standing.suspend(User.objects.get(name="spammer"), by=None, reason="spam")
+    reading.set(site="members")
+    for path in paths(Rule.SITE, Rule.POSTS, Rule.OWN, Rule.STAFF):
+        for page in (guest.get(path), suspended.get(path)):
+            assert page.status in (401, 405) or page.response.get("Location", "").startswith("/login?next="), path
+    for path in paths(Rule.STAFF):
+        assert member.get(path).status in (401, 403, 405), path
+    assert "/b/free" not in guest.get("/login").html and "/b/free" in member.get("/rules").html
+    assert guest.get("/robots.txt").html == "User-agent: *\nDisallow: /\n"
+
+
+@pytest.mark.full
+def test_a_guest_is_led_to_log_in_and_back(join: Join, guest: Visitor, reading: Reading, minutes: str) -> None:
+    join("mina")
+    path, log_in = f"/a/{minutes}", f"/login?next=%2Fa%2F{minutes}"
+    reading.set(boards={1: "members"})
+    page = guest.get(path)
+    assert page.status == 404 and log_in in page.html.partition("<main")[2] and page.text == guest.get("/a/5").text
+    reading.set(site="members")
+    assert guest.get(path).location == log_in and "회원만" in guest.get(log_in).text
+    assert guest.post(log_in, name="mina", password=PASSWORD).location == path
+    assert "the minutes" in guest.get(path).text
+
+
+def test_a_form_that_brings_the_password_along_is_read_as_its_member(join: Join, guest: Visitor, reading: Reading) -> None:
+    join("mina")
+    reading.set(site="members")
+    fields = {"login-name": "mina", "login-password": PASSWORD, "board": "free", "title": "title", "content": "text"}
+    assert guest.post("/b/free/new", "/login", **fields).status == 303
+
+
+@pytest.mark.full
+def test_caches_keep_audiences_and_revisions_apart(
+    join: Join, guest: Visitor, reading: Reading, minutes: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(updates, "mark", -1)
+    monkeypatch.setattr(guest_pages, "TTL_SECONDS", 600)
+    for name, value in {"TTL_SECONDS": 600, "HOT_VIEWS": 1, "_pages": {}}.items():
+        monkeypatch.setattr(hot_posts, name, value)
+    monkeypatch.setattr(hot_posts.changes, "is_quiet", lambda key: True)
+    member, shown = join("mina"), ("/", "/b/free", "/feed.atom", f"/a/{minutes}")
+    assert all("the minutes" in guest.get(path).text for path in shown * 2)
+    reading.set(boards={1: "members"})
+    token = keys.token_for(User.objects.get(), timedelta(hours=1))
+    assert b"the minutes" in guest.client.get("/feed.atom", headers={"Authorization": f"Bearer {token}"}).content
+    for path in shown:
+        page = member.get(path)
+        assert "the minutes" in page.text and page.response["Cache-Control"] == "private, no-cache"
+        assert not re.search("the minutes|자유", guest.get(path).html), path
+    assert member.get("/console/topics").status == 403
+
+
+def test_in_doubt_only_staff_read(join: Join, guest: Visitor, reading: Reading, minutes: str) -> None:
+    reading.is_down = True
+    lease.reset()
+    assert guest.get("/").status == 503 and "/b/free" not in guest.get("/login").html
+    assert "the minutes" in join("olga", is_staff=True).get("/").text
+
+
+def test_staff_make_a_board_private_and_it_is_marked(join: Join, services: BoardServices, minutes: str) -> None:
+    staff = join("olga", is_staff=True, language="en")
+    assert staff.post("/mod/boards/free", name_en="Board", reading="nobody").status == 422
+    assert staff.post("/mod/boards/free", name_en="Board", reading="staff").status == 303
+    assert staff.post("/mod/boards/free", name_en="Committee").status == 303
+    assert all("Staff only" in staff.get(path).text for path in ("/b/free", "/b/free/new", f"/a/{minutes}"))
+
+
+def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("SESSION_SECONDS", "SHARED_SECONDS"):
+        monkeypatch.setattr(filtering, name, 0)
+    monkeypatch.setattr(filtering, "TIMEOUT_SECONDS", 60)
+    cookies = join("mina").client.cookies.output(attrs=[], header="", sep=";").encode()
+    guest, member = (filtering.StreamFilter(filtering.SharedFilter(), {"headers": [(b"cookie", one)]}) for one in (b"", cookies))
+
+    def sent(stream: filtering.StreamFilter) -> list[str] | None:
+        message = asyncio.run(stream.apply(encode({"brokers": {}, "articles": {"7": {}, "8": {}}})))
+        return list(json.loads(message[6:])["articles"]) if message else None
+
+    try:
+        reading.set(boards={1: "everybody", 2: "members", 3: "staff"}, posts={7: 1, 8: 2})
+        assert (sent(guest), sent(member)) == (["7"], ["7", "8"])
+        reading.set(posts={7: 3})
+        assert (sent(guest), sent(member)) == (None, ["8"])
+        standing.suspend(User.objects.get(), by=None, reason="spam")
+        assert sent(member) is None
+        reading.set(site="members")
+        with pytest.raises(filtering.NotAdmitted):
+            sent(member)
+        reading.is_down = True
+        lease.reset()
+        with pytest.raises(badges.NotKnown):
+            sent(guest)
+    finally:
+        badges._threads.submit(connections.close_all).result()
