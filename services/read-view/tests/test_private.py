@@ -72,6 +72,7 @@ def test_a_list_is_looked_up_once_for_all_readers(reading: Reading) -> None:
 
 def test_a_service_reads_everything_or_nothing(reading: Reading) -> None:
     assert Client(headers={service_key.HEADER: "wrong"}).get("/v1/articles").status_code == 503
+    assert Client(headers={service_key.HEADER: ""}).get("/v1/articles").status_code == 401
     reading.set(site="members")
     assert Client().get("/v1/articles").status_code == 401
     assert listed(Client(headers=service_key.headers()))["total"] == 30

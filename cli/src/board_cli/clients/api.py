@@ -79,11 +79,12 @@ class Board:
         return response
 
     def _read(self, send: Callable[..., requests.Response], headers: dict[str, str]) -> requests.Response:
-        """Send a GET with the service key. It is empty at first: a service that needs it, or a newer one, responds with 503."""
+        """Send a GET with the service key. It is empty until a service demands it (401), and may become outdated (503)."""
         if self._find_key is None:
             return send(headers=headers)
         response = send(headers=headers | {SERVICE_KEY_HEADER: self._key})
-        if response.status_code == requests.codes.service_unavailable and (key := self._find_key()) and key != self._key:
+        is_refused = response.status_code in (requests.codes.unauthorized, requests.codes.service_unavailable)
+        if is_refused and (key := self._find_key()) and key != self._key:
             self._key = key
             return send(headers=headers | {SERVICE_KEY_HEADER: key})
         return response

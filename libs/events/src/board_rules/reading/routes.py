@@ -67,6 +67,9 @@ def _find_scope(request: Any) -> Scope:
     scope = scope_for(audience_of(caller))
     # A service that silently got a guest's view would take private posts for deleted ones.
     if key is not None and not scope.sees_all:
+        # The commands send an empty key to learn whether they need one, which is no fault of the server.
+        if not key:
+            raise NotAuthenticated("this board has private posts; send the service key, which is in Valkey")
         raise problems.Unavailable("the service key is not the one in Valkey")
     return scope
 

@@ -1,0 +1,44 @@
+"""A post that is moved to a staff board leaves the REST routes of all services, although the consumers stand still."""
+
+import secrets
+
+from running_board import EmbeddedBoard
+from waiting import wait_until
+
+
+def test_a_move_does_not_wait_for_its_event(own_board: EmbeddedBoard) -> None:
+    board, word = own_board, f"minutes{secrets.randbelow(10**12)}"
+    staff, member = ({"Authorization": f"Bearer {token}"} for token in (board.staff_token(), board.person(99)[1]))
+    body = {"slug": word, "name_ko": "운영", "name_en": "Staff"}
+    closed = board.ask("article", "POST", "boards", body, headers=staff).json()["id"]
+    post = board.post(word)
+    comment = board.made("comment", "POST", "comments", {"article_id": post["id"], "content": word})
+    lists = ["articles", f"articles/{post['id']}"]
+    paths = {
+        "article": lists,
+        "read-view": [*lists, f"writers/{post['writer_id']}/articles"],
+        "comment": [
+            *(f"comments?article_id={post['id']}", f"comments/{comment['id']}"),
+            *(f"comments/states?ids={comment['id']}", f"writers/{comment['writer_id']}/comments"),
+        ],
+        "search": [f"search?q={word}"],
+    }
+
+    def shown(headers: dict[str, str]) -> set[bool | None]:
+        """Whether each route has the word. A server error gives None."""
+        responses = [board.ask(service, "GET", path, headers=headers) for service, some in paths.items() for path in some]
+        return {word in str(one.json() | {"query": ""}) if one.status_code < 500 else None for one in responses}
+
+    try:
+        assert board.ask("article", "PATCH", f"boards/{closed}", {"reading": "staff"}, headers=staff).ok
+        wait_until(lambda: shown({}) == shown(member) == {True}, "the post on every route")
+        with board.stopped("read-view worker", "search worker"):
+            assert board.ask("article", "PUT", f"articles/{post['id']}/board", {"board_id": closed}, headers=staff).ok
+            wait_until(lambda: shown({}) == shown(member) == {False}, "the post to leave every route")
+        wait_until(lambda: shown(staff) == {True}, "the post for staff")
+        assert board.call("comment", "POST", "comments", {"article_id": post["id"], "content": "x"}).status_code == 404
+        assert board.ask("comment", "GET", "comment-counts", ids=post["id"]).json()["items"][0]["withheld"]
+    finally:
+        # Other tests use this board, and expect that nothing is private.
+        board.ask("article", "PATCH", f"boards/{closed}", {"reading": "everybody"}, headers=staff)
+    wait_until(lambda: shown({}) == {True}, "the post on every route again")
