@@ -24,7 +24,8 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 WRONG_PASSWORDS_MAX = 10
 # What the services have for each other and for the operator.
 INTERNAL = re.compile(
-    r"/v1/(outbox|comparison|replays|entries|articles/(states|access|cursors)|comments/states|comment-counts/new)$"
+    r"/v1/(outbox|comparison|replays|entries|articles/(states|access|cursors|slice|total|gone)|comments/states|comment-counts/new"
+    r"|reading(/articles)?)$"
 )
 # What several services have is published behind their names.
 SHARED = ("/v1/decisions", "/v1/openapi")
