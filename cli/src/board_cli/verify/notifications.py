@@ -2,6 +2,9 @@
 
 Two things are allowed and not demanded. Whether `@name` in code or with a particle names somebody is the service's choice. And a
 purge takes decisions and deleted comments out of the log, while their notifications stay.
+
+Follows, notices and reports are in no event. So their notifications are not demanded either, but each must be the only one of
+its cause, and have the right text.
 """
 
 import re
@@ -47,6 +50,8 @@ def compare_notifications(
 
 
 def _cause(item: Json) -> Cause:
+    if item["kind"] in ("notice", "report"):
+        return item["kind"], item["article_id"] or item["id"]
     subject = ("comment", item["comment_id"]) if item["comment_id"] else ("article", item["article_id"] or "")
     return ("decision", item["action"], subject[1], item["created_at"]) if item["kind"] == "decision" else subject
 
@@ -93,6 +98,11 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
     beginning = text.beginning if text is not None and item["comment_id"] and _is_shown(causes, text) else None
     excerpt = item["excerpt"] and item["excerpt"][: len(beginning) if beginning else None]
     differences.expect(f"{name}, excerpt", beginning or "", excerpt)
+    if item["kind"] == "report":
+        return
+    if item["kind"] == "notice":
+        differences.expect(f"{name}, its post can be read", True, article is not None and article.beginning is not None)
+        return
     if item["kind"] == "decision":
         differences.expect(f"{name}, the writer of its text", (text and text.writer_id) or person, person)
         return
@@ -105,6 +115,8 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
 def _has_reason(causes: Causes, person: str, text: Text, kind: str) -> bool:
     if person == text.writer_id:
         return False
+    if kind in ("thread", "post"):
+        return (text is causes.texts[("article", text.article_id)]) == (kind == "post")
     if kind == "mention":
         return person in causes.members and f"@{causes.members[person][0]}" in fold(text.content)
     if kind == "reply":

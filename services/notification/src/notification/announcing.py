@@ -1,6 +1,7 @@
 """A component of the worker: it keeps the counts in Valkey up to date, says there whether the consumer is, and removes old rows.
 
 All counts are compared whenever some may have been missed: at the start, after a failure, and when Valkey has lost its keys.
+So they are when the reading policy has changed. That goes a batch at a time, between the counts that events change.
 """
 
 import logging
@@ -11,14 +12,17 @@ import uuid
 from collections.abc import Mapping
 from contextlib import suppress
 
+from board_rules.reading.lease import lease
+from board_rules.reading.policy import MEMBERS
 from django.db import Error, connection
 from redis import RedisError
 from servicekit.consuming.positions import Partition, Progress
 from servicekit.db.pruning import Pruning
 from servicekit.inbox.positions import progressed
+from servicekit.rest.problems import Unavailable
 
 from notification import badges
-from notification.models import KEEP, Decision, Notification
+from notification.models import KEEP, Broadcast, Decision, Notification
 
 log = logging.getLogger(__name__)
 BEAT_SECONDS = 5.0
@@ -41,13 +45,15 @@ class Announcer:
     name = "badges"
 
     def __init__(self) -> None:
-        self._pruning = Pruning(KEEP, {Notification: "at", Decision: "at"})
+        self._pruning = Pruning(KEEP, {Notification: "at", Decision: "at", Broadcast: "at"})
         self._beat_at = self._compared_at = -math.inf
         self._trouble: str | None = None
         self._current_at, self._said = -math.inf, b""
         self._fetched: set[Partition] = set()
         self._assigned: set[Partition] = set()
         self._worker = uuid.uuid4().hex
+        self._to_compare: list[int] = []
+        self._scope_key = ""
 
     def hear_progress(self, progress: Mapping[Partition, Progress], **_: object) -> None:
         """In the consumer's thread."""
@@ -79,7 +85,8 @@ class Announcer:
             self.run_once(member_ids)
             if self._trouble or member_ids:
                 stop.wait(RETRY_SECONDS if self._trouble else PAUSE_SECONDS)
-            member_ids = badges.touched.take(max(0.0, self._beat_at + BEAT_SECONDS - time.monotonic()))
+            until_beat = max(0.0, self._beat_at + BEAT_SECONDS - time.monotonic())
+            member_ids = badges.touched.take(0.0 if self._to_compare else until_beat)
         with suppress(RedisError):
             badges.report_state(self._worker, b"", ALIVE_SECONDS)
             if not badges.valkey().exists(badges.WORKERS):
@@ -90,7 +97,9 @@ class Announcer:
             badges.announce(member_ids)
             if time.monotonic() - self._beat_at >= BEAT_SECONDS or self._state() != self._said:
                 self._beat()
-        except (RedisError, Error) as error:
+            badges.announce(self._to_compare[: badges.BATCH])
+            del self._to_compare[: badges.BATCH]
+        except (RedisError, Error, Unavailable) as error:
             if self._trouble is None:
                 log.warning("badges are not updated: %s", error)
             self._trouble, self._beat_at, self._compared_at = str(error), -math.inf, -math.inf
@@ -101,9 +110,10 @@ class Announcer:
     def _beat(self) -> None:
         self._beat_at, self._said = time.monotonic(), self._state()
         was_alive = badges.report_state(self._worker, self._said, ALIVE_SECONDS)
-        if not was_alive or self._beat_at - self._compared_at >= COMPARE_SECONDS:
-            badges.announce_all()
-            self._compared_at = self._beat_at
+        scope_key = lease.scope(MEMBERS).cache_key
+        if not was_alive or scope_key != self._scope_key or self._beat_at - self._compared_at >= COMPARE_SECONDS:
+            self._to_compare = list(badges.members_with_badges())
+            self._compared_at, self._scope_key = self._beat_at, scope_key
         self._pruning.prune_if_due()
 
     def problem(self) -> str | None:

@@ -3,9 +3,11 @@
 from collections.abc import Sequence
 from typing import Any
 
+from board_rules.reading.routes import scope_of
+from django.db.models import Q
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
-from rest_framework.permissions import IsAuthenticated
+from rest_framework.permissions import IsAdminUser, IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
@@ -15,9 +17,10 @@ from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import body_of, query_of
 
 from notification import badges, selectors, services
-from notification.models import Kind, Notification, Text
+from notification.models import ARTICLE, KEY_MAX, Kind, Notification, Text
 
 Json = dict[str, Any]
+SELECTED_MAX, MAIL_ENTRIES_MAX = 1000, 50
 
 
 class ArticleOutput(serializers.Serializer[Any]):
@@ -91,6 +94,42 @@ class BlocksInput(serializers.Serializer[Any]):
     user_ids = serializers.ListField(child=IdInputField(), max_length=services.BLOCKS_MAX)
 
 
+class ThreadInput(serializers.Serializer[Any]):
+    comment_ids = serializers.ListField(
+        child=IdInputField(),
+        max_length=SELECTED_MAX,
+        allow_null=True,
+        default=None,
+        help_text="Those that were read; null for all.",
+    )
+
+
+class SelectionInput(serializers.Serializer[Any]):
+    causes = serializers.ListField(child=serializers.CharField(max_length=KEY_MAX), max_length=SELECTED_MAX)
+
+
+class FollowingOutput(serializers.Serializer[Any]):
+    following = serializers.BooleanField()
+
+
+class FollowOutput(ArticleOutput, FollowingOutput):
+    board_id = IdField(allow_null=True, help_text="Either this or `article_id` is null.")
+    since = TimeField()
+
+
+class FollowListOutput(serializers.Serializer[Any]):
+    items = FollowOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+
+
+class NoticeOutput(serializers.Serializer[Any]):
+    announced = serializers.BooleanField()
+
+
+def _readable(request: Request) -> Q:
+    return selectors.readable(scope_of(request), Notification.objects.filter(recipient_id=caller_of(request).id))
+
+
 def _article(article_id: int | None, article: Text | None, blocked: set[int], *, is_muted: bool) -> Json:
     title, is_shown = (article.excerpt, article.is_shown) if article is not None else ("", False)
     is_blocked = article is not None and article.writer_id in blocked
@@ -134,9 +173,12 @@ class OwnView(APIView):
 
     def respond(self, output: type[serializers.Serializer[Any]], body: Json) -> Response:
         """Build a response with titles or excerpts. They are null while a deletion may be waiting in the log."""
-        body["delayed"] = badges.is_delayed()
-        if body["delayed"]:
-            for item in body.get("items", [body]):
+        body["delayed"], items = badges.is_delayed(), body.get("items", [body])
+        readable = scope_of(self.request).readable(item["article_id"] for item in items if item["article_id"])
+        for item in items:
+            if item["article_id"] not in readable:
+                item.update(title="", excerpt="", article_shown=False, article_blocked=False)
+            if body["delayed"]:
                 item["title"] = item["excerpt"] = None
         return Response(output(body).data)
 
@@ -148,9 +190,10 @@ class NotificationsView(OwnView):
     def get(self, request: Request) -> Response:
         """Unread ones first, then the newest. Those of one kind about one article are folded. It marks nothing as seen."""
         query, member_id = query_of(request, EntryQuery), caller_of(request).id
+        readable = _readable(request)
         # First: `up_to` must not cover one that comes after the list was read.
-        counts = selectors.counts(member_id)
-        found = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1)
+        counts = selectors.counts(member_id, readable)
+        found = selectors.entries(member_id, after=query["cursor"], limit=query["page_size"] + 1, only=readable)
         entries, next_cursor = page(found, query["page_size"], lambda entry: entry.position)
         body = listed(_entries(member_id, entries), next_cursor) | counts
         return self.respond(EntryListOutput, body)
@@ -163,7 +206,7 @@ class CausesView(OwnView):
     def get(self, request: Request) -> Response:
         """One for each cause, the last one first; also those that a mute or a block keeps out of the list."""
         query, member_id = query_of(request, IdQuery), caller_of(request).id
-        found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1)
+        found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1, only=_readable(request))
         items, next_cursor = page(found, query["page_size"], lambda one: str(one.id))
         return self.respond(CauseListOutput, listed(_notifications(member_id, items), next_cursor))
 
@@ -172,7 +215,7 @@ class CountsView(OwnView):
     @extend_schema(responses=CountsOutput)
     def get(self, request: Request) -> Response:
         """How many notifications are unseen, and how many unread."""
-        return Response(CountsOutput(selectors.counts(caller_of(request).id)).data)
+        return Response(CountsOutput(selectors.counts(caller_of(request).id, _readable(request))).data)
 
 
 class MarkView(OwnView):
@@ -183,7 +226,7 @@ class MarkView(OwnView):
         """Mark all notifications, up to an id. What is read is seen as well."""
         member_id = caller_of(request).id
         services.mark(member_id, as_read=self.as_read, **body_of(request, MarkInput))
-        return Response(CountsOutput(selectors.counts(member_id)).data)
+        return Response(CountsOutput(selectors.counts(member_id, _readable(request))).data)
 
 
 class ReadView(OwnView):
@@ -191,7 +234,7 @@ class ReadView(OwnView):
     def put(self, request: Request, notification_id: int) -> Response:
         """Mark a notification as read, with the earlier ones that are folded into it."""
         member_id = caller_of(request).id
-        (entry,) = _entries(member_id, [services.read(member_id, notification_id)])
+        (entry,) = _entries(member_id, [services.read(member_id, notification_id, _readable(request))])
         return self.respond(EntryOutput, entry | {"seen": True, "read": True})
 
 
@@ -235,3 +278,77 @@ class BlocksView(OwnView):
         """Say whom the caller has blocked. The pages do that after each change, and replace what a program has said."""
         services.blocks_set(caller_of(request).id, set(body_of(request, BlocksInput)["user_ids"]))
         return Response(status=204)
+
+
+class ThreadReadView(OwnView):
+    @extend_schema(operation_id="thread_read", request=ThreadInput, responses=CountsOutput)
+    def put(self, request: Request, article_id: int) -> Response:
+        """Mark the notifications of an article and its comments as read, except decisions of staff."""
+        member_id = caller_of(request).id
+        services.read_thread(member_id, article_id, **body_of(request, ThreadInput))
+        return Response(CountsOutput(selectors.counts(member_id, _readable(request))).data)
+
+
+class SelectionView(OwnView):
+    @extend_schema(operation_id="notifications_select", request=SelectionInput, responses=EntryListOutput)
+    def post(self, request: Request) -> Response:
+        """The content of a mail: the newest entries of those causes that are unread and readable now. It changes nothing."""
+        member_id = caller_of(request).id
+        only = _readable(request) & Q(cause__in=body_of(request, SelectionInput)["causes"], is_read=False)
+        entries = selectors.entries(member_id, after=None, limit=MAIL_ENTRIES_MAX, only=only)
+        return self.respond(EntryListOutput, listed(_entries(member_id, entries), None) | selectors.counts(member_id, only))
+
+
+class FollowsView(OwnView):
+    @extend_schema(operation_id="follows_list", parameters=[IdQuery], responses=FollowListOutput)
+    def get(self, request: Request) -> Response:
+        """What the caller has chosen to follow or not to follow, the latest first. Automatic follows are not listed."""
+        query, member_id = query_of(request, IdQuery), caller_of(request).id
+        found = selectors.follows(member_id, before_id=query["cursor"], limit=query["page_size"] + 1)
+        follows, next_cursor = page(found, query["page_size"], lambda one: str(one.id))
+        ids = [one.article_id for one in follows if one.article_id]
+        articles, muted, blocked = selectors.articles(ids), selectors.muted_among(member_id, ids), selectors.blocked_by(member_id)
+        items = [
+            _article(one.article_id, articles.get(one.article_id or 0), blocked, is_muted=one.article_id in muted)
+            | {"board_id": one.board_id, "following": one.is_following, "since": one.since}
+            for one in follows
+        ]
+        return self.respond(FollowListOutput, listed(items, next_cursor))
+
+
+class FollowView(OwnView):
+    """Whether the caller hears of all comments of an article, or of all new posts of a board."""
+
+    kind = ARTICLE
+
+    @extend_schema(responses=FollowingOutput)
+    def get(self, request: Request, subject_id: int) -> Response:
+        return Response({"following": selectors.is_following(caller_of(request).id, self.kind, subject_id)})
+
+    @extend_schema(request=None, responses=FollowingOutput)
+    def put(self, request: Request, subject_id: int) -> Response:
+        """Follow it from now on. 409 when too many are followed."""
+        services.follow_set(caller_of(request).id, self.kind, subject_id, is_following=True)
+        return self.get(request, subject_id)
+
+    @extend_schema(responses={200: FollowingOutput})
+    def delete(self, request: Request, subject_id: int) -> Response:
+        """Stop following it. Replies and mentions still come."""
+        services.follow_set(caller_of(request).id, self.kind, subject_id, is_following=False)
+        return self.get(request, subject_id)
+
+
+class NoticeView(APIView):
+    """Whether an article has been announced to everybody. For staff."""
+
+    permission_classes = (IsAdminUser,)
+
+    @extend_schema(responses=NoticeOutput)
+    def get(self, request: Request, article_id: int) -> Response:
+        return Response({"announced": selectors.is_announced(article_id)})
+
+    @extend_schema(request=None, responses=NoticeOutput)
+    def put(self, request: Request, article_id: int) -> Response:
+        """Notify all members who may read it, once. 409 if it is hidden, deleted or not known here yet."""
+        services.announce_notice(caller_of(request).id, article_id)
+        return self.get(request, article_id)

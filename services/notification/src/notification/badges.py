@@ -11,16 +11,20 @@ from functools import cache, partial
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Count, Q, QuerySet
 from redis import Redis, RedisError
+from servicekit.rest.problems import Unavailable
 from servicekit.runtime.valkey import client_for
 
 from notification import selectors
-from notification.models import Notification
+from notification.models import Kind, Notification
 
 log = logging.getLogger(__name__)
 # A hash, member id -> count above 0; and the channel that says "MEMBER COUNT" for each change.
 COUNTS = CHANNEL = "notification:unseen"
+# Likewise a hash and a channel, with a Bloom filter of the posts that have unread notifications: an integer in which the bit
+# `article id % FILTER_BITS` is set for each. A post page asks this service only if its bit is set.
+THREADS, FILTER_BITS = "notification:threads", 509
 # The last number that was drawn, and by member that of their count.
 DRAWN, NUMBERS = "notification:drawn", "notification:numbers"
 # A sorted set of the workers that have partitions, as "STATE WORKER", by the second at which each report expires.
@@ -31,14 +35,18 @@ CURRENT, BEHIND = b"current", b"behind"
 TIMEOUT_SECONDS = 1.0
 BATCH = 200
 _ANNOUNCE = """
-for at = 2, #ARGV, 2 do
-  local member, count = ARGV[at], ARGV[at + 1]
+local function update(key, member, value)
+  if (redis.call('HGET', key, member) or '0') ~= value then
+    if value == '0' then redis.call('HDEL', key, member) else redis.call('HSET', key, member, value) end
+    redis.call('PUBLISH', key, member .. ' ' .. value)
+  end
+end
+for at = 2, #ARGV, 3 do
+  local member = ARGV[at]
   if tonumber(ARGV[1]) > tonumber(redis.call('HGET', KEYS[2], member) or 0) then
     redis.call('HSET', KEYS[2], member, ARGV[1])
-    if (redis.call('HGET', KEYS[1], member) or '0') ~= count then
-      if count == '0' then redis.call('HDEL', KEYS[1], member) else redis.call('HSET', KEYS[1], member, count) end
-      redis.call('PUBLISH', KEYS[1], member .. ' ' .. count)
-    end
+    update(KEYS[3], member, ARGV[at + 2])
+    update(KEYS[1], member, ARGV[at + 1])
   end
 end
 """
@@ -89,7 +97,7 @@ def touch(member_id: int) -> None:
 
 
 def touch_recipients(notifications: QuerySet[Notification]) -> None:
-    for member_id in notifications.filter(is_seen=False).values_list("recipient_id", flat=True).distinct():
+    for member_id in notifications.filter(is_read=False).values_list("recipient_id", flat=True).distinct():
         touch(member_id)
 
 
@@ -103,27 +111,36 @@ def valkey() -> Redis:
 
 
 def announce(member_ids: Collection[int]) -> None:
-    """Write these members' counts to Valkey. Raises RedisError or DatabaseError if a store fails."""
+    """Write these members' counts to Valkey. Raises RedisError, DatabaseError or Unavailable if a dependency fails."""
     ids = sorted(member_ids)
     for first in range(0, len(ids), BATCH):
         number, some = valkey().incr(DRAWN), ids[first : first + BATCH]
-        counts = selectors.unseen_counts(some)
-        valkey().eval(
-            _ANNOUNCE, 2, COUNTS, NUMBERS, str(number), *(str(part) for one in some for part in (one, counts.get(one, 0)))
-        )
+        counts, threads = dict.fromkeys(some, 0), dict.fromkeys(some, 0)
+        groups = selectors.unread(some).values_list("recipient_id", "text__article_id", "kind")
+        for member_id, article_id, kind, unseen in groups.annotate(unseen=Count("id", Q(is_seen=False))).iterator():
+            counts[member_id] += unseen
+            if article_id is not None and kind != Kind.DECISION:
+                threads[member_id] |= 1 << article_id % FILTER_BITS
+        values = (str(part) for one in some for part in (one, counts[one], threads[one]))
+        valkey().eval(_ANNOUNCE, 3, COUNTS, NUMBERS, THREADS, str(number), *values)
+
+
+def members_with_badges() -> set[int]:
+    """Return the members who have anything unread according to Valkey or to the database."""
+    in_valkey = {int(member_id) for key in (COUNTS, THREADS) for member_id, _ in valkey().hscan_iter(key, count=BATCH)}
+    return in_valkey.union(Notification.objects.filter(is_read=False).values_list("recipient_id", flat=True).distinct())
 
 
 def announce_all() -> None:
-    """Correct every count that differs. Raises RedisError or DatabaseError if a store fails."""
-    said = {int(member_id): int(count) for member_id, count in valkey().hscan_iter(COUNTS, count=BATCH)}
-    announce({member_id for member_id, _ in said.items() ^ selectors.unseen_counts().items()})
+    """Correct every count that differs. It raises the same errors as `announce`."""
+    announce(members_with_badges())
 
 
 def try_to_announce(member_id: int) -> None:
     """The worker announces all counts when Valkey is back."""
     try:
         announce([member_id])
-    except RedisError as error:
+    except (RedisError, Unavailable) as error:
         log.warning("a badge is not updated: %s", error)
 
 

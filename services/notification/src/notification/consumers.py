@@ -21,11 +21,15 @@ from notification.models import (
     COMMENT,
     NAME_MAX,
     Block,
+    Broadcast,
     Decision,
+    Follow,
+    Kind,
     Member,
     Mention,
     Mute,
     Notification,
+    Staff,
     Text,
     key_of,
     where,
@@ -72,6 +76,7 @@ def text_changed(event: Envelope, notifier: Notifier) -> None:
     notifier.settle(text, is_new=stored is None)
     if is_introduced:
         notifier.settle_dependents(text)
+        notifier.tell_followers(text, data.get("board_id", ""))
     if text.is_shown != was_shown and not (stored is None and text.is_comment):
         badges.touch_recipients(Notification.objects.filter(Q(cause=key) if text.is_comment else Q(article=key)))
 
@@ -157,6 +162,9 @@ def forget(member_id: int) -> None:
     theirs = Notification.objects.filter(Q(recipient_id=member_id) | Q(actor_id=member_id))
     badges.touch_recipients(theirs)
     theirs.delete()
+    Follow.objects.filter(member_id=member_id).delete()
+    Broadcast.objects.filter(actor_id=member_id).exclude(kind=Kind.NOTICE).delete()
+    Staff.objects.filter(id=member_id).delete()
     Mute.objects.filter(member_id=member_id).delete()
     Block.objects.filter(Q(member_id=member_id) | Q(blocked_id=member_id)).delete()
     Mention.objects.filter(text__writer_id=member_id).delete()

@@ -20,6 +20,11 @@ def lock_everything() -> None:
     advisory_locks.lock([MEMBERS])
 
 
+def lock_article(key: str) -> None:
+    advisory_locks.lock([MEMBERS], shared=True)
+    advisory_locks.lock([key])
+
+
 def lock_for(envelopes: Sequence[Envelope], **_: object) -> None:
     """Lock what the handlers of these events use. Call it once, at the beginning of their transaction."""
     if any(event.type in (user.CREATED, user.DELETED) for event in envelopes):

@@ -1,8 +1,8 @@
 """Rows of the notification service.
 
 `Member`, `Text`, `Mention` and `Decision` are what the log says. A `Notification` follows from them, and keeps what its recipient
-did with it; that, `Mute` and `Block` are in no event. Rows name each other without constraints, because topics are read in any
-order: a comment may come before its article.
+did with it; that, `Follow`, `Mute` and `Block` are in no event. Rows name each other without constraints, because topics are
+read in any order: a comment may come before its article.
 """
 
 from datetime import timedelta
@@ -12,7 +12,7 @@ from django.db import models
 
 # Older causes have no notification. So one that was removed for its age is not made again by a republish.
 KEEP = timedelta(days=90)
-ARTICLE, COMMENT = "article", "comment"
+ARTICLE, COMMENT, BOARD = "article", "comment", "board"
 KEY_MAX = 40
 NAME_MAX = 64
 M = TypeVar("M", bound=models.Model)
@@ -117,6 +117,18 @@ class Kind(models.TextChoices):
     REPLY = "reply"
     MENTION = "mention"
     DECISION = "decision"
+    # A comment in a followed thread, and a post on a followed board.
+    THREAD = "thread"
+    POST = "post"
+    NOTICE = "notice"
+    REPORT = "report"
+
+
+class Priority(models.IntegerChoices):
+    """The order in which notifications are handed over for mail."""
+
+    PERSONAL = 1
+    BULK = 2
 
 
 class Notification(models.Model):
@@ -141,6 +153,8 @@ class Notification(models.Model):
     # It was in a list that the recipient opened; they followed it. What is read is seen as well.
     is_seen = models.BooleanField(default=False)
     is_read = models.BooleanField(default=False)
+    # Set until services/web has collected it for mail.
+    mail_priority = models.SmallIntegerField(choices=Priority, null=True)
 
     class Meta:
         db_table = "notification"
@@ -148,6 +162,10 @@ class Notification(models.Model):
         indexes = (
             models.Index(fields=("recipient_id",), name="notification_recipient"),
             models.Index(fields=("recipient_id",), name="notification_unseen", condition=models.Q(is_seen=False)),
+            models.Index(fields=("recipient_id",), name="notification_unread", condition=models.Q(is_read=False)),
+            models.Index(
+                fields=("mail_priority", "id"), name="notification_to_mail", condition=models.Q(mail_priority__isnull=False)
+            ),
         )
 
 
@@ -172,3 +190,51 @@ class Block(models.Model):
     class Meta:
         db_table = "block"
         constraints = (models.UniqueConstraint(fields=("member_id", "blocked_id"), name="block_once"),)
+
+
+class Follow(models.Model):
+    """A member's choice about a thread or a board. Without one, they follow the threads in which they have written."""
+
+    member_id = models.BigIntegerField(db_index=True)
+    # The key of an article or a board.
+    subject = models.CharField(max_length=KEY_MAX)
+    is_following = models.BooleanField()
+    since = models.DateTimeField()
+
+    class Meta:
+        db_table = "follow"
+        constraints = (models.UniqueConstraint(fields=("subject", "member_id"), name="follow_once"),)
+
+    @property
+    def article_id(self) -> int | None:
+        return int(self.subject.partition(":")[2]) if self.subject.startswith(ARTICLE) else None
+
+    @property
+    def board_id(self) -> int | None:
+        return int(self.subject.partition(":")[2]) if self.subject.startswith(BOARD) else None
+
+
+class Broadcast(models.Model):
+    """A cause whose recipients `fan_out` has yet to notify. That of a notice stays afterwards, so that it is sent only once."""
+
+    cause = models.CharField(max_length=KEY_MAX, primary_key=True)
+    kind = models.CharField(max_length=10, choices=Kind)
+    # Whose followers are notified, as in `Follow`. It is empty for a notice, which goes to all members.
+    subject = models.CharField(max_length=KEY_MAX)
+    article_id = models.BigIntegerField()
+    actor_id = models.BigIntegerField()
+    at = models.DateTimeField()
+    # The members up to this id have been notified. It is null when all have.
+    after_id = models.BigIntegerField(null=True, default=0)
+
+    class Meta:
+        db_table = "broadcast"
+
+
+class Staff(models.Model):
+    """A member of staff. services/web sends the list by REST, so that it is current also while the log is not."""
+
+    id = models.BigIntegerField(primary_key=True)
+
+    class Meta:
+        db_table = "staff"

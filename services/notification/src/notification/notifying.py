@@ -11,14 +11,32 @@ from django.utils import timezone
 from servicekit.db.plain_sql import rows
 from servicekit.ids import made_at
 
-from notification import badges
-from notification.models import ARTICLE, KEEP, Beginning, Decision, Kind, Member, Mention, Mute, Notification, Text, key_of, where
+from notification import badges, fan_out
+from notification.models import (
+    ARTICLE,
+    BOARD,
+    KEEP,
+    Beginning,
+    Broadcast,
+    Decision,
+    Follow,
+    Kind,
+    Member,
+    Mention,
+    Mute,
+    Notification,
+    Priority,
+    Text,
+    key_of,
+    where,
+)
 
 # One text names so many people; and over all of its edits, so many are told of it.
 MENTIONS_MAX, RECIPIENTS_MAX = 10, 22
 # What is written on this board has its time in its id, give or take the wait for a lock.
 ID_TOLERANCE = timedelta(minutes=1)
 RECENT = timedelta(minutes=10)
+OF_FOLLOWERS = (Kind.THREAD.value, Kind.POST.value)
 
 
 def begin() -> "Notifier":
@@ -54,7 +72,10 @@ class Notifier:
         if text.writer_id is None or self.has_left(text.writer_id):
             return
         wanted = self._wanted(text)
-        stored = [] if is_new else where(Notification, "cause = %s", text.key)
+        stored = [] if is_new else where(Notification, "cause = %s AND kind NOT IN (%s, %s)", text.key, *OF_FOLLOWERS)
+        if not is_new and (added := wanted.keys() - {one.recipient_id for one in stored}):
+            # Whoever was notified as a follower keeps that row, with the closer reason.
+            stored += Notification.objects.filter(cause=text.key, recipient_id__in=added)
         for one in stored:
             kind = wanted.pop(one.recipient_id, (None,))[0]
             if (kind or one.kind, kind is None) != (one.kind, one.is_withdrawn):
@@ -82,6 +103,19 @@ class Notifier:
             wanted[answered_id] = Kind.REPLY, text.created_at
         return {member_id: why for member_id, why in wanted.items() if member_id != text.writer_id}
 
+    def tell_followers(self, text: Text, board_id: str) -> None:
+        """Call it once, when a text becomes known. Followers are not told of history."""
+        at, writer_id = text.created_at, text.writer_id
+        assert at is not None and writer_id is not None
+        if at < max(self._began_at, self._now - KEEP) or self._is_imported(text.subject_id, at) or self.has_left(writer_id):
+            return
+        kind, subject = (
+            (Kind.THREAD, key_of(ARTICLE, text.article_id)) if text.is_comment else (Kind.POST, key_of(BOARD, board_id))
+        )
+        fan_out.begin(
+            Broadcast(cause=text.key, kind=kind, subject=subject, article_id=text.article_id, actor_id=writer_id, at=at)
+        )
+
     def settle_dependents(self, text: Text) -> None:
         """Now that the writer of a text is known: the comments and decisions that came before it."""
         assert text.writer_id is not None
@@ -108,7 +142,11 @@ class Notifier:
         if text is not None and new.kind != Kind.DECISION and not is_history:
             mutes = where(Mute, "member_id = %s AND article_id = %s", new.recipient_id, text.article_id)
             new.is_muted = any(mute.since <= new.at for mute in mutes)
+            if new.kind == Kind.COMMENT:
+                choices = where(Follow, "subject = %s AND member_id = %s", new.article_id, new.recipient_id)
+                new.is_muted |= any(not one.is_following and one.since <= new.at for one in choices)
         new.is_seen = new.is_read = is_history or new.is_muted
+        new.mail_priority = None if new.is_read else Priority.PERSONAL
         new.save(force_insert=True)
         if not new.is_seen:
             badges.touch(new.recipient_id)

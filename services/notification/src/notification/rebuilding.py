@@ -20,6 +20,7 @@ from servicekit.db.sqlite_lock import write_lock
 from servicekit.envelope import Envelope, NewerVersion
 from servicekit.inbox.outages import guarded
 from servicekit.inbox.positions import TablePositions
+from servicekit.rest.problems import Unavailable
 from servicekit.runtime.project import bootstrap_servers
 
 from notification import badges, consumers, locking, notifying
@@ -74,6 +75,8 @@ def rebuild(*, is_republished: bool, progress: Callable[[int, int], None]) -> Re
         raise RebuildFailed(str(error)) from error
     try:
         badges.announce_all()
+    except Unavailable as error:
+        log.warning("the worker updates the badges when the article service is back: %s", error)
     except RedisError as error:
         raise DependencyDown(f"the rows are rebuilt, and the badges follow when Valkey is back: {error}") from error
     return found

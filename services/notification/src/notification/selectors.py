@@ -5,12 +5,17 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Self
 
+from board_rules.reading.lease import lease
+from board_rules.reading.policy import MEMBERS, STAFF, Scope
 from django.db.models import Case, Count, Exists, F, Max, Min, OuterRef, Q, QuerySet, Value, When
 from servicekit.rest.problems import NotFound
 
-from notification.models import ARTICLE, Block, Kind, Mute, Notification, Text, key_of
+from notification.models import ARTICLE, Block, Broadcast, Follow, Kind, Mute, Notification, Staff, Text, key_of
 
 POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"
+EVERYTHING = Q()
+# These say nothing of a post's content, so they do not depend on it.
+_STANDS_ALONE = Q(kind__in=(Kind.DECISION, Kind.REPORT))
 _EPOCH, _MILLISECOND = datetime.fromtimestamp(0, UTC), timedelta(milliseconds=1)
 
 
@@ -36,7 +41,7 @@ class Entry:
 
 def _existing() -> QuerySet[Notification]:
     """A decision stays when its text is gone: that is what it tells."""
-    return Notification.objects.filter(Q(kind=Kind.DECISION) | Q(text__is_shown=True, article__is_shown=True), is_withdrawn=False)
+    return Notification.objects.filter(_STANDS_ALONE | Q(text__is_shown=True, article__is_shown=True), is_withdrawn=False)
 
 
 def shown() -> QuerySet[Notification]:
@@ -45,17 +50,32 @@ def shown() -> QuerySet[Notification]:
     return _existing().filter(~is_blocked, is_muted=False)
 
 
-def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
-    """Of these members, or of all; those without any are left out."""
-    found = shown().filter(is_seen=False)
+def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
+    """Return the condition for those of these notifications that a reader may know of. Raises Unavailable in doubt."""
+    condition = EVERYTHING if scope.audience == STAFF else ~Q(kind=Kind.REPORT)
+    if scope.sees_all:
+        return condition
+    # The condition lists what is allowed, so a notification that arrives in between is left out rather than shown unchecked.
+    article_ids = among.filter(article__is_shown=True).values_list("article__article_id", flat=True).distinct()
+    return condition & (_STANDS_ALONE | Q(article__in=[key_of(ARTICLE, one) for one in scope.readable(article_ids)]))
+
+
+def unread(member_ids: Iterable[int] | None = None) -> QuerySet[Notification]:
+    """Return the unread notifications that these members, or all, may know of. Raises Unavailable in doubt."""
+    found = shown().filter(is_read=False)
     if member_ids is not None:
         found = found.filter(recipient_id__in=member_ids)
-    return dict(found.values_list("recipient_id").annotate(Count("id")))
+    return found.filter(readable(lease.scope(MEMBERS), found) | Q(recipient_id__in=Staff.objects.values("id")))
 
 
-def counts(member_id: int) -> dict[str, int]:
+def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
+    """Of these members, or of all; those without any are left out."""
+    return dict(unread(member_ids).filter(is_seen=False).values_list("recipient_id").annotate(Count("id")))
+
+
+def counts(member_id: int, only: Q = EVERYTHING) -> dict[str, int]:
     """`unseen`, `unread`, and `up_to`, the highest id."""
-    mine = shown().filter(recipient_id=member_id)
+    mine = shown().filter(only, recipient_id=member_id)
     return mine.aggregate(unseen=Count("id", Q(is_seen=False)), unread=Count("id", Q(is_read=False)), up_to=Max("id"))
 
 
@@ -68,9 +88,9 @@ def folded_with(one: Notification) -> QuerySet[Notification]:
     )
 
 
-def notification_get(member_id: int, notification_id: int) -> Notification:
+def notification_get(member_id: int, notification_id: int, only: Q = EVERYTHING) -> Notification:
     """NotFound, also for that of somebody else."""
-    found = shown().filter(recipient_id=member_id, id=notification_id).select_related("text", "article").first()
+    found = shown().filter(only, recipient_id=member_id, id=notification_id).select_related("text", "article").first()
     if found is None:
         raise NotFound(f"notification not found: {notification_id}")
     return found
@@ -81,9 +101,9 @@ def entry_of(one: Notification) -> Entry:
     return _entries(_folds(folded_with(one)))[0]
 
 
-def entries(member_id: int, *, after: str | None, limit: int) -> list[Entry]:
+def entries(member_id: int, *, after: str | None, limit: int, only: Q = EVERYTHING) -> list[Entry]:
     """Unread ones first, then the newest; behind this position. Those of one kind about one article are folded."""
-    found = _folds(shown().filter(recipient_id=member_id))
+    found = _folds(shown().filter(only, recipient_id=member_id))
     if after is not None:
         is_read, milliseconds, last_id = map(int, after.split("-"))
         at = _EPOCH + milliseconds * _MILLISECOND
@@ -116,9 +136,9 @@ def _entries(folds: Iterable[dict[str, Any]]) -> list[Entry]:
     ]
 
 
-def causes(member_id: int, *, before_id: int | None, limit: int) -> list[Notification]:
+def causes(member_id: int, *, before_id: int | None, limit: int, only: Q = EVERYTHING) -> list[Notification]:
     """Each by itself, the last one first; also those that a mute or a block keeps from the member."""
-    found = _existing().filter(recipient_id=member_id).select_related("text", "article")
+    found = _existing().filter(only, recipient_id=member_id).select_related("text", "article")
     return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
 
 
@@ -130,6 +150,26 @@ def mutes(member_id: int, *, before_id: int | None, limit: int) -> list[Mute]:
 
 def muted_among(member_id: int, article_ids: Iterable[int]) -> set[int]:
     return set(Mute.objects.filter(member_id=member_id, article_id__in=article_ids).values_list("article_id", flat=True))
+
+
+def has_written_in(member_id: int, article_id: int) -> bool:
+    return Text.objects.filter(article_id=article_id, writer_id=member_id).exists()
+
+
+def is_following(member_id: int, kind: str, subject_id: int) -> bool:
+    """Whether the member follows an ARTICLE or a BOARD, by choice or automatically."""
+    choice = Follow.objects.filter(member_id=member_id, subject=key_of(kind, subject_id)).first()
+    return choice.is_following if choice is not None else kind == ARTICLE and has_written_in(member_id, subject_id)
+
+
+def follows(member_id: int, *, before_id: int | None, limit: int) -> list[Follow]:
+    """Return the member's own choices, the latest first."""
+    found = Follow.objects.filter(member_id=member_id)
+    return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
+
+
+def is_announced(article_id: int) -> bool:
+    return Broadcast.objects.filter(cause=key_of(Kind.NOTICE, article_id)).exists()
 
 
 def blocked_by(member_id: int) -> set[int]:

@@ -2,17 +2,20 @@
 
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
+from datetime import datetime
 
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
+from django.db.models import Q
 from django.utils import timezone
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.rest.problems import FieldConflict
 
 from notification import badges, selectors
-from notification.models import Block, Member, Mute, Notification
+from notification.models import ARTICLE, BOARD, COMMENT, Block, Broadcast, Follow, Kind, Member, Mute, Notification, Text, key_of
 
 MUTES_MAX = 1000
+FOLLOWS_MAX = 5000
 # As services/web has it.
 BLOCKS_MAX = 200
 
@@ -36,14 +39,59 @@ def mark(member_id: int, *, up_to: int | None, as_read: bool) -> None:
         found.update(is_seen=True, **({"is_read": True} if as_read else {}))
 
 
-def read(member_id: int, notification_id: int) -> selectors.Entry:
+def read(member_id: int, notification_id: int, only: Q = selectors.EVERYTHING) -> selectors.Entry:
     """This one and those that are folded with it. Returns their line as it was. Raises NotFound if it is gone."""
     with _changing(member_id):
-        one = selectors.notification_get(member_id, notification_id)
+        one = selectors.notification_get(member_id, notification_id, only)
         entry = selectors.entry_of(one)
         if not one.is_read:
             selectors.folded_with(one).update(is_seen=True, is_read=True)
     return entry
+
+
+def read_thread(member_id: int, article_id: int, comment_ids: Collection[int] | None) -> None:
+    """Mark what is about a post and these comments, or all of them. Decisions stay, because the page does not show them."""
+    article = key_of(ARTICLE, article_id)
+    found = Notification.objects.filter(recipient_id=member_id, article=article, is_read=False).exclude(kind=Kind.DECISION)
+    if comment_ids is not None:
+        found = found.filter(text__in=[article, *(key_of(COMMENT, one) for one in comment_ids)])
+    if found.exists():
+        with _changing(member_id):
+            found.update(is_seen=True, is_read=True)
+
+
+def _now() -> datetime:
+    """Return the time to the millisecond, as events have it."""
+    now = timezone.now()
+    return now.replace(microsecond=now.microsecond // 1000 * 1000)
+
+
+def follow_set(member_id: int, kind: str, subject_id: int, *, is_following: bool) -> None:
+    """Follow an ARTICLE or a BOARD from now on, or stop. Following ends a mute. Raises FieldConflict beyond FOLLOWS_MAX."""
+    subject, mine = key_of(kind, subject_id), Follow.objects.filter(member_id=member_id)
+    with _changing(member_id):
+        if is_following and kind == ARTICLE:
+            Mute.objects.filter(member_id=member_id, article_id=subject_id).delete()
+        mine.filter(subject=subject, is_following=not is_following).delete()
+        # Only who has written in a thread needs a row in order not to follow it.
+        if not is_following and (kind == BOARD or not selectors.has_written_in(member_id, subject_id)):
+            return
+        if is_following and mine.filter(is_following=True).exclude(subject=subject).count() >= FOLLOWS_MAX:
+            message = f"at most {FOLLOWS_MAX} threads and boards can be followed; unfollow some first"
+            raise FieldConflict("subject_id", message, "too_many_follows")
+        Follow.objects.get_or_create(
+            member_id=member_id, subject=subject, defaults={"is_following": is_following, "since": _now()}
+        )
+
+
+def announce_notice(staff_id: int, article_id: int) -> None:
+    """Notify all members who may read this post, once. Raises FieldConflict if the post is not known here or not shown."""
+    with _changing(staff_id):
+        if not Text.objects.filter(key=key_of(ARTICLE, article_id), is_shown=True).exists():
+            message = "this post is hidden or deleted, or its event has not arrived yet; if it is new, try again in a moment"
+            raise FieldConflict("article_id", message, "article_not_shown")
+        fields = {"kind": Kind.NOTICE, "article_id": article_id, "actor_id": staff_id, "at": _now()}
+        Broadcast.objects.get_or_create(cause=key_of(Kind.NOTICE, article_id), defaults=fields)
 
 
 def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:
@@ -55,10 +103,7 @@ def mute_set(member_id: int, article_id: int, *, is_muted: bool) -> None:
         elif mine.exclude(article_id=article_id).count() >= MUTES_MAX:
             raise FieldConflict("article_id", f"at most {MUTES_MAX} articles can be muted; unmute some first", "too_many_mutes")
         else:
-            now = timezone.now()
-            # To the millisecond, as the times of events.
-            since = now.replace(microsecond=now.microsecond // 1000 * 1000)
-            Mute.objects.get_or_create(member_id=member_id, article_id=article_id, defaults={"since": since})
+            Mute.objects.get_or_create(member_id=member_id, article_id=article_id, defaults={"since": _now()})
 
 
 def blocks_set(member_id: int, blocked_ids: Collection[int]) -> None:

@@ -15,3 +15,6 @@ OUTBOX_CREATES_TOPICS = False
 REBUILD = "notification.rebuilding.rebuild"
 # The worker has read the log from its beginning, so it need not apply what a purge only repeats.
 SKIPS_REDUNDANT_EVENTS = True
+ARTICLE_URL = environment.url("ARTICLE_URL", ("http", "https"), "http://127.0.0.1:8001")
+MIDDLEWARE = [*MIDDLEWARE, "board_rules.reading.routes.ReadingMiddleware"]
+SERVER_HOOKS = ["board_rules.reading.lease.follow"]

@@ -1,0 +1,121 @@
+"""Notifies the followers of a thread or a board, and all members of a notice (ADR 0100).
+
+The consumer only stores a `Broadcast`. This component of the worker turns it into notifications in short transactions, and takes
+turns between broadcasts, so that one with many recipients delays neither events nor other broadcasts. Each transaction also
+moves the broadcast's position, so a crash loses and repeats nothing.
+"""
+
+import threading
+from typing import Any
+
+from board_rules.reading.lease import lease
+from board_rules.reading.policy import MEMBERS
+from django.db import connection, transaction
+from redis import RedisError
+from servicekit.db.plain_sql import rows
+from servicekit.db.sqlite_lock import write_lock
+from servicekit.rest.problems import Unavailable
+from servicekit.runtime.periodic import Periodic
+
+from notification import badges, locking
+from notification.models import ARTICLE, Broadcast, Kind, Notification, Priority, key_of, where
+
+INTERVAL_SECONDS = 0.5
+RECIPIENTS_PER_TRANSACTION, BROADCASTS_PER_TURN = 200, 20
+# With more recipients than this, the mails wait behind personal ones.
+PERSONAL_MAX = 20
+_FOLLOWS = "SELECT member_id FROM follow WHERE subject = %s AND is_following AND since <= %s"
+_HAS_WRITTEN = 'SELECT writer_id FROM "text" WHERE article_id = %s AND created_at <= %s'
+_HAS_OPTED_OUT = """SELECT member_id FROM follow WHERE subject = %s AND (NOT is_following OR since > %s)
+    UNION SELECT member_id FROM mute WHERE article_id = %s"""
+
+
+def begin(broadcast: Broadcast) -> None:
+    """Store a broadcast, unless it has no recipients. Call it in the transaction of its cause."""
+    if _recipients(broadcast, limit=1, is_for_staff=False):
+        broadcast.save()
+
+
+def _recipients(broadcast: Broadcast, *, limit: int, is_for_staff: bool) -> list[int]:
+    """Return the next members who should have this notification and do not. This is SQL because it runs for every new text."""
+    at = connection.ops.adapt_datetimefield_value(broadcast.at)
+    subject, article_id = broadcast.subject, broadcast.article_id
+    conditions: dict[str, tuple[Any, ...]] = {
+        "id > %s AND id <> %s AND name <> '' AND joined_at <= %s": (broadcast.after_id, broadcast.actor_id, at),
+        "NOT EXISTS (SELECT 1 FROM notification WHERE cause = %s AND recipient_id = member.id)": (broadcast.cause,),
+    }
+    if broadcast.kind == Kind.POST:
+        conditions[f"id IN ({_FOLLOWS})"] = subject, at
+    elif broadcast.kind == Kind.THREAD:
+        conditions[f"id IN ({_FOLLOWS} UNION {_HAS_WRITTEN})"] = subject, at, article_id, at
+        conditions[f"id NOT IN ({_HAS_OPTED_OUT})"] = subject, at, article_id
+    if is_for_staff:
+        conditions["id IN (SELECT id FROM staff)"] = ()
+    query = f"SELECT id FROM member WHERE {' AND '.join(conditions)} ORDER BY id LIMIT %s"  # noqa: S608 - the conditions are literals
+    return [member_id for (member_id,) in rows(query, *(value for some in conditions.values() for value in some), limit)]
+
+
+def _advance(broadcast: Broadcast, *, is_for_staff: bool) -> list[int]:
+    """Notify the next recipients in one transaction, and return them."""
+    article, is_notice = key_of(ARTICLE, broadcast.article_id), broadcast.kind == Kind.NOTICE
+    with write_lock(), transaction.atomic():
+        locking.lock_article(article)
+        # Another worker may have been faster.
+        if not where(Broadcast, "cause = %s AND after_id = %s", broadcast.cause, broadcast.after_id):
+            return []
+        member_ids = _recipients(broadcast, limit=RECIPIENTS_PER_TRANSACTION, is_for_staff=is_for_staff)
+        Notification.objects.bulk_create(
+            Notification(
+                recipient_id=member_id,
+                cause=broadcast.cause,
+                kind=broadcast.kind,
+                at=broadcast.at,
+                # A notice comes from staff as a whole, so blocking one of them does not hide it.
+                actor_id=None if is_notice else broadcast.actor_id,
+                text_id=article if is_notice else broadcast.cause,
+                article_id=article,
+                mail_priority=Priority.BULK if broadcast.after_id or len(member_ids) > PERSONAL_MAX else Priority.PERSONAL,
+            )
+            for member_id in member_ids
+        )
+        broadcast.after_id = member_ids[-1] if len(member_ids) == RECIPIENTS_PER_TRANSACTION else None
+        if broadcast.after_id is None and not is_notice:
+            broadcast.delete()
+        else:
+            broadcast.save(update_fields=["after_id"])
+    return member_ids
+
+
+class FanOut(Periodic):
+    """The worker's component. It waits while nobody can say who may read a post."""
+
+    name = "fan-out"
+
+    def __init__(self) -> None:
+        super().__init__(INTERVAL_SECONDS, errors=(Unavailable,))
+
+    def run_once(self, stop: threading.Event) -> bool:
+        waiting = where(Broadcast, "after_id IS NOT NULL ORDER BY after_id, at LIMIT %s", BROADCASTS_PER_TURN)
+        if not waiting:
+            return False
+        for_members = lease.scope(MEMBERS).readable(one.article_id for one in waiting)
+        notified: set[int] = set()
+        try:
+            for broadcast in waiting:
+                notified.update(_advance(broadcast, is_for_staff=broadcast.article_id not in for_members))
+        finally:
+            _announce(notified)
+        return len(waiting) == BROADCASTS_PER_TURN or any(one.after_id is not None for one in waiting)
+
+
+def _announce(member_ids: set[int]) -> None:
+    """Update the badges in this thread, so that those of other notifications do not queue behind them."""
+    try:
+        badges.announce(member_ids)
+    except (RedisError, Unavailable):
+        for member_id in member_ids:
+            badges.touched.add(member_id)
+
+
+def make_fan_out() -> FanOut:
+    return FanOut()

@@ -1,0 +1,85 @@
+"""The routes for the worker of services/web. They need the service key, and are not part of the public API."""
+
+from typing import Any
+
+from django.db.models import Q
+from drf_spectacular.utils import extend_schema
+from rest_framework import serializers
+from rest_framework.permissions import BasePermission
+from rest_framework.request import Request
+from rest_framework.response import Response
+from rest_framework.views import APIView
+from servicekit.db.sqlite_lock import write_lock
+from servicekit.envelope import format_time
+from servicekit.rest import service_key
+from servicekit.rest.fields import IdInputField
+from servicekit.rest.parsing import body_of
+
+from notification import reports
+from notification.models import Notification, Priority
+
+BATCH = 500
+STAFF_MAX, REPORTS_MAX = 1000, 100
+
+
+class HasServiceKey(BasePermission):
+    message = "this route is for the board's own services"
+
+    def has_permission(self, request: Request, view: APIView) -> bool:
+        key = request.META.get(service_key.META_NAME, "")
+        return bool(key) and service_key.is_valid(key)
+
+
+class ReportInput(serializers.Serializer[Any]):
+    id = IdInputField()
+    created_at = serializers.DateTimeField()
+
+
+class StaffInput(serializers.Serializer[Any]):
+    user_ids = serializers.ListField(child=IdInputField(), max_length=STAFF_MAX)
+    reports = serializers.ListField(child=ReportInput(), max_length=REPORTS_MAX)
+
+
+class CollectedInput(serializers.Serializer[Any]):
+    ids = serializers.ListField(child=IdInputField(), max_length=BATCH)
+
+
+@extend_schema(exclude=True)
+class StaffView(APIView):
+    permission_classes = (HasServiceKey,)
+
+    def put(self, request: Request) -> Response:
+        """Replace the lists of staff and of open reports."""
+        body = body_of(request, StaffInput)
+        reports.synchronize(body["user_ids"], [(one["id"], one["created_at"]) for one in body["reports"]])
+        return Response(status=204)
+
+
+@extend_schema(exclude=True)
+class MailQueueView(APIView):
+    """The notifications that have not been collected for mail. Each stays here until it is acknowledged."""
+
+    permission_classes = (HasServiceKey,)
+
+    def get(self, request: Request) -> Response:
+        # A comment may arrive before its post, and a mail would have nothing to say until then.
+        is_complete = Q(article=None) | Q(article__version__isnull=False)
+        found = Notification.objects.filter(is_complete, mail_priority__isnull=False).order_by("mail_priority", "id")[:BATCH]
+        items = [
+            {
+                "id": str(one.id),
+                "user_id": str(one.recipient_id),
+                "cause": one.cause,
+                "created_at": format_time(one.at),
+                "is_bulk": one.mail_priority == Priority.BULK,
+            }
+            for one in found
+        ]
+        return Response({"items": items, "has_more": len(items) == BATCH})
+
+    def post(self, request: Request) -> Response:
+        """Acknowledge these notifications."""
+        ids = body_of(request, CollectedInput)["ids"]
+        with write_lock():
+            Notification.objects.filter(id__in=ids).update(mail_priority=None)
+        return Response(status=204)

@@ -1,0 +1,150 @@
+"""Followers, notices and reports; what private boards keep from whom; the queue for mail."""
+
+import threading
+from typing import Any
+
+import pytest
+from django.test import Client
+from django.utils import timezone
+from notification import badges, fan_out, rebuilding
+from notification.announcing import Announcer
+from notification.models import Broadcast, Follow, Notification
+from private_reading import Reading, reading
+from service_suite import client_of
+from servicekit.rest import service_key
+from servicekit.rest.problems import Unavailable
+
+__all__ = ["reading"]
+MINJI, JUN, CHULSU = 1, 2, 3
+
+
+def take_turn() -> bool:
+    return fan_out.make_fan_out().run_once(threading.Event())
+
+
+def as_web(method: str, path: str, body: Any = None) -> Any:
+    send = getattr(Client(headers=service_key.headers()), method)
+    response = send(f"/v1/internal/{path}", body, content_type="application/json")
+    assert response.status_code in (200, 204), response.content
+    return response.json() if response.content else None
+
+
+def badge(member_id: int) -> int:
+    return int(badges.valkey().hget(badges.COUNTS, str(member_id)) or 0)
+
+
+def test_who_writes_in_a_thread_follows_it_until_they_stop(board: Any) -> None:
+    post = board.post(MINJI)
+    first = board.comment(JUN, post)
+    board.edit_comment(board.comment(CHULSU, post), "edited")
+    take_turn()
+    assert (board.told(MINJI), board.told(JUN), board.told(CHULSU)) == ([("comment", 2, False)], [("thread", 1, False)], [])
+    for member in (MINJI, JUN):
+        assert board.ask(member, "get", f"follows/articles/{post}")["following"]
+        assert not board.ask(member, "delete", f"follows/articles/{post}")["following"]
+    board.now = timezone.now()
+    board.comment(CHULSU, post)
+    board.comment(CHULSU, post, parent=first)
+    take_turn()
+    assert (board.unseen(MINJI), board.told(JUN)) == (2, [("reply", 1, False), ("thread", 1, False)])
+
+
+def test_followers_are_told_once_also_after_an_edit_a_republish_and_a_rebuild(board: Any) -> None:
+    old = board.post(MINJI)
+    for path in ("boards/1", f"articles/{old}"):
+        board.ask(JUN, "put", f"follows/{path}")
+    board.now = timezone.now()
+    post = board.post(MINJI)
+    comment = board.comment(MINJI, old)
+    take_turn()
+    assert board.told(JUN) == [("thread", 1, False), ("post", 1, False)] and badge(JUN) == 2
+    queued = as_web("get", "mail")["items"]
+    assert [one["cause"] for one in queued] == [f"article:{post}", f"comment:{comment}"]
+    as_web("post", "mail", {"ids": [one["id"] for one in queued]})
+    board.edit_comment(comment, "@jun")
+    board.deliver(board.republished(board.log))
+    rebuilding.apply(list(board.log))
+    take_turn()
+    assert board.told(JUN) == [("mention", 1, False), ("post", 1, False)] and as_web("get", "mail")["items"] == []
+    assert [(one["article_id"], one["board_id"]) for one in board.ask(JUN, "get", "follows")["items"]] == [
+        (old, None),
+        (None, "1"),
+    ]
+    board.leave(JUN)
+    assert not Follow.objects.exists() and not Broadcast.objects.exists()
+
+
+def test_a_notice_reaches_all_once_and_lets_others_go_first(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fan_out, "RECIPIENTS_PER_TRANSACTION", 3)
+    monkeypatch.setattr(fan_out, "PERSONAL_MAX", 2)
+    for number in range(10, 18):
+        board.join(number, f"user{number}")
+    post, staff, notices = board.post(MINJI), client_of(MINJI, staff=True), Notification.objects.filter(kind="notice")
+    assert client_of(JUN).put(f"/v1/notices/{post}").status_code == 403 and staff.put("/v1/notices/5").status_code == 409
+    assert staff.put(f"/v1/notices/{post}").json() == {"announced": True} and take_turn()
+    board.comment(JUN, post)
+    board.comment(MINJI, post)
+    assert take_turn() and notices.count() == 6 and ("thread", 1, False) in board.told(JUN)
+    assert [one["is_bulk"] for one in as_web("get", "mail")["items"]] == [False] * 2 + [True] * 6
+    while take_turn():
+        pass
+    staff.put(f"/v1/notices/{post}")
+    assert not take_turn() and notices.count() == 10
+
+
+def test_staff_are_told_of_reports_while_those_are_open(board: Any) -> None:
+    state = {"user_ids": ["1"], "reports": [{"id": "7", "created_at": timezone.now().isoformat()}]}
+    for _ in range(2):
+        as_web("put", "staff", state)
+    (line,) = client_of(MINJI, staff=True).get("/v1/notifications").json()["items"]
+    assert (line["kind"], line["count"], badge(MINJI), board.lines(MINJI)) == ("report", 1, 1, [])
+    assert len(as_web("get", "mail")["items"]) == 1
+    as_web("put", "staff", state | {"reports": []})
+    assert badge(MINJI) == 0
+    for client in (client_of(MINJI, staff=True), Client(headers={service_key.HEADER: "wrong"})):
+        assert {client.get("/v1/internal/mail").status_code, client.put("/v1/internal/staff").status_code} <= {401, 403}
+
+
+def test_reading_a_page_of_a_thread_clears_what_is_on_it(board: Any) -> None:
+    post = board.post(MINJI)
+    first, _ = board.comment(JUN, post), board.comment(JUN, post)
+    board.decide("lock", "article", post)
+    assert board.ask(MINJI, "put", f"threads/{post}/read", {"comment_ids": [first]})["unread"] == 2
+    assert int(badges.valkey().hget(badges.THREADS, "1")) == 1 << int(post) % badges.FILTER_BITS
+    assert board.ask(MINJI, "put", f"threads/{post}/read", {})["unread"] == 1
+    assert not badges.valkey().exists(badges.THREADS)
+
+
+def test_a_post_that_becomes_private_leaves_every_response_and_the_badge(board: Any, reading: Reading) -> None:
+    post = board.post(JUN, title="secret")
+    selection = {"causes": [f"comment:{board.comment(MINJI, post, 'secret')}"]}
+    reading.set(boards={1: "everybody", 2: "staff"}, posts={post: 1})
+    board.ask(JUN, "put", f"follows/articles/{post}")
+    (line,) = board.ask(JUN, "post", "notifications/selection", selection)["items"]
+    assert line["title"] == "secret" and badge(JUN) == 1
+    reading.set(posts={post: 2})
+    board.decide("move", "article", post)
+    for path in ("notifications", "notifications/all", "follows", f"mutes/{post}"):
+        assert "secret" not in str(board.ask(JUN, "get", path))
+    assert board.ask(JUN, "post", "notifications/selection", selection)["items"] == []
+    assert client_of(JUN).put(f"/v1/notifications/{line['id']}/read").status_code == 404
+    Announcer().run_once(set())
+    assert (board.told(JUN), board.unseen(JUN), badge(JUN)) == ([("decision", 1, False)], 1, 1)
+    as_web("put", "staff", {"user_ids": ["2"], "reports": []})
+    assert badge(JUN) == 2
+
+
+def test_only_followers_who_may_read_are_told_and_in_doubt_they_wait(board: Any, reading: Reading) -> None:
+    reading.set(boards={1: "staff"})
+    as_web("put", "staff", {"user_ids": ["1", "2"], "reports": []})
+    for member in (JUN, CHULSU):
+        board.ask(member, "put", "follows/boards/1")
+    board.now = timezone.now()
+    reading.set(posts={board.post(MINJI): 1})
+    reading.is_down = True
+    with pytest.raises(Unavailable):
+        take_turn()
+    reading.is_down = False
+    reading.set()
+    take_turn()
+    assert list(Notification.objects.values_list("recipient_id", flat=True)) == [JUN]
