@@ -17,8 +17,10 @@ class MailServer:
         (self._port,) = free_ports(1)
         self.environment = {"BOARD_SMTP_URL": f"smtp://127.0.0.1:{self._port}", "BOARD_MAIL_FROM": "board@example.org"}
         self.texts: list[str] = []
+        self.received: list[bytes] = []
 
     async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:
+        self.received.append(envelope.content)
         self.texts.append(email.message_from_bytes(envelope.content, policy=email.policy.default).get_content())
         return "250 OK"
 

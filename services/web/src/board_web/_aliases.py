@@ -1,6 +1,7 @@
 """Former import paths of this package, and where each leads today. `tinykraft_wire.aliases` explains the rows."""
 
 ALIASES = {
+    "board_web.personal.mail:PERMANENT": "board_web.personal.mailer:PERMANENT",
     "board_web.console.contents:Json": "board_web.clients.board:Json",
     "board_web.console.contents:Texts": "board_web.clients.board:Json",
     # Modules.

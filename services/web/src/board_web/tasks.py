@@ -7,6 +7,8 @@ from celery import Task, shared_task
 
 from board_web.personal.export_files import EXPORTS
 from board_web.personal.mail import RESET_MAILS
+from board_web.personal.notification_mail import BATCHES
+from board_web.personal.subscriptions import CONFIRMATIONS
 from board_web.personal.task_rows import Kind
 
 
@@ -20,6 +22,18 @@ def send_reset_mail(task: Task) -> None:
 def export_data(task: Task) -> None:
     """Write the file with a person's data."""
     _attempt(task, EXPORTS)
+
+
+@shared_task(bind=True, max_retries=None)
+def send_confirmation(task: Task) -> None:
+    """Send the link that confirms an address."""
+    _attempt(task, CONFIRMATIONS)
+
+
+@shared_task(bind=True, max_retries=None)
+def send_notification_mail(task: Task) -> None:
+    """Send a batch of the notification mails that are due."""
+    _attempt(task, BATCHES)
 
 
 def _attempt(task: Task, kind: Kind[Any]) -> None:

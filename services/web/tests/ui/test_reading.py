@@ -29,6 +29,7 @@ OPEN = {
     *("livez", "readyz", "robots.txt", "rules", "settings", "preferences"),
     *("v1/openapi", "v1/site", "v1/accounts", "v1/tokens"),
     *("login", "logout", "signup", "deleted", "forgot", "forgot/sent", "reset", "reset/done", "reset/ended"),
+    *("mail/confirm", "mail/unsubscribe"),
 }
 
 

@@ -209,7 +209,9 @@ class Notification(Mute):
     comment_id: str | None
     first_comment_id: str | None
     actor_id: str | None
+    excerpt: str | None
     action: str
+    reason: str
     count: int
 
 

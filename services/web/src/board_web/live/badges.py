@@ -21,6 +21,8 @@ from board_web.asgi import Scope
 log = logging.getLogger(__name__)
 # A hash, member id -> count above 0; and the channel that says "MEMBER COUNT" (`notification.badges`).
 COUNTS = CHANNEL = "notification:unseen"
+# Likewise, with a Bloom filter of the posts about which a member has unread notifications.
+THREADS, FILTER_BITS = "notification:threads", 509
 SESSION_SECONDS = LOAD_SECONDS = 3.0
 _threads = ThreadPoolExecutor(1, thread_name_prefix="sessions of streams")
 
@@ -32,7 +34,8 @@ class NotKnown(Exception):
 class Badges:
     """Written by the feed, read by all threads. While Valkey is away the last counts stay."""
 
-    def __init__(self) -> None:
+    def __init__(self, key: str = COUNTS) -> None:
+        self._key = key
         self._counts: dict[int, int] = {}
 
     def of(self, member_id: int) -> int:
@@ -41,7 +44,7 @@ class Badges:
     async def load(self) -> None:
         """All counts. Raises RedisError if Valkey fails."""
         async with client_for(settings.VALKEY_URL, LOAD_SECONDS) as client:
-            self.replace({member_id: count async for member_id, count in client.hscan_iter(COUNTS, count=1000)})
+            self.replace({member_id: count async for member_id, count in client.hscan_iter(self._key, count=1000)})
 
     def replace(self, counts: dict[bytes, bytes]) -> None:
         self._counts = {int(member_id): int(count) for member_id, count in counts.items()}
@@ -56,7 +59,12 @@ class Badges:
         return member_id
 
 
-badges = Badges()
+badges, unread_threads = Badges(), Badges(THREADS)
+
+
+def may_have_unread(member_id: int, article_id: int) -> bool:
+    """Return False if the member has no unread notification about this post. Rarely, it is True although they have none."""
+    return bool(unread_threads.of(member_id) >> article_id % FILTER_BITS & 1)
 
 
 async def member_of(scope: Scope) -> int | None:

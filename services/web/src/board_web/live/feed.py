@@ -21,7 +21,7 @@ from servicekit.runtime.valkey_async import check_subscription, client_for
 
 from board_web.counting.valkey import UPDATES_CHANNEL as VIEWS_CHANNEL
 from board_web.live.badges import CHANNEL as BADGE_CHANNEL
-from board_web.live.badges import badges
+from board_web.live.badges import THREADS, badges, unread_threads
 from board_web.live.changes import Changes
 from board_web.live.update_counter import updates
 
@@ -105,18 +105,21 @@ class Feed:
                     client_for(settings.VALKEY_URL, SILENCE_SECONDS, socket_keepalive=True) as client,
                     client.pubsub() as subscription,
                 ):
-                    await subscription.subscribe(BADGE_CHANNEL, *CHANNELS)
+                    await subscription.subscribe(BADGE_CHANNEL, THREADS, *CHANNELS)
                     while True:
                         if (message := await subscription.get_message(timeout=SILENCE_SECONDS)) is None:
                             await check_subscription(subscription)
                             continue
                         if message["channel"] == CHANNELS[0].encode():
                             updates.increment()
-                        if message["type"] == "message":
+                        if message["type"] == "message" and message["channel"] == THREADS.encode():
+                            unread_threads.apply(message["data"])
+                        elif message["type"] == "message":
                             (self._on_badge if message["channel"] == BADGE_CHANNEL.encode() else self._on_update)(message["data"])
                         elif message["channel"] == CHANNELS[-1].encode():
                             # After subscribing, so that no change falls between the two.
                             await badges.load()
+                            await unread_threads.load()
                             self._begin()
             except (RedisError, OSError, ValueError, LookupError, TypeError) as error:
                 # No Valkey, or an update that another release has written.

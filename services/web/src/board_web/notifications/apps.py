@@ -7,3 +7,4 @@ class NotificationsConfig(AppConfig):
     name = "board_web.notifications"
     label = "notifications"
     beside_pages = ("board_web.notifications.blocks.follow",)
+    worker_components = ("board_web.notifications.staff.make_staff_sync",)

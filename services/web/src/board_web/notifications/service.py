@@ -6,6 +6,7 @@ Raises Refused if a service rejects a request, and Unavailable if a service is d
 from typing import Any, cast
 
 from django.conf import settings
+from servicekit.rest import service_key
 
 from board_web.accounts.models import User
 from board_web.clients.board import Json
@@ -46,3 +47,40 @@ def mute_set(user: User, article_id: int, *, muted: bool) -> None:
 
 def blocks_set(user: User, blocked_ids: list[str]) -> None:
     _ask(user, "PUT", "blocks", body={"user_ids": blocked_ids})
+
+
+def read_thread(user: User, article_id: int, comment_ids: list[str]) -> NotificationCounts:
+    return cast("NotificationCounts", _ask(user, "PUT", f"threads/{article_id}/read", body={"comment_ids": comment_ids}))
+
+
+def selection(user: User, causes: list[str]) -> NotificationPage:
+    """Return the entries of those causes that are unread, and that the member may read now."""
+    return cast("NotificationPage", _ask(user, "POST", "notifications/selection", body={"causes": causes}))
+
+
+def follows(user: User, *, page_size: int, cursor: str | None) -> Json:
+    return cast("Json", _ask(user, "GET", "follows", query={"page_size": page_size, "cursor": cursor}))
+
+
+def is_following(user: User, subject: str) -> bool:
+    """`subject` is "articles/ID" or "boards/ID"."""
+    return bool(_ask(user, "GET", f"follows/{subject}")["following"])
+
+
+def follow_set(user: User, subject: str, *, following: bool) -> None:
+    """Raises Refused with 409 if too many are followed."""
+    _ask(user, "PUT" if following else "DELETE", f"follows/{subject}")
+
+
+def is_announced(user: User, article_id: int) -> bool:
+    return bool(_ask(user, "GET", f"notices/{article_id}")["announced"])
+
+
+def announce(user: User, article_id: int) -> None:
+    """Raises Refused with 409 if the post is hidden, or has not reached the service yet."""
+    _ask(user, "PUT", f"notices/{article_id}")
+
+
+def ask_as_service(method: str, path: str, body: Json | None = None) -> Any:
+    """Send a request of the worker, on behalf of no member."""
+    return ask(method, f"{settings.NOTIFICATION_URL}/v1/internal/{path}", body=body, headers=service_key.headers()).body

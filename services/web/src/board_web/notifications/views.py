@@ -6,32 +6,27 @@ from functools import wraps
 from http import HTTPStatus
 from typing import Any
 
-from board_rules.decisions import log
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse_lazy
-from django.utils.translation import gettext as _
-from django.utils.translation import ngettext
 from django.views.decorators.http import require_GET, require_http_methods, require_safe
 from servicekit.rest.fields import parse_id
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
 from board_web.clients.http import Refused
-from board_web.clients.schemas import Notification
 from board_web.moderation.blocks import ids_blocked_by
-from board_web.moderation.views.modlog import ACTIONS
 from board_web.notifications import blocks, service
+from board_web.notifications.wording import address_of, headline
 from board_web.ui import people
 from board_web.ui.responses import see_other
-from board_web.ui.reversing import cached_reverse
 from board_web.ui.signed_in import signed_in
 
 LIST, MUTES = reverse_lazy("notifications:list"), reverse_lazy("notifications:muted")
 ROWS = 30
 
 
-def _of_the_service(view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
+def needs_service(view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
     """For a member. While the service is down the page says what waits."""
 
     @wraps(view)
@@ -52,7 +47,7 @@ def _is_ahead(request: HttpRequest) -> bool:
 
 
 @require_safe
-@_of_the_service
+@needs_service
 def show(request: HttpRequest, user: User) -> HttpResponse:
     cursor = request.GET.get("before") or None
     found = service.entries(user, page_size=ROWS, cursor=cursor)
@@ -64,7 +59,12 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
         with suppress(Unavailable):
             found["unseen"] = service.mark(user, "seen", found["up_to"])["unseen"]
     items: list[dict[str, Any]] = [
-        {**item, "what": _what(item), "address": _address(item, item["comment_id"]), "actor": {"writer_id": item["actor_id"]}}
+        {
+            **item,
+            "what": headline(item),
+            "address": address_of(item, item["comment_id"]),
+            "actor": {"writer_id": item["actor_id"]},
+        }
         for item in found["items"]
     ]
     people.add_names(item["actor"] for item in items)
@@ -73,29 +73,8 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
     return render(request, "notifications/list.html", {**found, "items": items, "is_later_page": cursor is not None})
 
 
-def _what(item: Notification) -> str:
-    """A kind or an action of a later release is shown by its name."""
-    count = item["count"]
-    match item["kind"]:
-        case "comment":
-            return ngettext("%(count)d comment on your post", "%(count)d comments on your post", count) % {"count": count}
-        case "reply":
-            return ngettext("%(count)d reply to you", "%(count)d replies to you", count) % {"count": count}
-        case "mention":
-            return ngettext("%(count)d mention of you", "%(count)d mentions of you", count) % {"count": count}
-    about = log.COMMENT if item["comment_id"] else log.ARTICLE if item["article_id"] else log.USER
-    return _("Staff: %(decision)s") % {"decision": ACTIONS.get((about, item["action"]), item["action"] or item["kind"])}
-
-
-def _address(item: Notification, comment_id: str | None) -> str | None:
-    """None for a decision that has left nothing to look at."""
-    if item["action"] == "delete" or item["article_id"] is None:
-        return None
-    return cached_reverse("pages:comment", comment_id) if comment_id else cached_reverse("pages:article", item["article_id"])
-
-
 @require_GET
-@_of_the_service
+@needs_service
 def follow(request: HttpRequest, user: User, notification_id: int) -> HttpResponse:
     """On to the first of the comments that are folded into it."""
     if _is_ahead(request):
@@ -107,11 +86,11 @@ def follow(request: HttpRequest, user: User, notification_id: int) -> HttpRespon
         if refusal.status != HTTPStatus.NOT_FOUND:
             raise
         return see_other(f"{LIST}?gone=1")
-    return see_other(_address(item, item["first_comment_id"]) or LIST)
+    return see_other(address_of(item, item["first_comment_id"]) or LIST)
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
-@_of_the_service
+@needs_service
 def read_all(request: HttpRequest, user: User) -> HttpResponse:
     """Those that there were when the page was made."""
     if request.method == "POST":
@@ -122,22 +101,27 @@ def read_all(request: HttpRequest, user: User) -> HttpResponse:
 
 
 @require_safe
-@_of_the_service
+@needs_service
 def show_mutes(request: HttpRequest, user: User) -> HttpResponse:
     return render(request, "notifications/mutes.html", service.mutes(user, page_size=ROWS, cursor=request.GET.get("before")))
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
-@_of_the_service
+@needs_service
 def mute(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
     """Mutes, or with `muted=0` unmutes. It has a page of its own: that of the post does not ask the service."""
     if request.method != "POST":
-        return render(request, "notifications/mute.html", {"item": service.mute(user, article_id)})
+        return render(request, "notifications/mute.html", _choices(user, article_id))
     try:
         service.mute_set(user, article_id, muted=request.POST.get("muted") != "0")
     except Refused as refusal:
         if refusal.status != HTTPStatus.CONFLICT:
             raise
-        context = {"item": service.mute(user, article_id), "is_full": True}
+        context = _choices(user, article_id) | {"is_full": True}
         return render(request, "notifications/mute.html", context, status=HTTPStatus.CONFLICT)
     return see_other(request.POST["next"] if request.POST.get("next") in (str(LIST), str(MUTES)) else request.path)
+
+
+def _choices(user: User, article_id: int) -> dict[str, Any]:
+    item = service.mute(user, article_id)
+    return {"item": item, "following": not item["muted"] and service.is_following(user, f"articles/{article_id}")}

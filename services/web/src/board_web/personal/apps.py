@@ -9,7 +9,9 @@ class PersonalConfig(AppConfig):
     worker_components = (
         "board_web.personal.account_eraser.make_account_eraser",
         "board_web.personal.retry_sweeper.make_retry_sweeper",
+        "board_web.personal.mail_collector.make_mail_collector",
         "servicekit.outbox.task_runner.make_task_runner",
     )
     after_purge = ("board_web.personal.export_files.erase",)
     after_lost_tasks = ("board_web.personal.retry_sweeper.renew_all",)
+    after_restore = ("board_web.personal.subscriptions.skip_restored_mail",)

@@ -29,6 +29,7 @@ from board_web.clients.board import Json
 from board_web.clients.http import Refused, pages_of
 from board_web.markup.picture_addresses import MEDIA_TYPES
 from board_web.moderation.models import Block, Report
+from board_web.personal.subscriptions import subscription_of
 from board_web.pictures.models import Picture
 from board_web.saved.models import SavedPost
 from board_web.visits.models import Visit
@@ -38,6 +39,7 @@ POST = ("id", "board_id", *POST_TEXTS, "created_at", "modified_at", "like_count"
 COMMENT = ("id", "article_id", "parent_id", *COMMENT_TEXTS, "created_at", "modified_at", "hidden_reason")
 LIKE = ("article_id", "created_at")
 NOTIFICATION = ("kind", "created_at", "article_id", "comment_id", "actor_id", "action", "reason", "seen", "read")
+FOLLOW = ("article_id", "board_id", "following", "since")
 PIECE_BYTES = 1 << 16
 
 
@@ -90,6 +92,7 @@ def _pieces(user: User) -> Iterator[bytes]:
         "blocks": _blocks(user),
         "reports": _reports(user),
         "visits": _visits(user),
+        "mail": _mail(user),
         **_of_notifications(user),
     }
     yield f'{{\n  "exported_at": "{format_time(now())}",\n  "account": {_json(_account(user), depth=1)}'.encode()
@@ -177,15 +180,28 @@ def _visits(user: User) -> Iterator[Json]:
         yield {"article_id": str(visit.article_id), "comment_count": visit.comment_count, "seen_until": visit.until}
 
 
+def _mail(user: User) -> Iterator[Json]:
+    if (chosen := subscription_of(user)) is not None:
+        yield {"frequency": chosen.frequency, "language": chosen.language, "is_confirmed": chosen.is_confirmed}
+
+
 def _of_notifications(user: User) -> dict[str, Iterable[Json]]:
     """Without the texts of others. While their service is stopped the file has the rest, and says what it lacks."""
     lists: dict[str, Iterable[Json]] = {}
-    for name, path, fields in (("notifications", "notifications/all", NOTIFICATION), ("mutes", "mutes", ("article_id",))):
+    for name, path, fields in (
+        ("notifications", "notifications/all", NOTIFICATION),
+        ("mutes", "mutes", ("article_id",)),
+        ("follows", "follows", FOLLOW),
+    ):
         pages = pages_of(user, f"{settings.NOTIFICATION_URL}/v1/{path}", {"page_size": writings.PAGE})
         try:
             lists[name] = _fields(chain([next(pages)], pages), fields)
         except Unavailable:
-            return {"missing": [{"what": "notifications, mutes", "why": "their service does not answer; download again later"}]}
+            return {
+                "missing": [
+                    {"what": "notifications, mutes, follows", "why": "their service does not answer; download again later"}
+                ]
+            }
     return lists
 
 

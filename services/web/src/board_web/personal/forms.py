@@ -2,12 +2,14 @@
 
 from board_rules.decisions.models import REASON_MAX
 from django import forms
+from django.conf import settings
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from board_web.accounts import limits, services
 from board_web.accounts.models import EMAIL_MAX, User
 from board_web.pages.forms import PasswordForm
+from board_web.personal.models import Frequency
 from board_web.ui.forms import EmailField, Form
 
 
@@ -49,6 +51,15 @@ class ConfirmForm(Form):
 
 class EmailForm(ConfirmForm):
     email = EmailField()
+
+
+class SubscriptionForm(Form):
+    frequency = forms.ChoiceField(
+        label=_("Send e-mail"),
+        choices=[(Frequency.AT_ONCE, _("At once")), (Frequency.DAILY, _("Once a day, at 8:00")), (Frequency.NEVER, _("Never"))],
+        help_text=_("What you have already read on the board is not sent."),
+    )
+    language = forms.ChoiceField(label=_("Language"), choices=settings.LANGUAGES)
 
 
 class DeleteForForm(ConfirmForm):

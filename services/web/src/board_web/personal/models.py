@@ -2,7 +2,7 @@
 
 from django.db import models
 
-from board_web.accounts.models import User
+from board_web.accounts.models import EMAIL_MAX, User
 
 
 class TaskRow(models.Model):
@@ -39,3 +39,69 @@ class Export(TaskRow):
 
     class Meta:
         db_table = "data_export"
+
+
+class Frequency(models.TextChoices):
+    AT_ONCE = "at_once"
+    DAILY = "daily"
+    NEVER = "never"
+
+
+class Subscription(models.Model):
+    """How a member wants notifications by mail. Without this row they get none."""
+
+    user = models.OneToOneField(User, on_delete=models.CASCADE, primary_key=True, related_name="+")
+    frequency = models.CharField(max_length=10, choices=Frequency)
+    language = models.CharField(max_length=16)
+    # Mail is sent only while this is the account's address.
+    confirmed_email = models.CharField(max_length=EMAIL_MAX, default="")
+    # The secret in unsubscribe links. It is stored rather than signed, so that old links outlive a change of the board's keys.
+    unsubscribe_key = models.CharField(max_length=32, unique=True)
+    # What happened before this time is not mailed.
+    since = models.DateTimeField()
+
+    class Meta:
+        db_table = "mail_subscription"
+
+    @property
+    def is_confirmed(self) -> bool:
+        return bool(self.confirmed_email) and self.confirmed_email == self.user.email
+
+    @property
+    def is_active(self) -> bool:
+        return self.frequency != Frequency.NEVER and self.is_confirmed and self.user.is_active
+
+
+class ConfirmationMail(TaskRow):
+    """A member waits for the link that confirms their address."""
+
+    subscription = models.ForeignKey(Subscription, on_delete=models.CASCADE, related_name="+")
+
+    class Meta:
+        db_table = "confirmation_mail"
+
+
+class MailItem(models.Model):
+    """A notification to be mailed. It has no text, and stays for some days afterwards so that it is not mailed twice."""
+
+    subscription = models.ForeignKey(Subscription, on_delete=models.CASCADE, db_index=False, related_name="+")
+    # The notification service's key of what happened, and the time of that.
+    cause = models.CharField(max_length=40)
+    at = models.DateTimeField(db_index=True)
+    is_bulk = models.BooleanField()
+    # This is null once the item has been sent or dropped.
+    due_at = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "mail_item"
+        constraints = (models.UniqueConstraint(fields=("subscription", "cause"), name="mail_item_once"),)
+        indexes = (models.Index(fields=("due_at",), name="mail_item_due", condition=models.Q(due_at__isnull=False)),)
+
+
+class MailBatch(TaskRow):
+    """A task that sends due items. Personal and bulk mail have at most one each, so other tasks find a free thread."""
+
+    is_bulk = models.BooleanField(unique=True)
+
+    class Meta:
+        db_table = "mail_batch"

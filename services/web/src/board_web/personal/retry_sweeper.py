@@ -11,13 +11,15 @@ from servicekit.outbox.publishing import now, unit_of_work
 from board_web.personal import export_files
 from board_web.personal.export_files import EXPORTS
 from board_web.personal.mail import RESET_MAILS
-from board_web.personal.models import ResetMail
+from board_web.personal.models import MailBatch, MailItem, ResetMail
+from board_web.personal.notification_mail import AGE_MAX, BATCHES
+from board_web.personal.subscriptions import CONFIRMATIONS
 
 log = logging.getLogger(__name__)
 INTERVAL_SECONDS = 60.0
 # A task that is this late counts as lost. One that was only slow ends without effect.
 OVERDUE = timedelta(minutes=15)
-KINDS = (RESET_MAILS, EXPORTS)
+KINDS = (RESET_MAILS, EXPORTS, CONFIRMATIONS, BATCHES)
 
 
 class RetrySweeper(LeaderPeriodic):
@@ -28,6 +30,7 @@ class RetrySweeper(LeaderPeriodic):
     def __init__(self) -> None:
         super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(OSError,))
         self._late_mails = 0
+        self._is_batch_late = False
 
     def run_once(self, stop: threading.Event) -> None:
         self.sweep()
@@ -38,6 +41,11 @@ class RetrySweeper(LeaderPeriodic):
         if (given_up := ResetMail.objects.filter(due_at__isnull=True)).exists():
             with unit_of_work():
                 given_up.delete()
+        self._is_batch_late = MailBatch.objects.filter(due_at__isnull=False, created_at__lt=now() - OVERDUE).exists()
+        if (too_old := MailItem.objects.filter(due_at__isnull=False, at__lt=now() - AGE_MAX)).exists():
+            with unit_of_work():
+                count = too_old.update(due_at=None)
+            log.error("%d notifications could not be mailed within %s, and are given up", count, AGE_MAX)
         # While the relay is behind, a late task may not have left the outbox yet.
         if not tasks.is_stuck(now() - OVERDUE):
             for kind in KINDS:
@@ -48,6 +56,8 @@ class RetrySweeper(LeaderPeriodic):
     def warning(self) -> str | None:
         if self.has_handed_over:
             return None
+        if self._is_batch_late and not self._late_mails:
+            return "notification mails are late; see the log of this worker"
         return f"{self._late_mails} reset mails are late; see the log of this worker" if self._late_mails else None
 
 

@@ -4,7 +4,7 @@ from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
 from board_web.personal import api
-from board_web.personal.views import data, exports, passwords
+from board_web.personal.views import data, exports, mail, passwords
 
 app_name = "personal"
 urlpatterns = [
@@ -15,6 +15,9 @@ urlpatterns = [
     path("reset/ended", declare(Rule.OPEN, passwords.ended), name="reset-ended"),
     path("mod/reset/<str:name>", declare(Rule.STAFF, passwords.hand_out), name="reset-link"),
     path("settings/email", declare(Rule.OWN, data.change_email), name="change-email"),
+    path("settings/mail", declare(Rule.OWN, mail.choose), name="mail"),
+    path("mail/confirm", declare(Rule.OPEN, mail.confirm), name="confirm"),
+    path("mail/unsubscribe", declare(Rule.OPEN, mail.unsubscribe), name="unsubscribe"),
     path("settings/data", declare(Rule.OWN, data.download), name="download"),
     path("settings/export", declare(Rule.OWN, exports.export), name="export"),
     path("settings/export/file", declare(Rule.OWN, exports.file), name="export-file"),

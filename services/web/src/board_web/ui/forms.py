@@ -147,14 +147,14 @@ class LineField(WholeField):
 
 
 class EmailField(forms.EmailField):
-    """The optional address for a forgotten password."""
+    """The optional address for a forgotten password and for notifications."""
 
     def __init__(self) -> None:
         super().__init__(
             label=_("E-mail address (optional)"),
             required=False,
             max_length=EMAIL_MAX,
-            help_text=_("Only for a link when you forget your password. Nobody else sees it."),
+            help_text=_("For a forgotten password, and for notifications if you ask for them. Nobody else sees it."),
             error_messages={"invalid": _("Enter an address such as name@example.org, or leave the field empty.")},
             widget=forms.EmailInput({"autocomplete": "email"}),
         )

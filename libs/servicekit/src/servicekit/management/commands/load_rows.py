@@ -8,9 +8,11 @@ import sys
 from pathlib import Path
 from typing import Any
 
+from django.apps import apps
 from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DatabaseError, connection
+from django.utils.module_loading import import_string
 
 from servicekit.upkeep import dumps
 
@@ -36,12 +38,20 @@ class Command(BaseCommand):
             if options["replace"]:
                 _drop()
             dumps.load(header, itertools.chain([second], sys.stdin.buffer))
+            _after_restore()
         except (dumps.BadDump, DatabaseError) as error:
             raise CommandError(" ".join(str(error).split())) from error
         except (ValueError, LookupError, TypeError, ValidationError) as error:
             raise CommandError(f"the rows do not fit their tables: {error!r}") from error
         finally:
             connection.close()
+
+
+def _after_restore() -> None:
+    """Call the functions that installed apps list in `after_restore`. The tables are still those of the backup's release."""
+    for app in apps.get_app_configs():
+        for path in getattr(app, "after_restore", ()):
+            import_string(path)()
 
 
 def _is_empty() -> bool:

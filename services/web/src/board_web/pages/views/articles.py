@@ -21,6 +21,7 @@ from board_web.clients.schemas import Article, Comment, ThreadPage
 from board_web.counting.reading import readers
 from board_web.moderation import reports
 from board_web.moderation.models import Kind
+from board_web.notifications.clearing import clear_thread
 from board_web.pages import new_comments
 from board_web.pages.forms import ArticleForm, CommentForm, EditForm
 from board_web.pages.read_counts import add_views
@@ -73,7 +74,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "key": uuid.uuid4,
     }
     if settings.SESSION_COOKIE_NAME in request.COOKIES:
-        return render(request, "pages/article.html", context)
+        return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
     made_of = cache_key(request), article["view_count"], tuple(item.get("writer") for item in written)
     return visit.page_for_guest(made_of, lambda: render(request, "pages/article.html", context))
 

@@ -14,7 +14,7 @@ from servicekit.rest.problems import NotFound, Unavailable
 from board_web.accounts import limits, services, standing
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
-from board_web.personal import export, leaving
+from board_web.personal import export, leaving, subscriptions
 from board_web.personal.forms import ConfirmForm, DeleteForForm, EmailForm
 from board_web.personal.views.notices import notice
 from board_web.ui.errors import nobody
@@ -30,6 +30,12 @@ def change_email(request: HttpRequest, user: User) -> HttpResponse:
     form = EmailForm(request.POST or None, initial={"email": user.email})
     if form.is_confirmed_by(user, request.META["REMOTE_ADDR"]):
         services.email_change(user, form.cleaned_data["email"])
+        try:
+            if subscriptions.address_changed(user):
+                return see_other(reverse("personal:mail", query={"sent": 1}))
+        except limits.TooMany:
+            # That page says that the address still needs a confirmation.
+            return see_other(reverse("personal:mail"))
         return see_other(_account_settings())
     return form_page(request, "personal/email.html", form)
 

@@ -1,0 +1,28 @@
+"""Reading a thread clears its notifications. A page of a post that has none sends no request for that."""
+
+from django.http import HttpRequest
+from servicekit.rest.problems import Unavailable
+
+from board_web.accounts.models import User
+from board_web.clients.http import Refused, part
+from board_web.clients.schemas import ThreadPage
+from board_web.live.badges import may_have_unread
+from board_web.live.parts import PARTS_ALONE
+from board_web.notifications import service
+
+# The page waits this long for the new count. The request itself goes on.
+WAIT_SECONDS = 0.3
+
+
+def clear_thread(request: HttpRequest, user: User | None, article_id: int, comments: ThreadPage | None) -> dict[str, int]:
+    """Mark the notifications of the post and of these comments as read. Return the header's new count as template context."""
+    if user is None or not may_have_unread(user.id, article_id):
+        return {}
+    # A prefetched page, or a live update of a forgotten tab, has no reader.
+    if request.method != "GET" or "prefetch" in request.headers.get("Sec-Purpose", "") or request.META.get(PARTS_ALONE):
+        return {}
+    comment_ids = [one["id"] for one in comments["items"]] if comments is not None else []
+    try:
+        return {"unseen": part(lambda: service.read_thread(user, article_id, comment_ids)).result(WAIT_SECONDS)["unseen"]}
+    except (Refused, Unavailable, TimeoutError):
+        return {}

@@ -1,0 +1,79 @@
+"""Pages for following posts and boards, and for announcing a post to all members."""
+
+from http import HTTPStatus
+
+from django.http import Http404, HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.urls import reverse
+from django.views.decorators.http import require_http_methods, require_safe
+
+from board_web.accounts.models import User
+from board_web.clients import board
+from board_web.clients.http import Refused
+from board_web.notifications import service
+from board_web.notifications.views import ROWS, needs_service
+from board_web.ui.errors import staff_only
+from board_web.ui.responses import see_other
+
+
+@require_safe
+@needs_service
+def show(request: HttpRequest, user: User) -> HttpResponse:
+    return _list(request, user)
+
+
+def _list(request: HttpRequest, user: User, *, is_full: bool = False) -> HttpResponse:
+    found = service.follows(user, page_size=ROWS, cursor=request.GET.get("before") or None)
+    items = [
+        one | {"board": one["board_id"] and board.boards.by_id(one["board_id"])} for one in found["items"] if one["following"]
+    ]
+    context = found | {"items": [one for one in items if one["board"] or one["article_id"]], "is_full": is_full}
+    return render(request, "notifications/follows.html", context, status=HTTPStatus.CONFLICT if is_full else HTTPStatus.OK)
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@needs_service
+def follow_post(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
+    choices = reverse("notifications:mute", args=[article_id])
+    return _change(request, user, f"articles/{article_id}", choices) if request.method == "POST" else see_other(choices)
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@needs_service
+def follow_board(request: HttpRequest, user: User, slug: str) -> HttpResponse:
+    """This is a page of its own, so that the board's list need not ask the notification service."""
+    shown = board.boards.by_slug(slug)
+    if shown is None:
+        raise Http404
+    subject = f"boards/{shown['id']}"
+    if request.method == "POST":
+        return _change(request, user, subject, request.path)
+    return render(request, "notifications/board.html", {"board": shown, "following": service.is_following(user, subject)})
+
+
+def _change(request: HttpRequest, user: User, subject: str, back: str) -> HttpResponse:
+    try:
+        service.follow_set(user, subject, following=request.POST.get("following") != "0")
+    except Refused as refusal:
+        if refusal.status != HTTPStatus.CONFLICT:
+            raise
+        return _list(request, user, is_full=True)
+    return see_other(reverse("notifications:follows") if request.POST.get("in_list") else back)
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@needs_service
+def announce(request: HttpRequest, user: User, article_id: int) -> HttpResponse:
+    """It asks first, because mail cannot be taken back."""
+    if not user.is_staff:
+        return staff_only(request)
+    context = {"article": board.article_source(article_id, user), "is_announced": service.is_announced(user, article_id)}
+    if request.method != "POST":
+        return render(request, "notifications/announce.html", context)
+    try:
+        service.announce(user, article_id)
+    except Refused as refusal:
+        if refusal.status != HTTPStatus.CONFLICT:
+            raise
+        return render(request, "notifications/announce.html", context | {"is_refused": True}, status=HTTPStatus.CONFLICT)
+    return see_other(request.path)

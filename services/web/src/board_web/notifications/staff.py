@@ -1,0 +1,49 @@
+"""Tells the notification service who is staff and which reports are open. A component of the worker.
+
+It sends the whole state whenever that has changed, so nothing is lost in an outage and sending twice does no harm.
+"""
+
+import threading
+import time
+
+from servicekit.envelope import format_time
+from servicekit.outbox.leadership import LeaderPeriodic
+from servicekit.rest.problems import Unavailable
+
+from board_web.accounts.models import User
+from board_web.clients.board import Json
+from board_web.clients.http import Refused
+from board_web.moderation.models import Report
+from board_web.notifications import service
+
+INTERVAL_SECONDS = 3.0
+# The service may have lost its database, so an unchanged state is repeated this often.
+REPEAT_SECONDS = 60.0
+# The service has the same limits.
+STAFF_MAX, REPORTS_MAX = 1000, 100
+
+
+class StaffSync(LeaderPeriodic):
+    """Sends the ids of staff, and the ids and times of the newest open reports."""
+
+    name = "staff notifications"
+
+    def __init__(self) -> None:
+        super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(Refused, Unavailable))
+        self._sent: Json = {"user_ids": [], "reports": []}
+        self._repeat_at = time.monotonic() + REPEAT_SECONDS
+
+    def run_once(self, stop: threading.Event) -> None:
+        staff = User.objects.filter(is_staff=True).order_by("id").values_list("id", flat=True)[:STAFF_MAX]
+        reports = Report.objects.filter(is_open=True).order_by("-id").values_list("id", "created_at")[:REPORTS_MAX]
+        state = {
+            "user_ids": list(map(str, staff)),
+            "reports": [{"id": str(key), "created_at": format_time(at)} for key, at in reports],
+        }
+        if state != self._sent or time.monotonic() >= self._repeat_at:
+            service.ask_as_service("PUT", "staff", state)
+            self._sent, self._repeat_at = state, time.monotonic() + REPEAT_SECONDS
+
+
+def make_staff_sync() -> StaffSync:
+    return StaffSync()

@@ -1,0 +1,64 @@
+"""Collects new notifications from their service, and enqueues the tasks that mail them. A component of the worker.
+
+A notification is acknowledged only after its item is stored, and an item is unique. So a crash loses none and doubles none.
+"""
+
+import threading
+from datetime import datetime, timedelta
+
+from django.conf import settings
+from servicekit.db.pruning import Pruning
+from servicekit.outbox.leadership import LeaderPeriodic
+from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.rest.problems import Unavailable
+
+from board_web.clients.board import Json
+from board_web.clients.http import Refused
+from board_web.notifications import service
+from board_web.personal import subscriptions
+from board_web.personal.models import Frequency, MailItem, Subscription
+from board_web.personal.notification_mail import AGE_MAX, begin_batch
+
+INTERVAL_SECONDS = 2.0
+
+
+class MailCollector(LeaderPeriodic):
+    """It does nothing on a board without a mail server."""
+
+    name = "mail"
+
+    def __init__(self) -> None:
+        super().__init__(INTERVAL_SECONDS, initial_delay_seconds=INTERVAL_SECONDS, errors=(Refused, Unavailable))
+        # An item is kept for longer than its notification could be collected again.
+        self._pruning = Pruning(AGE_MAX + timedelta(days=1), {MailItem: "at"})
+
+    def is_standby(self) -> bool:
+        return settings.SMTP is None or super().is_standby()
+
+    def run_once(self, stop: threading.Event) -> bool:
+        found = service.ask_as_service("GET", "mail")
+        if found["items"]:
+            _store(found["items"])
+            service.ask_as_service("POST", "mail", {"ids": [one["id"] for one in found["items"]]})
+        begin_batch(is_bulk=False)
+        begin_batch(is_bulk=True)
+        self._pruning.prune_if_due()
+        return bool(found["has_more"])
+
+
+def _store(notifications: list[Json]) -> None:
+    subscribers = Subscription.objects.select_related("user").in_bulk({int(one["user_id"]) for one in notifications})
+    items = []
+    for one in notifications:
+        subscription, at = subscribers.get(int(one["user_id"])), datetime.fromisoformat(one["created_at"])
+        if subscription is not None and subscription.is_active and at >= max(subscription.since, now() - AGE_MAX):
+            due_at = subscriptions.next_mail_at(subscription.frequency)
+            is_bulk = one["is_bulk"] or subscription.frequency == Frequency.DAILY
+            items.append(MailItem(subscription=subscription, cause=one["cause"], at=at, is_bulk=is_bulk, due_at=due_at))
+    if items:
+        with unit_of_work():
+            MailItem.objects.bulk_create(items, ignore_conflicts=True)
+
+
+def make_mail_collector() -> MailCollector:
+    return MailCollector()

@@ -1,0 +1,119 @@
+"""A member's choice of notifications by mail, and the confirmation of their address (double opt-in)."""
+
+import secrets
+from datetime import datetime, timedelta
+
+from django.conf import settings
+from django.core import signing
+from django.db import connection
+from django.urls import reverse
+from django.utils import timezone, translation
+from django.utils.translation import gettext as _
+from servicekit.outbox.publishing import now, unit_of_work
+from servicekit.rest.fields import parse_id
+
+from board_web import deployment
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.personal import mailer, task_rows
+from board_web.personal.models import ConfirmationMail, Frequency, MailItem, Subscription
+
+# Pages and mails name these two.
+DIGEST_HOUR = 8
+LINK_LIFETIME = timedelta(hours=24)
+
+
+def subscription_of(user: User) -> Subscription | None:
+    return Subscription.objects.filter(user=user).select_related("user").first()
+
+
+def next_mail_at(frequency: str) -> datetime | None:
+    """Return when something that happens now is mailed. Digests go by the board's time zone."""
+    if frequency != Frequency.DAILY:
+        return now() if frequency == Frequency.AT_ONCE else None
+    today = timezone.localtime(now()).replace(hour=DIGEST_HOUR, minute=0, second=0, microsecond=0)
+    return today if today > now() else today + timedelta(days=1)
+
+
+def choose(user: User, *, frequency: str, language: str) -> Subscription:
+    """Store the choice. It also applies to the mail that is waiting."""
+    with unit_of_work():
+        defaults = {"frequency": Frequency.NEVER, "unsubscribe_key": secrets.token_hex(16), "since": now()}
+        subscription = Subscription.objects.select_for_update().get_or_create(user=user, defaults=defaults)[0]
+        if subscription.frequency == Frequency.NEVER:
+            subscription.since = now()
+        if subscription.frequency != frequency:
+            MailItem.objects.filter(subscription=subscription, due_at__isnull=False).update(due_at=next_mail_at(frequency))
+        subscription.frequency, subscription.language = frequency, language
+        subscription.save()
+    return subscription
+
+
+def ask_to_confirm(subscription: Subscription) -> bool:
+    """Send a confirmation link if one is needed, and return whether it was. Raises limits.TooMany at the address's limit."""
+    if (
+        settings.SMTP is None
+        or subscription.frequency == Frequency.NEVER
+        or subscription.is_confirmed
+        or not subscription.user.email
+    ):
+        return False
+    limits.count_mail(subscription.user)
+    with unit_of_work():
+        ConfirmationMail.objects.filter(subscription=subscription).delete()
+        CONFIRMATIONS.begin(ConfirmationMail(subscription=subscription))
+    return True
+
+
+def address_changed(user: User) -> bool:
+    """Forget the former address and end its unsubscribe links. Then do as `ask_to_confirm` for the new one."""
+    with unit_of_work():
+        outdated = Subscription.objects.filter(user=user).exclude(confirmed_email=user.email)
+        outdated.update(confirmed_email="", unsubscribe_key=secrets.token_hex(16))
+    subscription = subscription_of(user)
+    return subscription is not None and ask_to_confirm(subscription)
+
+
+def _signer(user: User) -> signing.TimestampSigner:
+    """The address is in the salt, so a link confirms only the address that it was sent to, and does not reveal it."""
+    return signing.TimestampSigner(salt=f"confirm address {user.email}", sep=".")
+
+
+def _send_confirmation(request: ConfirmationMail) -> None:
+    user = request.subscription.user
+    if user.email and not request.subscription.is_confirmed:
+        with translation.override(request.subscription.language), mailer.Mailer() as server:
+            paragraphs = [
+                _("Open this link within 24 hours to get the notifications of %(name)s at this address.") % {"name": user.name},
+                deployment.absolute(None, reverse("personal:confirm", query={"key": _signer(user).sign(str(user.id))})),
+                _("If that is not your account, ignore this message."),
+            ]
+            server.send("confirmation link", user, mailer.compose(user, _("Confirm your e-mail address"), paragraphs))
+    with unit_of_work():
+        request.delete()
+
+
+CONFIRMATIONS = task_rows.Kind("board_web.tasks.send_confirmation", ConfirmationMail, _send_confirmation, LINK_LIFETIME)
+
+
+def owner_of_confirmation(key: str) -> User | None:
+    """Return whose confirmation link this is, or None if it is not valid."""
+    user = User.objects.filter(id=parse_id(key.partition(".")[0]) or 0).first()
+    try:
+        return user if user is not None and _signer(user).unsign(key, max_age=LINK_LIFETIME) else None
+    except signing.BadSignature:
+        return None
+
+
+def confirm(user: User) -> None:
+    with unit_of_work():
+        Subscription.objects.filter(user=user).exclude(confirmed_email=user.email).update(confirmed_email=user.email, since=now())
+
+
+def skip_restored_mail() -> None:
+    """Drop the mail that was waiting in a restored backup, because the original board has probably sent it."""
+    # A backup of an earlier release does not have these tables.
+    if Subscription._meta.db_table in connection.introspection.table_names():
+        Subscription.objects.update(since=now())
+        MailItem.objects.exclude(due_at=None).update(due_at=None)
+        ConfirmationMail.objects.update(due_at=None)

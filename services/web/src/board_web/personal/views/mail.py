@@ -1,0 +1,80 @@
+"""Pages for notifications by mail: choosing them, confirming the address, and unsubscribing.
+
+The links in mails need no login. Opening one changes nothing, because mail programs open links to check them.
+"""
+
+import re
+from http import HTTPStatus
+
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.urls import reverse
+from django.utils.translation import get_language
+from django.utils.translation import gettext as _
+from django.views.decorators.cache import never_cache
+from django.views.decorators.csrf import csrf_exempt
+from django.views.decorators.http import require_http_methods
+
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.personal import subscriptions
+from board_web.personal.forms import SubscriptionForm
+from board_web.personal.models import Frequency, Subscription
+from board_web.personal.views.notices import notice
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import signed_in
+
+
+@require_http_methods(["GET", "HEAD", "POST"])
+@signed_in
+def choose(request: HttpRequest, user: User) -> HttpResponse:
+    current = subscriptions.subscription_of(user) or Subscription(frequency=Frequency.NEVER, language=get_language())
+    form = SubscriptionForm(request.POST or None, initial={"frequency": current.frequency, "language": current.language})
+    if form.is_valid():
+        try:
+            is_sent = subscriptions.ask_to_confirm(subscriptions.choose(user, **form.cleaned_data))
+        except limits.TooMany as error:
+            form.add_too_many(error)
+        else:
+            return see_other(f"{request.path}?{'sent' if is_sent else 'saved'}=1")
+    return form_page(request, "personal/mail.html", form, is_confirmed=current.is_confirmed)
+
+
+@never_cache
+@require_http_methods(["GET", "HEAD", "POST"])
+def confirm(request: HttpRequest) -> HttpResponse:
+    person = subscriptions.owner_of_confirmation(_key(request))
+    if person is None:
+        return _ended(request)
+    if request.method != "POST":
+        return render(request, "personal/confirm.html", {"person": person})
+    subscriptions.confirm(person)
+    return _result(request, _("Your e-mail address is confirmed."))
+
+
+@csrf_exempt
+@never_cache
+@require_http_methods(["GET", "HEAD", "POST"])
+def unsubscribe(request: HttpRequest) -> HttpResponse:
+    """One-click unsubscribe (RFC 8058): the mail provider posts here without cookies, and must not be redirected."""
+    subscription = Subscription.objects.filter(unsubscribe_key=_key(request)).first()
+    if subscription is None:
+        return _ended(request)
+    if request.method != "POST":
+        return render(request, "personal/unsubscribe.html")
+    subscriptions.choose(subscription.user, frequency=Frequency.NEVER, language=subscription.language)
+    return _result(request, _("You get no more notifications by e-mail."))
+
+
+def _key(request: HttpRequest) -> str:
+    """Mail programs may take a full stop or a bracket for a part of the link."""
+    return re.sub(r"[^A-Za-z0-9_.-]", "", request.GET.get("key", "")).strip(".")
+
+
+def _ended(request: HttpRequest) -> HttpResponse:
+    return _result(request, _("This link is no longer valid."), HTTPStatus.GONE)
+
+
+def _result(request: HttpRequest, title: str, status: int = HTTPStatus.OK) -> HttpResponse:
+    text = _("You can choose in your settings whether and how often you get e-mail.")
+    return notice(request, title, text, (reverse("personal:mail"), _("Notifications by e-mail")), status)
