@@ -38,7 +38,8 @@ def run(layout: Layout) -> None:
 
 
 def _write_and_read(board: Board, session: requests.Session, user: str) -> None:
-    board_id, word = next(iter(board.boards().values())), f"test{secrets.token_hex(6)}"
+    board_id = board.call("article", "GET", "boards", by=user).json()["items"][0]["id"]
+    word = f"test{secrets.token_hex(6)}"
     response = session.post(f"{board.urls['web']}/v1/pictures", files={"file": PICTURE}, timeout=TIMEOUT_SECONDS)
     if not response.ok:
         raise CliError(f"the picture was refused with status {response.status_code}: {response.text[:300]}")
