@@ -11,7 +11,7 @@ from functools import cache, partial
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Count, Q, QuerySet
+from django.db.models import F, QuerySet
 from redis import Redis, RedisError
 from servicekit.rest.problems import Unavailable
 from servicekit.runtime.valkey import client_for
@@ -115,14 +115,17 @@ def announce(member_ids: Collection[int]) -> None:
     ids = sorted(member_ids)
     for first in range(0, len(ids), BATCH):
         number, some = valkey().incr(DRAWN), ids[first : first + BATCH]
-        counts, threads = dict.fromkeys(some, 0), dict.fromkeys(some, 0)
-        groups = selectors.unread(some).values_list("recipient_id", "text__article_id", "kind")
-        for member_id, article_id, kind, unseen in groups.annotate(unseen=Count("id", Q(is_seen=False))).iterator():
-            counts[member_id] += unseen
-            if article_id is not None and kind != Kind.DECISION:
-                threads[member_id] |= 1 << article_id % FILTER_BITS
-        values = (str(part) for one in some for part in (one, counts[one], threads[one]))
+        counts, threads = selectors.unseen_counts(some), _thread_filters(some)
+        values = (str(part) for one in some for part in (one, counts.get(one, 0), threads[one]))
         valkey().eval(_ANNOUNCE, 3, COUNTS, NUMBERS, THREADS, str(number), *values)
+
+
+def _thread_filters(member_ids: list[int]) -> dict[int, int]:
+    filters = dict.fromkeys(member_ids, 0)
+    unread = selectors.unread(member_ids).exclude(kind__in=(Kind.DECISION, Kind.REPORT))
+    for member_id, bit in unread.values_list("recipient_id", F("text__article_id") % FILTER_BITS).distinct():
+        filters[member_id] |= 1 << bit
+    return filters
 
 
 def members_with_badges() -> set[int]:

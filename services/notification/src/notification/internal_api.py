@@ -1,4 +1,4 @@
-"""The routes for the worker of services/web. They need the service key, and are not part of the public API."""
+"""The routes for the worker of services/web. They need the service key."""
 
 from typing import Any
 
@@ -10,9 +10,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 from servicekit.db.sqlite_lock import write_lock
-from servicekit.envelope import format_time
 from servicekit.rest import service_key
-from servicekit.rest.fields import IdInputField
+from servicekit.rest.fields import IdField, IdInputField, TimeField
 from servicekit.rest.parsing import body_of
 
 from notification import reports
@@ -44,10 +43,26 @@ class CollectedInput(serializers.Serializer[Any]):
     ids = serializers.ListField(child=IdInputField(), max_length=BATCH)
 
 
-@extend_schema(exclude=True)
+class QueuedOutput(serializers.Serializer[Any]):
+    id = IdField()
+    user_id = IdField(source="recipient_id")
+    cause = serializers.CharField()
+    created_at = TimeField(source="at")
+    is_bulk = serializers.SerializerMethodField()
+
+    def get_is_bulk(self, notification: Notification) -> bool:
+        return notification.mail_priority == Priority.BULK
+
+
+class QueueOutput(serializers.Serializer[Any]):
+    items = QueuedOutput(many=True)
+    has_more = serializers.BooleanField()
+
+
 class StaffView(APIView):
     permission_classes = (HasServiceKey,)
 
+    @extend_schema(request=StaffInput, responses={204: None})
     def put(self, request: Request) -> Response:
         """Replace the lists of staff and of open reports."""
         body = body_of(request, StaffInput)
@@ -55,28 +70,19 @@ class StaffView(APIView):
         return Response(status=204)
 
 
-@extend_schema(exclude=True)
 class MailQueueView(APIView):
     """The notifications that have not been collected for mail. Each stays here until it is acknowledged."""
 
     permission_classes = (HasServiceKey,)
 
+    @extend_schema(responses=QueueOutput)
     def get(self, request: Request) -> Response:
         # A comment may arrive before its post, and a mail would have nothing to say until then.
         is_complete = Q(article=None) | Q(article__version__isnull=False)
         found = Notification.objects.filter(is_complete, mail_priority__isnull=False).order_by("mail_priority", "id")[:BATCH]
-        items = [
-            {
-                "id": str(one.id),
-                "user_id": str(one.recipient_id),
-                "cause": one.cause,
-                "created_at": format_time(one.at),
-                "is_bulk": one.mail_priority == Priority.BULK,
-            }
-            for one in found
-        ]
-        return Response({"items": items, "has_more": len(items) == BATCH})
+        return Response(QueueOutput({"items": found, "has_more": len(found) == BATCH}).data)
 
+    @extend_schema(request=CollectedInput, responses={204: None})
     def post(self, request: Request) -> Response:
         """Acknowledge these notifications."""
         ids = body_of(request, CollectedInput)["ids"]
