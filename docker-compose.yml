@@ -102,9 +102,9 @@ x-states:
   completed: &completed { condition: service_completed_successfully }
 
 # Each check costs the engine a new process. A long interval would slow the start down, and `start_interval` needs Docker 25.
-# So a check that follows a success first sleeps for a minute. /dev/shm is empty again whenever a container starts.
+# So a check that follows a success first sleeps for two minutes. /dev/shm is empty whenever a container starts.
 x-probe: &probe |-
-  if [ -e /dev/shm/healthy ]; then sleep 60; rm /dev/shm/healthy; fi
+  if [ -e /dev/shm/healthy ]; then sleep 120; rm /dev/shm/healthy; fi
   timeout 5 "$$@" && : >/dev/shm/healthy
 
 # A shell sends the request, because starting Python would cost several times as much.
@@ -113,7 +113,7 @@ x-readyz: &readyz |-
 
 x-health: &health
   interval: 3s
-  timeout: 90s
+  timeout: 150s
   retries: 40
   start_period: 60s
 
@@ -190,13 +190,17 @@ x-broker: &broker
   extends: { file: docker-compose.pull.yml, service: "broker${BROKER_IMAGE:+-from-a-registry}" }
   logging: *logging
   # On a secured board that file makes every listener SASL_SSL. Kafka's images start with a script, ours with the program.
+  # Our followers use long polls while the board is idle (ADR 0060).
   entrypoint:
     - sh
     - -ec
     - |
       . /secrets/brokers/environment
       for script in /etc/*/docker/run; do [ ! -x $$script ] || exec $$script; done
-      exec tinykraft "$${@:-start}"
+      [ $$# = 0 ] || exec tinykraft "$$@"
+      export KAFKA_REPLICA_FETCH_WAIT_MAX_MS=$${KAFKA_REPLICA_FETCH_WAIT_MAX_MS:-8000}
+      export KAFKA_METADATA_MAX_IDLE_INTERVAL_MS=$${KAFKA_METADATA_MAX_IDLE_INTERVAL_MS:-10000}
+      exec tinykraft start --short-waits
     - broker
   depends_on: *secrets
   restart: unless-stopped
