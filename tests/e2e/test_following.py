@@ -1,0 +1,98 @@
+"""Following and mail on a real members-only board, with a mail server of its own."""
+
+import email
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import requests
+from e2e.test_notifications import PASSWORD, Member
+from mail_server import MailServer
+from running_board import EmbeddedBoard, embedded_board, given_board
+from waiting import TIMEOUT_SECONDS, wait_until
+
+pytestmark = [
+    pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's"),
+    pytest.mark.timeout(600),
+]
+
+
+@pytest.fixture
+def server() -> Iterator[MailServer]:
+    found = MailServer()
+    with found.up():
+        yield found
+
+
+@pytest.fixture
+def club(server: MailServer, tmp_path: Path) -> Iterator[EmbeddedBoard]:
+    with embedded_board(tmp_path / "board", brokers=1, environment=server.environment | {"BOARD_READING": "members"}) as board:
+        yield board
+
+
+def mail_with(server: MailServer, words: str) -> str:
+    wait_until(lambda: any(words in text for text in server.texts), f"a mail with {words!r}")
+    (text,) = (text for text in server.texts if words in text)
+    return text
+
+
+def follower(board: EmbeddedBoard, server: MailServer) -> Member:
+    member = Member(board)
+    member.send("/settings/email", email="minji@example.org", password=PASSWORD)
+    member.send("/settings/mail", frequency="at_once", language="en")
+    member.send(re.findall(r"/mail/confirm\S+", mail_with(server, "/mail/confirm"))[0])
+    assert "You follow this board" in member.send("/b/free/follow").text
+    return member
+
+
+def test_a_follower_gets_mail_and_staff_hear_of_a_report(club: EmbeddedBoard, server: MailServer) -> None:
+    minji, jun = follower(club, server), Member(club)
+    club.must("staff", jun.name)
+    post = jun.post("회의록")
+    minji.send(f"/report/article/{post}", reason="spam")
+    assert f"/a/{post}" in mail_with(server, "New post on a board you follow: 회의록")
+    assert "You follow this post" in minji.send(f"/a/{post}/follow").text
+    assert "회의록" in minji.get("/notifications/following").text
+    assert "has been announced" in jun.send(f"/a/{post}/announce").text
+    jun.comment(post, "덧붙임")
+    mail_with(server, "Notice from staff: 회의록")
+    mail_with(server, "덧붙임")
+    minji.wait_for_badge("3")
+    wait_until(lambda: "덧붙임" in minji.get(f"/a/{post}").text, "the comment on the page")
+    minji.wait_for_badge("")
+    wait_until(lambda: "1 new report" in jun.get("/notifications").text, "the notification of the report")
+    with requests.Session() as provider:
+        provider.trust_env = False
+        link = email.message_from_bytes(server.received[-1])["List-Unsubscribe"].strip("<>")
+        response = provider.post(link, {"List-Unsubscribe": "One-Click"}, allow_redirects=False, timeout=TIMEOUT_SECONDS)
+    exported = minji.send("/settings/data").json()
+    assert (response.status_code, exported["mail"][0]["frequency"], len(exported["follows"])) == (200, "never", 2)
+    assert club.must("verify").endswith("no difference\n")
+
+
+@pytest.mark.soak
+def test_upkeep_keeps_follows_and_sends_no_mail_again(club: EmbeddedBoard, server: MailServer, tmp_path: Path) -> None:
+    minji, jun = follower(club, server), Member(club)
+    minji.send("/settings/mail", frequency="daily", language="en")
+    jun.post("waiting in the backup")
+    minji.wait_for_badge("1")
+    club.must("backup", str(tmp_path / "backup.zip"))
+    minji.send("/settings/mail", frequency="at_once", language="en")
+    for command in ("republish", "purge"):
+        club.must(command)
+        jun.post(f"after the {command}")
+        mail_with(server, f"after the {command}")
+    club.down()
+    minji.board = jun.board = restored = EmbeddedBoard(tmp_path / "restored", brokers=1, environment=server.environment)
+    restored.must("restore", str(tmp_path / "backup.zip"))
+    try:
+        restored.up()
+        minji.send("/login", "/login", name=minji.name, password=PASSWORD)
+        minji.send("/settings/mail", frequency="at_once", language="en")
+        jun.post("after the restore")
+        for words in ("after the restore", "after the republish", "waiting in the backup"):
+            mail_with(server, words)
+        assert restored.must("verify").endswith("no difference\n")
+    finally:
+        restored.down()
