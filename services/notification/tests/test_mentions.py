@@ -3,7 +3,7 @@
 import unicodedata
 
 import pytest
-from notification.mentions import WORDS_MAX, names_in, words_in
+from board_rules.mentions import WORDS_MAX, names_in, words_in
 
 PEOPLE = {"민지", "민지님", "철수", "jun", "jun_h", "kafka짱"}
 
@@ -21,7 +21,7 @@ def named(text: str, people: set[str] = PEOPLE - {"민지님"}) -> list[str]:
             for end in ("", "님", " 님", "님은", "님께서도", "님안녕하세요", "씨", "야", "가", "에게는", "랑", "언니도")
         ),
         *(f"@민지{end}" for end in ("대리님", "ㅋㅋ", "!", ".", ", 봐요", "~", "🙂", "님.ok")),
-        *("안녕하세요@민지님", "(@민지)", "**@민지**님", "_@민지_", "> @민지", "cc:@민지", "＠민지", "1. 하나\r\n2. @민지"),
+        *("안녕하세요@민지님", "(@민지)", "**@민지**님", "_@민지_", ">_< @민지", "cc:@민지", "＠민지", "1. 하나\r\n2. @민지"),
         *("`code` @민지 `more`", "`` ` `` @민지", "홀로 선 ` @민지", "` 여기\n\n@민지 `", "```\ncode\n```\n@민지", "~~~\n@민지"),
         *("    @민지 들여 쓴 문단", "(´∀`) @민지 (´∀`)", "https://example.com/a @민지", "```한 줄``` @민지"),
         *("I`m here @민지 it`s ok", "`95년 @민지 `96년", "(´・ω・`) @민지 (´・ω・`)"),
@@ -65,3 +65,31 @@ def test_names_may_follow_each_other_without_a_space() -> None:
 def test_the_words_of_a_text_are_bounded() -> None:
     words = words_in(" ".join(f"@same @word{number}" for number in range(1000)) + "@" + "가" * 60_000)
     assert len(words) == len(set(words)) == WORDS_MAX
+
+
+def test_any_title_may_follow_a_name_but_no_single_syllable() -> None:
+    for ending in (
+        "회장님",
+        "총무님께",
+        "부회장님",
+        "등반대장님",
+        "이형",
+        "이오빠",
+        "이형님",
+        "코치",
+        "집사님은",
+        "더러",
+        "만큼은",
+    ):
+        assert named(f"@민지{ending} 안녕") == ["민지"], ending
+    assert named("@민지수님 @민지수는 @민지수회장님") == []
+
+
+def test_names_with_spaces_accents_and_punctuation() -> None:
+    people = ["john smith", "john", "josé", "j.kim", "o'brien", "홍길동(총무)", "홍길동"]
+    text = "@John Smith님, @John Smithers @JOSÉ. (@j.kim) @O’Brien's @홍길동(총무)께 @홍길동 @Joséphine"
+    assert named(text, set(people)) == people
+
+
+def test_a_quoted_mention_names_nobody() -> None:
+    assert named("> @민지\n>> @jun\n- > @jun_h\n\n@철수 a > b") == ["철수"]

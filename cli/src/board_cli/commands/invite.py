@@ -1,4 +1,4 @@
-"""`./board invite`: a link with which one person can sign up, alone on standard output."""
+"""`./board invite`: a link with which people can sign up, alone on standard output."""
 
 import argparse
 
@@ -9,5 +9,7 @@ from board_cli.deployment.state import require_running
 def run(arguments: argparse.Namespace) -> int:
     layout, _ = require_running(arguments.data)
     options = [f"--days={arguments.days}", f"--note={arguments.note}", *(["--staff"] if arguments.staff else [])]
+    if arguments.uses != 1:
+        options.append(f"--uses={arguments.uses}")
     print(manage(layout, "invite", *options).strip())  # noqa: T201 - a terminal's width must not break it
     return 0

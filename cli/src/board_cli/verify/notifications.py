@@ -21,7 +21,7 @@ RETENTION = timedelta(days=89)
 MENTIONS_MAX = 10
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
 _PLAIN_MENTION = re.compile(r"(?<!\S)@(\S+)")
-_MAY_BE_CODE = re.compile(r"`|~~~|    |\t")
+_MAY_BE_CODE_OR_QUOTE = re.compile(r"`|~~~|    |\t|>")
 # A text, or "decision" and what it says.
 Cause = tuple[str, ...]
 
@@ -69,11 +69,14 @@ def _writer(causes: Causes, key: Key) -> str | None:
 
 def _of_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
     oldest, by_name = datetime.now(UTC) - RETENTION, {name: (one, since) for one, (name, since) in causes.members.items()}
+    # `@John Smith` need not mean John, so the first word of a longer name is not demanded.
+    for first_word in [name.split()[0] for name in by_name if " " in name]:
+        by_name.pop(first_word, None)
     for key, text in causes.texts.items():
         if text.created_at is None or text.created_at < oldest or not _is_shown(causes, text):
             continue
         told = {_writer(causes, ("article", text.article_id)), _writer(causes, ("comment", text.parent_id or ""))}
-        if text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE.search(text.content):
+        if text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE_OR_QUOTE.search(text.content):
             named = filter(None, map(by_name.get, _PLAIN_MENTION.findall(fold(text.content))))
             told |= {one for one, since in named if since <= text.created_at}
         yield from ((one, key) for one in told if one and one != text.writer_id)

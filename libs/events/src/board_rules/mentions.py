@@ -1,13 +1,90 @@
-"""What `@name` looks like: the same for the service that tells a member of it, and for the page that marks it."""
+"""Whom `@name` means: the same for the service that notifies a member, and for the page that links to them.
+
+A text does not show where a name ends: names may contain spaces, and Korean puts no space behind one (`@민지님은`). So `words_in`
+returns what follows each `@`, `names_in` lists the names that this may begin with, and the caller takes the first that exists.
+"""
 
 import re
+import unicodedata
 
-_LATIN = "A-Za-z0-9Ａ-Ｚａ-ｚ０-９"
+from board_rules.prose import prose_of
+
+NAME_MIN, NAME_MAX = 2, 20
+# One text notifies at most this many members.
+MENTIONS_MAX = 10
+# More words than that are examined, because many name nobody (`@Override`).
+WORDS_MAX = 50
+WORD_MAX = 40
+# The Latin letters of European languages and Vietnamese, as the inside of a character class.
+LATIN_LETTERS = "A-Za-zÀ-ÖØ-öø-žƠơƯưȘ-țẠ-ỹ"
+
+_LATIN = f"{LATIN_LETTERS}0-9Ａ-Ｚａ-ｚ０-９"
 WORD = f"[{_LATIN}가-힣_＿－-]"
 # Behind Latin letters it is part of an e-mail address or a version, behind a backslash it is escaped.
-MENTION = re.compile(rf"(?<![{_LATIN}@＠\\])(?<![{_LATIN}][_+%-])[@＠](?P<word>{WORD}++)(?P<host>\.[a-z]{{2}})?")
+_AT = rf"(?<![{_LATIN}@＠\\])(?<![{_LATIN}][_+%-])[@＠]"
+MENTION = re.compile(rf"{_AT}(?P<word>{WORD}++)(?P<host>\.[a-z]{{2}})?")
+_PHRASE = rf"(?=[^\W\d_]){WORD}(?:{WORD}|[.'’()]| (?={WORD}|\()){{1,{WORD_MAX - 1}}}"
+# An `@` with all that could belong to a name and its ending, whatever stands before it.
+CANDIDATE = re.compile(f"[@＠]({_PHRASE})")
+# 민지@example.com is an address, even if a member is called example.com.
+_IN_PROSE = re.compile(rf"{_AT}(?!(?<=[가-힣].)[A-Za-z0-9_-]++\.[a-z]{{2}})({_PHRASE})")
+_JAMO = re.compile("[\u1100-\u11ff]+")
+_BEHIND_A_NAME = re.compile(rf"([@＠][A-Za-z]{WORD}{{0,{NAME_MAX}}}+)(?=[@＠]{WORD}++(?!\.[A-Za-z]))")
+_PARTICLES = (
+    "(?:에게서|에게|한테서|한테|께서|께|에서|에|으로|로|부터|까지|처럼|보다|이랑|랑|이나|나|하고|이라고|라고|이라면|라면|은|는|이|가|을|를"
+    "|의|와|과|도|만|아|야|요|밖에|조차|마저|같이|입니다|이에요|이예요|예요|이죠|죠|인데|인가요|여|뿐|든|께선|한텐|에겐|네|이다)"
+)
+_TITLES = "(?:형|형아|오빠|언니|누나|선배|후배|쌤|샘|군|양|옹|들)"
+_RANKS = (
+    "(?:[부총전]?(?:선생|선배|형|누|교수|박사|작가|기자|회원|사원|주임|대리|매니저|개발자|[과차부팀사실회대]장|이사|대표"
+    "|총무|고문|프로|장로))"
+)
+# Anything may follow 님 and 씨: 민지님안녕하세요, 민지대리님.
+_KNOWN_ENDING = re.compile(f"이?(?:{_RANKS}?님.*|씨.*|{_RANKS}?{_TITLES}{{0,2}}{_PARTICLES}{{0,3}}[_-]*)")
+_REST_OF_WORD = re.compile(f"{WORD}*")
+_HANGUL = re.compile("[가-힣]")
+_DOMAIN = re.compile(r"\.[a-z]{2}")
 
 
 def is_address(found: re.Match[str]) -> bool:
     """For a match of MENTION: 민지@example.com."""
     return bool(found["host"]) and found["word"].isascii()
+
+
+def fold(name: str) -> str:
+    """Return the same text for every spelling of a name. Phones type curly apostrophes, and İ folds to i and a second dot."""
+    return unicodedata.normalize("NFKC", name).casefold().replace("’", "'").replace("i\u0307", "i")
+
+
+def words_in(text: str) -> list[str]:
+    """Return what follows each `@` outside of code, quotations and addresses: folded, distinct, and at most WORDS_MAX."""
+    if "@" not in text and "＠" not in text:
+        return []
+    # Imported texts are not normalized. Only Hangul is: piles of other marks would take time with their square.
+    prose = _JAMO.sub(lambda found: unicodedata.normalize("NFC", found[0]), prose_of(text))
+    words: dict[str, None] = {}
+    for found in _IN_PROSE.finditer(_BEHIND_A_NAME.sub(r"\1 ", prose)):
+        words[fold(found[1])[:WORD_MAX]] = None
+        if len(words) == WORDS_MAX:
+            break
+    return list(words)
+
+
+def names_in(word: str) -> list[str]:
+    """Return the names that one of `words_in` may mean, the longest first: 민지님 is somebody of that name, or else 민지."""
+    lengths = range(min(len(word), NAME_MAX), NAME_MIN - 1, -1)
+    return [word[:end] for end in lengths if _may_follow(word[:end], word[end:])]
+
+
+def _may_follow(name: str, rest: str) -> bool:
+    if name[-1] in " (" or (name.isascii() and _DOMAIN.match(rest)):
+        return False
+    ending = found[0] if (found := _REST_OF_WORD.match(rest)) else ""
+    if name[-1] == ")" or _KNOWN_ENDING.fullmatch(ending):
+        return True
+    if not _HANGUL.match(ending):
+        return False
+    if not _HANGUL.match(name[-1]):
+        return True
+    # No list has all titles, so any two syllables count as one. A single syllable makes another name: 민지수님 is never 민지.
+    return bool(_HANGUL.match(ending, 1)) and not _KNOWN_ENDING.fullmatch(ending, 1)

@@ -10,12 +10,13 @@ from datetime import datetime
 
 from board_events import article, comment, user
 from board_events.catalog import CATALOG
+from board_rules import mentions
 from board_rules.excerpts import excerpt
 from django.db.models import Q
 from servicekit.envelope import Envelope
 from servicekit.inbox.handling import Handler, before_handlers, handles
 
-from notification import badges, locking, mentions, notifying
+from notification import badges, locking, notifying
 from notification.models import (
     ARTICLE,
     COMMENT,

@@ -6,6 +6,7 @@ method can be called again whenever something more is known.
 
 from datetime import datetime, timedelta
 
+from board_rules.mentions import MENTIONS_MAX
 from django.db import connection
 from django.utils import timezone
 from servicekit.db.plain_sql import rows
@@ -31,8 +32,8 @@ from notification.models import (
     where,
 )
 
-# One text names so many people; and over all of its edits, so many are told of it.
-MENTIONS_MAX, RECIPIENTS_MAX = 10, 22
+# Over all edits of a text, at most this many are told of it.
+RECIPIENTS_MAX = 22
 # What is written on this board has its time in its id, give or take the wait for a lock.
 ID_TOLERANCE = timedelta(minutes=1)
 RECENT = timedelta(minutes=10)

@@ -29,6 +29,7 @@ INSTALLED_APPS = [
     "board_web.notifications",
     "board_web.visits",
     "board_web.saved",
+    "board_web.members",
     "board_web.pictures",
     "django.contrib.auth",
     "django.contrib.contenttypes",

@@ -13,6 +13,7 @@ urlpatterns = [
     path("", include("board_web.personal.urls")),
     path("", include("board_web.notifications.urls")),
     path("", include("board_web.pictures.urls")),
+    path("", include("board_web.members.urls")),
     path("", include("board_web.saved.urls")),
     path("", include("board_web.discovery.urls")),
     path("", include("board_web.learn.urls")),

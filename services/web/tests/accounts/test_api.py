@@ -75,7 +75,7 @@ def test_a_password_that_is_easily_guessed_is_not_allowed(password: str, code: s
         ({}, {"name": "required", "password": "required"}),
         ({"name": "minji", "password": "short"}, {"password": "min_length"}),
         ({"name": "minji", "password": 12345678901}, {"password": "invalid"}),
-        ({"name": "a b", "password": PASSWORD}, {"name": "name_letters"}),
+        ({"name": "a/b", "password": PASSWORD}, {"name": "name_letters"}),
     ],
 )
 def test_bad_input_names_its_field(body: dict[str, str], found: dict[str, str]) -> None:

@@ -21,7 +21,25 @@ def test_a_name_typed_on_another_system_is_the_same() -> None:
 
 
 @pytest.mark.parametrize(
-    "given", ["", "a", "가" * 21, "a b", "1st", "_x", "ㅋㅋ", "аdmin", "x@y", "<b>x", "user 7", "😀😀", "a\u200bb", "a\nb"]
+    "given",
+    [
+        "",
+        "a",
+        "가" * 21,
+        "a/b",
+        "a(b",
+        "ß" * 11,
+        "1st",
+        "_x",
+        "ㅋㅋ",
+        "аdmin",
+        "x@y",
+        "<b>x",
+        "user 7",
+        "😀😀",
+        "a\u200bb",
+        "a\nb",
+    ],
 )
 def test_bad_names(given: str) -> None:
     with pytest.raises(BadInput) as caught:

@@ -13,7 +13,7 @@ def test_it_has_the_api_of_accounts(tmp_path: Path) -> None:
     document = yaml.safe_load(path.read_text(encoding="utf-8"))
     served = {(path, method): set(one["responses"]) for path, one in document["paths"].items() for method, one in one.items()}
     assert served == {
-        ("/v1/accounts", "post"): {"201", "default"},
+        ("/v1/accounts", "post"): {"201", "202", "default"},
         ("/v1/accounts/me/data", "get"): {"200", "default"},
         ("/v1/tokens", "post"): {"201", "default"},
         ("/v1/site", "get"): {"200", "default"},

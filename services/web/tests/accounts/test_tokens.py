@@ -38,8 +38,8 @@ def test_nobody_becomes_staff_by_their_name(capsys: pytest.CaptureFixture[str]) 
 
 
 def test_a_bad_name_is_named() -> None:
-    with pytest.raises(CommandError, match="a b"):
-        call_command("tokens", "a b")
+    with pytest.raises(CommandError, match="a/b"):
+        call_command("tokens", "a/b")
     with pytest.raises(CommandError, match="minutes"):
         call_command("tokens", "minji", "--minutes", "0")
 

@@ -343,7 +343,7 @@ def test_an_excerpt_has_no_marks_but_the_numbers_of_a_list() -> None:
 @pytest.mark.parametrize(
     ("text", "marked"),
     [
-        ("@mina, **@민지님** 안녕 @hana_k.", ["@mina", "@민지님", "@hana_k"]),
+        ("@mina, **@민지님** 안녕 @hana_k.", ["@mina", "@민지님", "@hana_k."]),
         ("`@mina` [@mina](https://a.kr) https://a.kr/@mina\n\n```\n@mina\n```", []),
         ("\\@mina a@b.kr 민지@example.com @_@ @12", []),
     ],

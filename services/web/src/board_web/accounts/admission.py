@@ -1,7 +1,7 @@
 """Who may sign up: everybody, people with an invitation, or nobody.
 
-An invitation is a link that works once. The operator's invitation for a member of staff works on a closed board as well, so that
-a board can be closed from its first minute.
+An invitation is a link for a limited number of people. The operator's invitation for a member of staff works on a closed board
+as well, so that a board can be closed from its first minute.
 """
 
 import hashlib
@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Any
 
 from django.conf import settings
-from django.db.models import QuerySet
+from django.db.models import F, QuerySet
 from django.urls import reverse
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import BadInput, FieldForbidden
@@ -22,6 +22,7 @@ OPEN, BY_INVITATION, CLOSED = MODES = ("open", "invitation", "closed")
 DAYS_DEFAULT = 7
 DAYS_MAX = 90
 INVITATIONS_MAX = 500
+USES_MAX = 1000
 CODE_BYTES = 16
 # Finds the code in a whole link as well, and before the full stop that a mail program took for a part of it.
 _CODE = re.compile(f"[0-9a-f]{{{2 * CODE_BYTES}}}")
@@ -47,10 +48,22 @@ def set_mode(chosen: str) -> None:
         SignUpMode.objects.update_or_create(only=1, defaults={"mode": chosen})
 
 
+def needs_approval() -> bool:
+    """Whether new accounts wait until staff approve them."""
+    return SignUpMode.objects.filter(needs_approval=True).exists()
+
+
+def set_approval(is_needed: bool) -> None:
+    """Accounts that are waiting already go on waiting when this is turned off."""
+    chosen = {"needs_approval": is_needed}
+    with unit_of_work():
+        SignUpMode.objects.update_or_create(only=1, defaults=chosen, create_defaults={"mode": OPEN, **chosen})
+
+
 def take_variable(*, apps: Any = None, **signal: Any) -> None:
     """After `migrate`, which every start runs: a new value of BOARD_SIGN_UP sets the mode. So the latest choice holds."""
     if apps is not None and not any(
-        model._meta.db_table == SignUpMode._meta.db_table and hasattr(model, "variable") for model in apps.get_models()
+        model._meta.db_table == SignUpMode._meta.db_table and hasattr(model, "needs_approval") for model in apps.get_models()
     ):
         return  # `migrate` was told to stop earlier
     if not settings.SIGN_UP:
@@ -59,13 +72,17 @@ def take_variable(*, apps: Any = None, **signal: Any) -> None:
         SignUpMode.objects.update_or_create(only=1, defaults={"mode": settings.SIGN_UP, "variable": settings.SIGN_UP})
 
 
-def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_staff: bool = False) -> str:
+def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_staff: bool = False, uses: int = 1) -> str:
     """The path of a new invitation; it cannot be read again. `by`: None for the operator.
 
     Raises BadInput if an argument is not valid.
     """
     if not 1 <= days <= DAYS_MAX:
         raise BadInput("days", f"1 to {DAYS_MAX} days are allowed")
+    if not 1 <= uses <= USES_MAX:
+        raise BadInput("uses", f"1 to {USES_MAX} people are allowed")
+    if makes_staff and uses > 1:
+        raise BadInput("uses", "an invitation for staff is for one person; make one for each")
     if len(note) > NOTE_MAX:
         raise BadInput("note", f"at most {NOTE_MAX} characters are allowed")
     # A shell may pass bytes that are no text.
@@ -74,12 +91,14 @@ def invite(*, by: User | None, days: int = DAYS_DEFAULT, note: str = "", makes_s
     with unit_of_work():
         if unused().count() >= INVITATIONS_MAX:
             raise BadInput("days", f"{INVITATIONS_MAX} invitations are unused; revoke some at /mod/sign-up", "too_many")
-        Invitation.objects.create(digest=_digest(code), note=note, makes_staff=makes_staff, created_by=by, expires_at=end)
+        Invitation.objects.create(
+            digest=_digest(code), note=note, makes_staff=makes_staff, created_by=by, expires_at=end, uses_left=uses
+        )
     return reverse("pages:sign-up", query={"invitation": code})
 
 
 def unused() -> QuerySet[Invitation]:
-    """The invitations that have not been used or revoked, and have not expired; newest first."""
+    """The invitations that have not been used up or revoked, and have not expired; newest first."""
     return Invitation.objects.filter(expires_at__gt=now()).order_by("-id")
 
 
@@ -104,13 +123,14 @@ def admit(given: str) -> Invitation | None:
 
 
 def use_up(invitation: Invitation) -> None:
-    """In the transaction that makes the account: of two at the same time, one deletes the row.
+    """Take one use, in the transaction that makes the account. The update locks the row, so only one person gets the last.
 
     Raises NotAdmitted if the visitor may not sign up.
     """
-    deleted, _ = Invitation.objects.filter(id=invitation.id).delete()
-    if not deleted:
+    row = Invitation.objects.filter(id=invitation.id)
+    if not row.filter(uses_left__gt=0).update(uses_left=F("uses_left") - 1):
         raise _invalid()
+    row.filter(uses_left=0).delete()
 
 
 def _invalid() -> NotAdmitted:

@@ -17,7 +17,7 @@ from servicekit.rest.identity import KEYWORD
 from servicekit.rest.problems import FieldForbidden
 
 from board_web.accounts import keys, limits, services
-from board_web.accounts.models import User
+from board_web.accounts.models import EMAIL_MAX, User
 from board_web.accounts.names import NAME_MAX, NAME_MIN, SHAPE
 
 LIFETIME = timedelta(hours=1)
@@ -29,11 +29,12 @@ class NameField(serializers.CharField):
 
 
 class LogInInput(serializers.Serializer[Any]):
-    name = NameField(max_length=100)
+    name = serializers.CharField(max_length=EMAIL_MAX, help_text="The name or the e-mail address of the account.")
     password = StringField(min_length=1, max_length=services.PASSWORD_MAX, trim_whitespace=False)
 
 
 class SignUpInput(LogInInput):
+    name = NameField(max_length=100)
     password = StringField(min_length=8, max_length=services.PASSWORD_MAX, trim_whitespace=False)
     invitation = StringField(
         required=False, allow_blank=True, max_length=1000, help_text="The link of an invitation, or the code at its end."
@@ -47,15 +48,21 @@ class TokenOutput(serializers.Serializer[Any]):
     expires_at = TimeField()
 
 
+class WaitingOutput(serializers.Serializer[Any]):
+    id = IdField()
+    name = serializers.CharField()
+    is_waiting = serializers.BooleanField()
+
+
 class AccountsView(APIView):
     """People."""
 
     authentication_classes = ()
     permission_classes = (AllowAny,)
 
-    @extend_schema(request=SignUpInput, responses={201: TokenOutput})
+    @extend_schema(request=SignUpInput, responses={201: TokenOutput, 202: WaitingOutput})
     def post(self, request: Request) -> Response:
-        """Sign up. The response holds a token.
+        """Sign up. The response holds a token, or is a 202 without one if staff have to approve the account first.
 
         403 with the code `sign_up_closed`, `invitation_required` or `invitation_invalid` in `errors` when the board does not
         take this visitor.
@@ -69,6 +76,8 @@ class AccountsView(APIView):
             raise FieldForbidden("password", error.messages[0], error.error_list[0].code or "invalid") from error
         except limits.TooMany as error:
             raise Throttled(error.seconds) from error
+        if user.is_waiting:
+            return Response(WaitingOutput(user).data, status=status.HTTP_202_ACCEPTED)
         return _token(user)
 
 
@@ -80,13 +89,15 @@ class TokensView(APIView):
 
     @extend_schema(request=LogInInput, responses={201: TokenOutput})
     def post(self, request: Request) -> Response:
-        """Log in. The token is valid for an hour, unless it is revoked. A suspended account gets 403, with the reason."""
+        """Log in. The token is valid for an hour, unless it is revoked. A suspended or waiting account gets 403."""
         given = LogInInput(data=request.data)
         given.is_valid(raise_exception=True)
         try:
             user = services.log_in(**given.validated_data, address=request.META["REMOTE_ADDR"])
         except services.Suspended as error:
             raise PermissionDenied(str(error), "suspended") from error
+        except services.Waiting as error:
+            raise PermissionDenied(str(error), "waiting") from error
         except services.WrongPassword as error:
             raise AuthenticationFailed("wrong name or password", "wrong_password") from error
         except limits.TooMany as error:

@@ -12,6 +12,7 @@ from servicekit.envelope import format_time
 from board_web.accounts.names import NAME_MAX, fold
 
 NOTE_MAX = 60
+ABOUT_MAX = 300
 # RFC 5321.
 EMAIL_MAX = 254
 
@@ -33,7 +34,7 @@ class User(AbstractBaseUser):
     folded_name = models.CharField(max_length=NAME_MAX, unique=True)
     # `name` as `names.skeleton` gives it. None where an older account had it before there was this rule.
     skeleton = models.CharField(max_length=NAME_MAX, unique=True, null=True)
-    # Optional, and only for a forgotten password: no page shows it to others, and no event has it.
+    # Optional, for logging in and for mail: no page shows it to others, and no event has it.
     email = models.CharField(max_length=EMAIL_MAX, default="", db_default="")
     is_staff = models.BooleanField(default=False)
     created_at = models.DateTimeField()
@@ -45,6 +46,10 @@ class User(AbstractBaseUser):
     suspended_until = models.DateTimeField(null=True)
     # In every token of this person; see `revoking`.
     token_generation = models.PositiveIntegerField(default=0, db_default=0)
+    # True from signing up until staff approve, on a board that asks for approval.
+    is_waiting = models.BooleanField(default=False, db_default=False)
+    # The note of the invitation that this person used, which tells staff who they are.
+    invitation_note = models.CharField(max_length=NOTE_MAX, default="", db_default="")
     # Logging in writes no row of this table.
     last_login = None
 
@@ -61,7 +66,7 @@ class User(AbstractBaseUser):
     @property
     def is_active(self) -> bool:  # type: ignore[override]
         """Django takes the sessions of others for those of guests."""
-        return not self.is_suspended
+        return not (self.is_suspended or self.is_waiting)
 
     def suspension(self) -> str:
         """Of a suspended account, for programs and the shell."""
@@ -74,6 +79,20 @@ class User(AbstractBaseUser):
         if self.suspended_at is None:
             return of_password
         return salted_hmac(of_password, str(self.suspended_at.timestamp()), algorithm="sha256").hexdigest()
+
+
+class Profile(models.Model):
+    """What a member tells about themselves. It is apart from `User`, which every request loads."""
+
+    user = models.OneToOneField(User, primary_key=True, on_delete=models.CASCADE)
+    about = models.CharField(max_length=ABOUT_MAX, default="")
+    # A small WebP file. Being in the row, it is backed up and erased with the account (ADR 0101).
+    picture = models.BinaryField(default=b"")
+    # Part of the picture's address, so that browsers notice a new one. Empty without a picture.
+    picture_hash = models.CharField(max_length=16, default="")
+
+    class Meta:
+        db_table = "account_profile"
 
 
 class Revocation(models.Model):
@@ -108,17 +127,19 @@ class SignUpMode(models.Model):
     mode = models.CharField(max_length=20)
     # BOARD_SIGN_UP at the last start.
     variable = models.CharField(max_length=20, default="")
+    needs_approval = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         db_table = "account_sign_up_mode"
 
 
 class Invitation(models.Model):
-    """A link that has not been used yet. Its code is stored nowhere, only the SHA-256 of it."""
+    """A link that has not been used up yet. Its code is stored nowhere, only the SHA-256 of it."""
 
     digest = models.CharField(max_length=64, unique=True)
     # For staff to tell their invitations apart.
     note = models.CharField(max_length=NOTE_MAX)
+    uses_left = models.PositiveIntegerField(default=1, db_default=1)
     # Only the operator makes such invitations.
     makes_staff = models.BooleanField(default=False)
     # None for the operator.

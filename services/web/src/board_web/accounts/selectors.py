@@ -2,7 +2,9 @@
 
 import threading
 from collections.abc import Iterable
+from typing import NamedTuple
 
+from board_rules import mentions
 from cachetools import TTLCache
 from django.db.models import Value
 
@@ -14,7 +16,17 @@ LEFT = ""
 KNOWN_MAX = 10_000
 # For so long a process may show a name that another one has deleted.
 KNOWN_SECONDS = 2.0
-_known = TTLCache[int, str | None](KNOWN_MAX, KNOWN_SECONDS)
+
+
+class Person(NamedTuple):
+    """What pages show of a writer. `name` is as in `names_of`."""
+
+    name: str | None
+    is_staff: bool = False
+
+
+_known = TTLCache[int, Person](KNOWN_MAX, KNOWN_SECONDS)
+_mentioned = TTLCache[str, str | None](KNOWN_MAX, KNOWN_SECONDS)
 _lock = threading.Lock()
 
 
@@ -26,20 +38,43 @@ def user_by_name(name: str) -> User | None:
 
 def names_of(user_ids: Iterable[int]) -> dict[int, str | None]:
     """The names of these people, in one query at most: LEFT for those who have left, None for those who never had an account."""
+    return {user_id: person.name for user_id, person in people_of(user_ids).items()}
+
+
+def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
+    """Return the names of these people and whether they are staff, in one query at most."""
     wanted = set(user_ids)
     with _lock, _known.timer:
         names = {user_id: _known[user_id] for user_id in wanted if user_id in _known}
     if missing := wanted - names.keys():
-        found: dict[int, str | None] = dict.fromkeys(missing)
-        left = Departure.objects.filter(user_id__in=missing).values_list("user_id", Value(LEFT))
-        found.update(User.objects.filter(id__in=missing).values_list("id", "name").union(left, all=True))
+        found = dict.fromkeys(missing, Person(None))
+        left = Departure.objects.filter(user_id__in=missing).values_list("user_id", Value(LEFT), Value(False))
+        rows = User.objects.filter(id__in=missing).values_list("id", "name", "is_staff").union(left, all=True)
+        found |= {user_id: Person(name, is_staff) for user_id, name, is_staff in rows}
         with _lock:
             _known.update(found)
         names |= found
     return names
 
 
+def mentioned_by(words: Iterable[str]) -> dict[str, str | None]:
+    """Map what follows an `@` to the name of the member whom it means, or to None, in one query at most."""
+    wanted = set(words)
+    with _lock, _mentioned.timer:
+        meant = {word: _mentioned[word] for word in wanted if word in _mentioned}
+    if missing := {word: mentions.names_in(mentions.fold(word)) for word in wanted - meant.keys()}:
+        users = User.objects.filter(folded_name__in={name for names in missing.values() for name in names})
+        rows = users.values_list("folded_name", "name", "is_waiting")
+        shown = {folded: None if is_waiting else name for folded, name, is_waiting in rows}
+        found = {word: next((shown[name] for name in names if name in shown), None) for word, names in missing.items()}
+        with _lock:
+            _mentioned.update(found)
+        meant |= found
+    return meant
+
+
 def forget_names() -> None:
     """Make this process look them up again."""
     with _lock:
         _known.clear()
+        _mentioned.clear()

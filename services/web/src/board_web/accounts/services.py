@@ -12,7 +12,7 @@ from servicekit.ids.generator import next_id
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import FieldConflict, FieldForbidden
 
-from board_web.accounts import admission, events, limits, standing
+from board_web.accounts import admission, events, limits, selectors, standing
 from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.names import fold, is_reserved, parse_name, skeleton
 
@@ -20,6 +20,8 @@ log = logging.getLogger(__name__)
 # Hashing takes time with the length.
 PASSWORD_MAX = 128
 SAMPLE_NAMES_MAX = 99
+# A family may share an e-mail address. Each account that is tried costs one password hash.
+ACCOUNTS_PER_EMAIL = 5
 
 
 class WrongPassword(Exception):
@@ -32,6 +34,10 @@ class Suspended(WrongPassword):
     def __init__(self, user: User) -> None:
         self.reason, self.until = user.suspended_reason, user.suspended_until
         super().__init__(f"the account is {user.suspension()}")
+
+
+class Waiting(WrongPassword):
+    """The right password of an account that staff have not approved yet."""
 
 
 def check_new_name(name: str) -> None:
@@ -62,7 +68,7 @@ def sign_up(
     invited = admission.admit(invitation)
     check_new_name(name)
     limits.count_sign_up(address)
-    user = account_create(name=name, password=password, invitation=invited, email=email)
+    user = account_create(name=name, password=password, invitation=invited, email=email, is_waiting=admission.needs_approval())
     if invited is not None and invited.makes_staff:
         standing.set_staff(user, True, by=None)
     elif first_is_staff:
@@ -76,13 +82,19 @@ def _make_staff_if_first(user: User) -> None:
         if User.objects.filter(is_staff=True).exclude(password__startswith=UNUSABLE_PASSWORD_PREFIX).exists():
             return
         FirstStaff.objects.create(user=user)
-        User.objects.filter(id=user.id).update(is_staff=True)
-        user.is_staff = True
+        User.objects.filter(id=user.id).update(is_staff=True, is_waiting=False)
+        user.is_staff, user.is_waiting = True, False
         log.info("user %d signed up first, and is staff", user.id)
 
 
 def account_create(
-    *, name: str, password: str | None, is_staff: bool = False, invitation: Invitation | None = None, email: str = ""
+    *,
+    name: str,
+    password: str | None,
+    is_staff: bool = False,
+    invitation: Invitation | None = None,
+    email: str = "",
+    is_waiting: bool = False,
 ) -> User:
     """A new person; without a password nobody can log in as them.
 
@@ -90,7 +102,7 @@ def account_create(
     """
     shown = _free_name(name)
     user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
-    user.email = email
+    user.email, user.is_waiting, user.invitation_note = email, is_waiting, invitation.note if invitation else ""
     if password is not None:
         check_password_rules(password, user)
     user.set_password(password)
@@ -102,6 +114,7 @@ def account_create(
             publish(events.created(user), time=user.created_at)
     except IntegrityError as error:
         raise _taken(shown) from error
+    selectors.forget_names()
     return user
 
 
@@ -117,20 +130,35 @@ def check_password_rules(password: str, user: User) -> None:
 
 
 def log_in(*, name: str, password: str, address: str) -> User:
-    """The person with this name and password.
+    """The person with this password, and with `name` as their name or e-mail address.
 
-    Raises WrongPassword if the password is wrong, Suspended if the account is suspended, and limits.TooMany if a rate limit is
-    reached.
+    Raises WrongPassword if the password is wrong, Suspended if the account is suspended, Waiting if it is not approved yet, and
+    limits.TooMany if a rate limit is reached.
     """
+    owners = User.objects.filter(email__iexact=name.strip()) if "@" in name else User.objects.none()
+    refusal: Exception = WrongPassword()
+    # Attempts count against the account's name, so its address gives no further guesses.
+    for one in owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL] or [name]:
+        try:
+            if (user := _authenticate(one, password, address)) is not None:
+                return user
+        except limits.TooMany as error:
+            refusal = error
+    raise refusal
+
+
+def _authenticate(name: str, password: str, address: str) -> User | None:
     attempt = limits.begin_log_in(name, address)
     # Django's default would not tell a suspended account from a wrong password.
     backend = AllowAllUsersModelBackend()
     user = backend.authenticate(None, username=name, password=password) if len(password) <= PASSWORD_MAX else None
     if not isinstance(user, User):
-        raise WrongPassword
+        return None
     attempt.succeeded()
     if user.is_suspended:
         raise Suspended(user)
+    if user.is_waiting:
+        raise Waiting("the account is waiting for approval by staff")
     return user
 
 

@@ -1,4 +1,4 @@
-"""What staff decide about an account: whether it is suspended, and whether it is staff.
+"""What staff decide about an account: whether it is approved or suspended, and whether it is staff.
 
 Each decision is one transaction: the account's row, its event, and the entry in the log of decisions. `by` is the member of staff
 who decides, or None for the operator in the shell. Who asks for what is already so changes nothing.
@@ -15,11 +15,22 @@ from django.db.models import Q
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import BadInput, FieldConflict, NotFound
 
-from board_web.accounts import events
+from board_web.accounts import events, selectors
 from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.revoking import revoke_tokens
 
-__all__ = ["REASON_MAX", "LastStaff", "deciding", "draft", "record", "revoke_tokens", "set_staff", "suspend", "unsuspend"]
+__all__ = [
+    "REASON_MAX",
+    "LastStaff",
+    "approve",
+    "deciding",
+    "draft",
+    "record",
+    "revoke_tokens",
+    "set_staff",
+    "suspend",
+    "unsuspend",
+]
 
 
 class LastStaff(FieldConflict):
@@ -63,6 +74,15 @@ def unsuspend(user: User, *, by: User | None, reason: str = "") -> None:
             record(user, decision)
 
 
+def approve(user: User, *, by: User | None) -> None:
+    """Let a waiting account in. Raises PermissionDenied if `by` may not do this, and NotFound if the account does not exist."""
+    decision = draft("approve", user, by, "")
+    with deciding(user, by):
+        if user.is_waiting:
+            user.is_waiting = False
+            record(user, decision)
+
+
 def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") -> None:
     """Make a person staff, or a member again, which ends their tokens.
 
@@ -75,7 +95,7 @@ def set_staff(user: User, is_staff: bool, *, by: User | None, reason: str = "") 
             return
         if is_last_staff:
             raise LastStaff(user)
-        user.is_staff = is_staff
+        user.is_staff, user.is_waiting = is_staff, False
         if not is_staff:
             _withdraw(user)
         if not is_staff and user.has_usable_password():
@@ -118,6 +138,7 @@ def _withdraw(user: User) -> None:
 def record(user: User, decision: Decision) -> None:
     """Inside `deciding`: store the standing, the decision and the event."""
     user.version += 1
-    user.save(update_fields=["is_staff", "suspended_at", "suspended_until", "suspended_reason", "version"])
+    user.save(update_fields=["is_staff", "is_waiting", "suspended_at", "suspended_until", "suspended_reason", "version"])
     decision.save(force_insert=True)
     publish(events.updated(user, staff_id=decision.staff_id))
+    selectors.forget_names()

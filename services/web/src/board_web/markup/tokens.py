@@ -2,21 +2,23 @@
 
 import re
 from collections.abc import Iterator
+from itertools import count
 from typing import Any
 
+from board_rules import mentions
 from board_rules.masks import unmask
-from board_rules.mentions import MENTION, is_address
 from markdown_it import MarkdownIt
 from markdown_it.rules_core import StateCore
 from markdown_it.token import Token
 
-from board_web.accounts.names import NAME_MIN
 from board_web.markup import links
 from board_web.markup import picture_addresses as pictures
 from board_web.markup.budget import spend
 from board_web.markup.direction import RIGHT_TO_LEFT, direction_of
 
 HEADING_MAX = 6
+# In one text, at most this many `@` are examined.
+MARKED_MAX = 200
 # Finding the end of an address takes a step for so many characters.
 CHARACTERS_PER_STEP = 4
 _LANGUAGE = re.compile(
@@ -109,15 +111,17 @@ def _bare_links(text: str, env: Any) -> Iterator[Token]:
 
 
 def _mentions(state: StateCore) -> None:
-    """`@name` outside of code and links is marked. It is no link: rendering asks no database whether somebody has the name."""
-    for block in state.tokens:
-        # From the source, where an escaped one still has its backslash.
-        words = {found["word"] for found in MENTION.finditer(unmask(block.content))} if block.children else None
-        if words:
-            block.children = list(_with_mentions(block.children or [], words))
+    """Mark what the notification service takes for a mention. `mention_links` later looks up whether the member exists."""
+    names = {name for word in mentions.words_in(unmask(state.src)) for name in mentions.names_in(word)}
+    quote_depth, counter = 0, count()
+    for block in state.tokens if names else ():
+        if block.tag == "blockquote":
+            quote_depth += block.nesting
+        if block.children and not quote_depth:
+            block.children = list(_with_mentions(block.children, names, counter))
 
 
-def _with_mentions(tokens: list[Token], words: set[str]) -> Iterator[Token]:
+def _with_mentions(tokens: list[Token], names: set[str], counter: Iterator[int]) -> Iterator[Token]:
     is_in_link = False
     for token in tokens:
         is_in_link = token.type == "link_open" or (is_in_link and token.type != "link_close")
@@ -125,12 +129,12 @@ def _with_mentions(tokens: list[Token], words: set[str]) -> Iterator[Token]:
             yield token
             continue
         done = 0
-        for found in MENTION.finditer(token.content):
-            word, start, end = found["word"], found.start(), found.end("word")
-            if word in words and len(word) >= NAME_MIN and word[0].isalpha() and not is_address(found):
-                yield from (_text(token.content[done:start]), Token("mention_open", "span", 1, attrs={"class": "mention"}))
-                yield from (_text(token.content[start:end]), Token("mention_close", "span", -1))
-                done = end
+        for found in mentions.CANDIDATE.finditer(token.content):
+            if next(counter) < MARKED_MAX and names.intersection(mentions.names_in(mentions.fold(found[1]))):
+                yield _text(token.content[done : found.start()])
+                yield Token("mention_open", "span", 1, attrs={"class": "mention"})
+                yield from (_text(found[0]), Token("mention_close", "span", -1))
+                done = found.end()
         yield _text(token.content[done:])
 
 

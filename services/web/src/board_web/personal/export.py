@@ -23,7 +23,7 @@ from servicekit.outbox.publishing import now
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts import limits
-from board_web.accounts.models import User
+from board_web.accounts.models import Profile, User
 from board_web.clients import board, writings
 from board_web.clients.board import Json
 from board_web.clients.http import Refused, pages_of
@@ -154,13 +154,18 @@ def _slug(board_id: str) -> str | None:
 
 
 def _account(user: User) -> Json:
-    return {
+    account: Json = {
         "id": str(user.id),
         "name": user.name,
         "email": user.email or None,
         "is_staff": user.is_staff,
         "created_at": format_time(user.created_at),
     }
+    if user.invitation_note:
+        account["invitation_note"] = user.invitation_note
+    if (profile := Profile.objects.filter(user=user).first()) is not None:
+        account["profile"] = {"about": profile.about, "picture_webp_base64": base64.b64encode(profile.picture).decode() or None}
+    return account
 
 
 def _saved(user: User) -> Iterator[Json]:

@@ -13,7 +13,6 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts import services
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import EMAIL_MAX
-from board_web.accounts.names import TYPED_MAX
 from board_web.clients.http import Refused
 from board_web.markup.direction import one_line
 
@@ -93,7 +92,9 @@ def explain(code: str, problem: str = "") -> str:
         "name_similar": _("This name looks like one that is already taken. Please choose another one."),
         "name_reserved": _("This name is reserved. Please choose another one."),
         "name_length": _("Enter a name of 2 to 20 characters."),
-        "name_letters": _("Use only Hangul, letters, digits, _ and -, without spaces, and start with a letter."),
+        "name_letters": _(
+            "Use only Hangul, Latin letters, digits and _ - . ', start each word with a letter, and put brackets last."
+        ),
         "conflict": _("This text has been changed in the meantime."),
         "article_locked": _("This post is locked."),
         "too_many_pinned": _("This board has as many pinned posts as it can have. Unpin one first."),
@@ -162,8 +163,8 @@ class EmailField(forms.EmailField):
 
 class LogInForm(Form):
     name = forms.CharField(
-        label=_("Name"),
-        max_length=TYPED_MAX,
+        label=_("Name or e-mail address"),
+        max_length=EMAIL_MAX,
         widget=forms.TextInput({"autocomplete": "username", "autocapitalize": "none", "spellcheck": "false"}),
     )
     password = forms.CharField(

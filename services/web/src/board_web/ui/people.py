@@ -16,16 +16,16 @@ EMPTY_TITLE = "[deleted]"
 
 
 def add_names(items: Iterable[Mapping[str, Any]]) -> None:
-    """Put `writer` into each item that has a `writer_id`, and whether that person `has_page`.
+    """Put `writer` into each item that has a `writer_id`, whether that person `has_page`, and whether it is `by_staff`.
 
     Writers from before there were accounts are known by number, and have none. Nothing is shown of what somebody wrote who has
     left, also while its service still has it. A post without its text gets `is_emptied`, and a title in the reader's language.
     """
     # The items are TypedDicts of several kinds, and mypy has no writable type that covers them all.
     listed = cast("list[dict[str, Any]]", [item for item in items if item.get("writer_id")])
-    names = selectors.names_of(int(item["writer_id"]) for item in listed)
+    names = selectors.people_of(int(item["writer_id"]) for item in listed)
     for item in listed:
-        name = names[int(item["writer_id"])]
+        name, item["by_staff"] = names[int(item["writer_id"])]
         item["writer"] = name or _("user %(id)s") % {"id": item["writer_id"]}
         item["has_page"] = bool(name)
         if name == selectors.LEFT:

@@ -33,6 +33,9 @@ def enter(request: HttpRequest, form: LogInForm) -> User | None:
     except services.Suspended as error:
         form.add_suspension(error)
         return None
+    except services.Waiting:
+        form.add_error(None, _("Your account is waiting for approval. You can log in once staff have approved it."))
+        return None
     except services.WrongPassword:
         form.add_error(None, _("The name or password is incorrect."))
         return None

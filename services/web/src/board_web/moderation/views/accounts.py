@@ -9,7 +9,7 @@ from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import NotFound
 
-from board_web.accounts import standing
+from board_web.accounts import profiles, standing
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
 from board_web.moderation import removals
@@ -82,6 +82,8 @@ def _change(action: str | None, user: User, person: User, form: ReasonForm) -> N
     if action == "unsuspend":
         standing.unsuspend(person, by=user, reason=reason)
         Removal.objects.filter(user=person).delete()
+    elif action == "clear_profile":
+        profiles.clear(person, by=user, reason=reason)
     elif action in ("grant_staff", "revoke_staff"):
         standing.set_staff(person, action == "grant_staff", by=user, reason=reason)
     else:

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from board_events.fields import COMMENT_TEXTS, POST_HEADINGS
 from board_lessons.text import PROGRAM
+from board_rules.mentions import MENTIONS_MAX
 from board_rules.reading.policy import EVERYBODY
 from django import template
 from django.conf import settings
@@ -28,7 +29,7 @@ from board_web.memoize import memoized
 from board_web.moderation.views.boards import AUDIENCE_NAMES
 from board_web.pages import threads
 from board_web.pages.threads import Entry
-from board_web.ui import people
+from board_web.ui import mention_links, people
 
 register = template.Library()
 register.filter("one_line", stringfilter(direction.one_line))
@@ -47,11 +48,24 @@ ROW = (
     "view_count",
     "writer",
     "has_page",
+    "by_staff",
     "on_its_way",
     "is_on_top",
     "new_comments",
 )
-COMMENT = ("id", *COMMENT_TEXTS, "writer", "has_page", "modified_at", "deleted", "hidden_reason", "is_blocked", "is_new")
+COMMENT = (
+    "id",
+    *COMMENT_TEXTS,
+    "writer",
+    "has_page",
+    "modified_at",
+    "deleted",
+    "hidden_reason",
+    "is_blocked",
+    "is_new",
+    "by_staff",
+    "warning",
+)
 # What else decides how a comment looks in its thread.
 IN_THREAD = (*COMMENT, "parent_id", "writer_id", "created_at")
 Shown = tuple[tuple[str, Any], ...]
@@ -94,10 +108,14 @@ def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted:
     `deleted`: the id of the comment before which one was just deleted, or "1" for the end.
     """
     now, reader_id = timezone.localtime(), str(reader.id)
-    shown = tuple((_age(one["created_at"], now), *map(one.get, IN_THREAD)) for one in comments)
-    has_written = any(one["writer_id"] == reader_id for one in comments)
-    alike = _Reader(reader.id if has_written else None, reader.is_authenticated, reader.is_staff)
-    return _thread(shown, alike, is_closed, deleted, year=now.year, language=_language())
+    own = [one for one in comments if one["writer_id"] == reader_id]
+    warnings = {one["id"]: warning for one in own if (warning := mention_warning(reader, one.get("content")))}
+    items: list[Mapping[str, Any]] = [
+        {**one, "warning": warnings[one["id"]]} if one["id"] in warnings else one for one in comments
+    ]
+    shown = tuple((_age(one["created_at"], now), *map(one.get, IN_THREAD)) for one in items)
+    alike = _Reader(reader.id if own else None, reader.is_authenticated, reader.is_staff)
+    return mention_links.with_links(_thread(shown, alike, is_closed, deleted, year=now.year, language=_language()))
 
 
 @memoized(THREADS_BYTES)
@@ -280,4 +298,25 @@ def excerpt(text: str) -> str:
 @register.filter
 def markdown(text: str, top_heading: int = 2) -> SafeString:
     """People's text as safe HTML."""
+    return mention_links.with_links(texts.render(text, top_heading=top_heading))
+
+
+@register.filter
+def cacheable_markdown(text: str, top_heading: int) -> SafeString:
+    """As `markdown`, for a cached template. Its output must still pass through `mention_links.with_links`."""
     return texts.render(text, top_heading=top_heading)
+
+
+@register.simple_tag
+def mention_warning(author: Any, *parts: str | None) -> str:
+    """Tell the author if the text that consists of these parts mentions more members than are notified."""
+    if not mention_links.exceeds_limit("\n\n".join(filter(None, parts)), author.name):
+        return ""
+    text = _("Too many mentions: at most the first %(count)d members are notified. Mention the others in a new comment.")
+    return format_html('<p class="strip" role="status">{}</p>', text % {"count": MENTIONS_MAX})
+
+
+@register.filter
+def staff_mark(is_staff: bool) -> str:
+    """The mark that stands beside the name of a member of staff."""
+    return format_html(' <span class="staff">{}</span>', _("Staff")) if is_staff else ""

@@ -95,6 +95,8 @@ def _sign_up(request: HttpRequest, form: SignUpForm) -> HttpResponse:
         except limits.TooMany as error:
             form.add_too_many(error)
         else:
+            if user.is_waiting:
+                return render(request, "pages/waiting.html", status=HTTPStatus.ACCEPTED)
             login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])
             return _go_on(request, user)
     return form_page(request, "pages/sign_up.html", form, next=safe_next(request))

@@ -30,12 +30,18 @@ class InvitationForm(Form):
         label=_("Note"),
         required=False,
         max_length=NOTE_MAX,
-        help_text=_("Optional, such as whom it is for. Only staff see it."),
+        help_text=_(
+            "Optional, such as whom it is for. Staff see it beside each account, and it is in that member's data download."
+        ),
         widget=forms.TextInput({"autocomplete": "off", "dir": "auto"}),
     )
     days = forms.IntegerField(
         label=_("Valid for (days)"), min_value=1, max_value=admission.DAYS_MAX, initial=admission.DAYS_DEFAULT
     )
+    uses = forms.IntegerField(label=_("Number of people"), min_value=1, max_value=admission.USES_MAX, initial=1, required=False)
+
+    def clean_uses(self) -> int:
+        return int(self.cleaned_data["uses"] or 1)
 
 
 def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpResponse:
@@ -46,6 +52,7 @@ def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpRes
         form,
         modes=MODES,
         mode=admission.mode(),
+        needs_approval=admission.needs_approval(),
         invitations=invitations,
         section="mod",
         **context,
@@ -57,6 +64,7 @@ def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpRes
 def show(request: HttpRequest, user: User) -> HttpResponse:
     """A POST chooses the mode."""
     if request.POST.get("mode") in MODES:
+        admission.set_approval("approval" in request.POST)
         admission.set_mode(request.POST["mode"])
         return see_other(f"{PAGE}?saved=1")
     return _page(request, InvitationForm())
@@ -76,7 +84,7 @@ def invite(request: HttpRequest, user: User) -> HttpResponse:
     except BadInput:
         form.add_error(None, gettext("There are too many unused invitations. Revoke some first."))
         return _page(request, form)
-    response = _page(request, InvitationForm(), link=absolute(request, path))
+    response = _page(request, InvitationForm(), link=absolute(request, path), uses=form.cleaned_data["uses"])
     response["Cache-Control"] = "no-store"
     return response
 

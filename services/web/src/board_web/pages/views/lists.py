@@ -175,7 +175,7 @@ def _of_person(view: Callable[[HttpRequest, User, str | None], HttpResponse]) ->
     @require_safe
     def show(request: HttpRequest, name: str) -> HttpResponse:
         person = user_by_name(name)
-        if person is None:
+        if person is None or (person.is_waiting and not request.user.is_staff):
             return nobody(request)
         if person != request.user and str(person.id) in ids_blocked_by(user_of(request)):
             return render(request, "pages/person_blocked.html", {"person": person, "is_blocked": True})

@@ -1,4 +1,4 @@
-"""`manage.py invite`: print a link with which one person can sign up."""
+"""`manage.py invite`: print a link with which people can sign up."""
 
 from typing import Any
 
@@ -10,11 +10,12 @@ from board_web.deployment import absolute
 
 
 class Command(BaseCommand):
-    help = "Print a link with which one person can sign up."
+    help = "Print a link with which people can sign up."
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
 
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("--days", type=int, default=admission.DAYS_DEFAULT, help="how long it is valid")
+        parser.add_argument("--uses", type=int, default=1, help="how many people can use it")
         parser.add_argument("--note", default="", help="for the list of invitations")
         parser.add_argument("--staff", action="store_true", help="the person becomes staff; works on a closed board too")
 
@@ -22,7 +23,9 @@ class Command(BaseCommand):
         if admission.mode() == admission.CLOSED and not options["staff"]:
             raise CommandError("sign-up is closed, so the link would not work; run `signup invitation` first, or add --staff")
         try:
-            path = admission.invite(by=None, days=options["days"], note=options["note"], makes_staff=options["staff"])
+            path = admission.invite(
+                by=None, days=options["days"], note=options["note"], makes_staff=options["staff"], uses=options["uses"]
+            )
         except BadInput as error:
             raise CommandError(f"--{error}") from error
         self.stdout.write(absolute(None, path))

@@ -59,6 +59,8 @@ class Command(BaseCommand):
             except services.NotOurs as error:
                 text = f"{name!r} has a password, so a stranger may have signed up with this name; --existing makes them staff"
                 raise CommandError(text) from error
+            if user.is_waiting and not options["suspended"]:
+                raise CommandError(f"{name!r} is waiting for approval; staff approve accounts at /members?show=waiting")
             if user.is_suspended and not options["suspended"]:
                 raise CommandError(f"{name!r} is {user.suspension()}")
             found[name] = {"id": str(user.id), "token": keys.token_for(user, lifetime, is_limited=False)}

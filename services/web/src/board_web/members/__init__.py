@@ -1,0 +1,1 @@
+"""The member list, profiles, and the completion of mentions."""

@@ -1,0 +1,55 @@
+"""Finds members by a part of their name, also while a Korean input method is still composing its last syllable."""
+
+import re
+import unicodedata
+
+from django.db.models import Case, Q, QuerySet, When
+from django.utils import timezone
+
+from board_web.accounts.models import User
+from board_web.accounts.names import fold, skeleton
+
+SUGGESTIONS_MAX = 8
+# Unicode orders syllables by initial consonant, vowel and final consonant. These are the last vowel and the last final.
+_FIRST_VOWEL, _LAST_VOWEL, _LAST_FINAL = "\u1161", "\u1175", "\u11c2"
+# One more key turns ㅗ into a vowel up to ㅚ, ㅜ into one up to ㅟ, and ㅡ into ㅢ.
+_LAST_COMPOUND = {"\u1169": "\u116c", "\u116e": "\u1171", "\u1173": "\u1174"}
+
+
+def active() -> QuerySet[User]:
+    """Return the accounts that are neither waiting nor suspended."""
+    return User.objects.filter(Q(suspended_reason="") | Q(suspended_until__lte=timezone.now()), is_waiting=False)
+
+
+def name_contains(typed: str) -> Q:
+    """Match names in any case, with or without accents and spaces."""
+    return Q(folded_name__contains=fold(typed)) | Q(skeleton__contains=skeleton(typed) or typed)
+
+
+def suggestions(typed: str) -> list[str]:
+    """Return names that contain what was typed behind an `@`. Those that begin with it come first."""
+    folded = fold(typed)
+    pattern = re.escape(folded[:-1]) + _completions(folded[-1:])
+    found = active().filter(Q(folded_name__regex=pattern) | name_contains(typed))
+    rank = Case(When(folded_name__regex=f"^{pattern}", then=0), default=1)
+    return list(found.order_by(rank, "folded_name").values_list("name", flat=True)[:SUGGESTIONS_MAX])
+
+
+def _completions(character: str) -> str:
+    """Return a pattern for what a character can become: on the way to 지훈 the field shows ㅈ, 지, 짛 and 지후."""
+    if "\u1100" <= character <= "\u1112":
+        return _composed(f"[{character}{_FIRST_VOWEL}-{character}{_LAST_VOWEL}{_LAST_FINAL}]")
+    if not "가" <= character <= "힣":
+        return re.escape(character)
+    initial, vowel, *final = list(unicodedata.normalize("NFD", character))
+    if not final:
+        return _composed(f"[{character}-{initial}{_LAST_COMPOUND.get(vowel, vowel)}{_LAST_FINAL}]")
+    # The final consonant, or the second half of a double one such as NIEUN-CIEUC, may begin the next syllable.
+    *staying, moving = unicodedata.name(final[0]).split()[-1].split("-")
+    shorter = initial + vowel + "".join(unicodedata.lookup(f"HANGUL JONGSEONG {name}") for name in staying)
+    following = _completions(unicodedata.lookup(f"HANGUL CHOSEONG {moving}"))
+    return f"({character}|{_composed(shorter)}{following})"
+
+
+def _composed(text: str) -> str:
+    return unicodedata.normalize("NFC", text)

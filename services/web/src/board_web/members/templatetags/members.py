@@ -1,0 +1,21 @@
+"""The parts about members that other apps' pages show."""
+
+from typing import Any
+
+from django import template
+
+from board_web.accounts.models import User
+
+register = template.Library()
+
+
+@register.inclusion_tag("members/_card.html")
+def profile_card(person: User, reader: Any, with_name: bool = False) -> dict[str, Any]:
+    """Only staff see the profile of a suspended account, which may be the spam that it was suspended for."""
+    profile = getattr(person, "profile", None) if person.is_active or reader.is_staff else None
+    return {"person": person, "profile": profile, "reader": reader, "with_name": with_name}
+
+
+@register.inclusion_tag("members/_waiting.html")
+def waiting_notice() -> dict[str, int]:
+    return {"waiting": User.objects.filter(is_waiting=True).count()}

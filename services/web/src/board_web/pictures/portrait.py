@@ -1,0 +1,23 @@
+"""The process that crops a profile picture: `python -m board_web.pictures.portrait`, from standard input to standard output.
+
+Its input is what `decoding` has written, never an upload. It is a process so that the server does not load Pillow.
+"""
+
+import io
+import sys
+
+from PIL import Image, ImageOps
+
+# Three times the size on a page, for dense screens.
+SIDE = 192
+
+
+def main() -> None:
+    image, output = Image.open(io.BytesIO(sys.stdin.buffer.read())), io.BytesIO()
+    image.draft(None, (SIDE, SIDE))
+    ImageOps.fit(image.convert("RGBA"), (SIDE, SIDE), Image.Resampling.LANCZOS).save(output, "WEBP")
+    sys.stdout.buffer.write(output.getvalue())
+
+
+if __name__ == "__main__":
+    main()
