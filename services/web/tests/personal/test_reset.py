@@ -22,7 +22,7 @@ from board_rules.decisions.models import Decision
 from board_web import smtp
 from board_web.accounts import limits, standing
 from board_web.accounts.models import Revocation, User
-from board_web.personal import leaving, mail, resetting, retry_sweeper, task_rows
+from board_web.personal import leaving, mail, mailer, resetting, retry_sweeper, task_rows
 from board_web.personal.models import ResetMail
 from board_web.site.current import Current
 from board_web.site.models import Site
@@ -224,7 +224,7 @@ def test_who_gave_an_address_gets_a_link_in_their_language(guest: Visitor, mailb
 def test_a_mail_names_the_board(
     join: Join, mailbox: Mailbox, settings: Any, monkeypatch: pytest.MonkeyPatch, url: str, host: str
 ) -> None:
-    monkeypatch.setattr(mail, "current", Current())
+    monkeypatch.setattr(mailer, "current", Current())
     settings.PUBLIC_URL = url
     Site.objects.create(name="토요 등산 모임 서울 북부 산 사람들")
     User.objects.filter(id=join("minji").id).update(email="minji@example.org")
