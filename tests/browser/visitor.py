@@ -170,6 +170,8 @@ class Visitor:
             "write": "/b/free/new",
             "settings": "/settings",
             "password": "/settings/password",
+            "members": "/members",
+            "profile": "/settings/profile",
             "blocks": "/settings/blocks",
             "notifications": "/notifications",
             "muted": "/notifications/muted",

@@ -93,3 +93,4 @@ def test_names_with_spaces_accents_and_punctuation() -> None:
 
 def test_a_quoted_mention_names_nobody() -> None:
     assert named("> @민지\n>> @jun\n- > @jun_h\n\n@철수 a > b") == ["철수"]
+    assert named("> @민지\n@jun\n\n>> @철수") == ["jun", "철수"]

@@ -14,7 +14,7 @@ _ITEM = re.compile(r"\s*+(?:[-*+]|\d{1,9}[.)])\s")
 _BACKTICKS = re.compile("`+")
 _HANGUL = re.compile("[가-힣]")
 _STRING_OR_COMMENT = re.compile(r"""(["']).*|(?:#|//).*""")
-_QUOTED_LINE = re.compile(r"^[ \t]*+(?:(?:[-*+]|\d{1,9}[.)])[ \t]++)*+>.*", re.MULTILINE)
+_QUOTATION = re.compile(r"(?:^[ \t]*+(?:(?:[-*+]|\d{1,9}[.)])[ \t]++)*+>.*\n?)++", re.MULTILINE)
 
 
 def prose_of(text: str) -> str:
@@ -48,9 +48,15 @@ def _is_indented_code(line: str) -> bool:
     return line.startswith(("    ", "\t")) and not _HANGUL.search(_STRING_OR_COMMENT.sub("", line))
 
 
+def _unless_arrow(quotation: re.Match[str]) -> str:
+    """Drop a quotation. A single line behind >> is none: pages show that as an arrow."""
+    lines = quotation[0].strip()
+    return quotation[0] if lines.startswith(">>") and "\n" not in lines else "\n"
+
+
 def _without_spans(paragraph: str) -> str:
     """Code within a line ends at the next run of as many backticks as it began with."""
-    paragraph = _QUOTED_LINE.sub("", mask(paragraph))
+    paragraph = _QUOTATION.sub(_unless_arrow, mask(paragraph))
     runs = list(_BACKTICKS.finditer(paragraph))
     last = {run[0]: run.start() for run in runs}
     kept, start, opened = [], 0, ""

@@ -15,7 +15,7 @@ SIDE = 192
 def main() -> None:
     image, output = Image.open(io.BytesIO(sys.stdin.buffer.read())), io.BytesIO()
     image.draft(None, (SIDE, SIDE))
-    ImageOps.fit(image.convert("RGBA"), (SIDE, SIDE), Image.Resampling.LANCZOS).save(output, "WEBP")
+    ImageOps.fit(image, (SIDE, SIDE), Image.Resampling.LANCZOS).save(output, "WEBP")
     sys.stdout.buffer.write(output.getvalue())
 
 

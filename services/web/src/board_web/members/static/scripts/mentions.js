@@ -30,7 +30,7 @@ document.querySelectorAll(".editor textarea").forEach((field) => {
     if (query !== asked) return;
     if (!names?.length) return close();
     list.replaceChildren(...names.map((name, at) => Object.assign(document.createElement("div"), { id: list.id + at, role: "option", textContent: name })));
-    field.after(list);
+    field.before(list);
     choose(list.firstChild);
   }
 
