@@ -38,7 +38,7 @@ def test_marks_can_be_undone_and_keep_a_syllable_that_is_being_composed(visitor:
     one.press("굵게")
     page.keyboard.insert_text("글자")
     expect(box).to_have_value("한**글자**")
-    for key in ("Shift+Tab", "ArrowLeft", "ArrowLeft", "Enter"):  # past the last button, that for pictures
+    for key in ("Shift+Tab", "ArrowLeft", "ArrowLeft", "ArrowLeft", "Enter"):  # past the buttons for files and pictures
         page.keyboard.press(key)
     expect(box).to_have_value("- 한**글자**")
 

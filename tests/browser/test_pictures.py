@@ -181,3 +181,32 @@ def test_without_javascript_a_file_that_is_too_large_costs_no_text(
     page.get_by_label("사진 설명").fill("남산")
     one.press("등록")
     shown(one, board, "남산")
+
+
+def test_an_album_with_minutes_has_thumbnails_a_viewer_and_a_download(visitor: NewVisitor) -> None:
+    one = visitor(width=360)
+    line = SlowLine(one)
+    page = line.page
+    page.unroute("**/pictures")
+    line.choose(60, 1400)
+    with page.expect_file_chooser() as chooser:
+        one.press("파일")
+    chooser.value.set_files(FilePayload(name="3월 회의록.hwp", mimeType="application/x-hwp", buffer=b"minutes"))
+    expect(line.text).to_have_value(re.compile("/files/"))
+    expect(page.locator(".thumbnails img").nth(1)).to_have_js_property("naturalWidth", 1344)
+    page.locator(".thumbnails button").first.click()
+    page.keyboard.insert_text("남산")
+    one.press("등록")
+
+    page.get_by_role("img", name="남산").click()
+    viewer = page.get_by_role("dialog")
+    page.keyboard.press("ArrowRight")
+    expect(viewer).to_contain_text("2 / 2")
+    viewer.get_by_role("button", name="이전 사진").click()
+    expect(viewer.get_by_role("img", name="남산")).to_be_visible()
+    page.keyboard.press("Escape")
+    expect(page.get_by_role("link", name="남산")).to_be_focused()
+
+    with page.expect_download() as download:
+        page.get_by_role("link", name="3월 회의록.hwp").click()
+    assert download.value.path().read_bytes() == b"minutes"

@@ -25,7 +25,7 @@ spec:
       http:
         paths:
           {{- $unpublished := list "/v1" "/livez" "/readyz" }}
-          {{- range concat (list "/v1/accounts" "/v1/tokens" "/v1/site" "/v1/pictures" "/v1/openapi") $unpublished (list "/") }}
+          {{- range concat (list "/v1/accounts" "/v1/tokens" "/v1/site" "/v1/pictures" "/v1/files" "/v1/openapi") $unpublished (list "/") }}
           - path: {{ . }}
             pathType: Prefix
             backend:

@@ -18,7 +18,7 @@ from board_web.uploads import locations, operations
 from django.core.exceptions import ImproperlyConfigured
 from django.core.files.base import ContentFile
 from django.core.files.storage import default_storage
-from django.core.files.uploadedfile import UploadedFile
+from django.core.files.uploadedfile import SimpleUploadedFile, UploadedFile
 from django.core.management import CommandError, call_command
 from page_visitor import Visitor
 from peers.minio import Minio, minio_fixture  # noqa: F401
@@ -153,3 +153,12 @@ def test_a_move_replaces_a_partial_copy_and_refuses_its_own_source(minio: Minio,
         call_command("uploads", "move", "--to", f"s3://{bucket}/b/")
     call_command("uploads", "move", "--to", str(tmp_path))
     assert (tmp_path / NAME).read_bytes() == b"whole" and not minio.keys(bucket)
+
+
+def test_an_attachment_is_served_copied_and_erased(minio: Minio, bucket: str, mina: Visitor, tmp_path: Path) -> None:
+    mina.post("/b/free/new", board="free", title="회의", content="", files=SimpleUploadedFile("회의록.hwp", b"minutes"))
+    assert mina.client.get(Picture.objects.get().address.path).getvalue() == b"minutes"
+    call_command("uploads", "copy", to=str(tmp_path))
+    assert [path.read_bytes() for path in tmp_path.rglob("*.hwp")] == [b"minutes"]
+    removing.remove_files_of(int(mina.id))
+    assert not minio.keys(bucket)

@@ -8,7 +8,7 @@ from typing import Any
 import pillow_heif
 import pytest
 from board_web import picture_sizes
-from board_web.pictures import decoding
+from board_web.pictures import converting, decoding
 from photos import BLUE, RED, SECRET, encoded, exif, is_near, opened, photo, scene, shows_scene
 from PIL import Image, ImageCms, ImageSequence, PngImagePlugin
 
@@ -156,3 +156,25 @@ def test_animations_are_bounded() -> None:
     for data in (many, few[:6] + struct.pack("<HH", 8000, 8000) + few[10:]):
         with pytest.raises(decoding.Refused, match="too_long"):
             convert(data, "GIF")
+
+
+@pytest.mark.parametrize(("kind", "stored"), [("AVIF", "JPEG"), ("BMP", "PNG")])
+def test_avif_and_bmp_are_recognized(kind: str, stored: str) -> None:
+    data = encoded(scene().transpose(T.ROTATE_90), kind, exif=exif(6)) if kind == "AVIF" else encoded(scene(), kind)
+    made = opened(convert(data, converting.kind_of(io.BytesIO(data)))[0])
+    assert made.format == stored and shows_scene(made) and not made.getexif()
+
+
+@pytest.mark.parametrize("kind", ["JPEG", "PNG"])
+def test_a_long_capture_keeps_its_width(kind: str) -> None:
+    assert [picture_sizes.kept(size) for size in ((860, 40_000), (1080, 131_000))] == [(860, 40_000), (540, 65_500)]
+    noise = Image.frombytes("RGB", (8, 20_000), random.Random(1).randbytes(480_000))
+    assert result_of(noise, kind).size == noise.size
+
+
+@pytest.mark.parametrize("progressive", [False, True])
+def test_a_jpeg_may_lack_its_end_marker_but_no_pixels(progressive: bool) -> None:
+    data = encoded(Image.frombytes("L", (64, 64), random.Random(1).randbytes(4096)), "JPEG", progressive=progressive)
+    assert convert(data[:-2], "JPEG") == convert(data, "JPEG")
+    with pytest.raises(decoding.Refused, match="damaged"):
+        convert(data[:-200], "JPEG")

@@ -123,7 +123,7 @@ def test_who_was_logged_out_keeps_the_text_and_is_told_of_the_pictures(mina: Vis
     token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', mina.get("/b/free/new").html)[0]
     mina.client.session.flush()
     page = Page(mina.client.post("/b/free/new", {"csrfmiddlewaretoken": token, "content": "긴 글", "pictures": file()}))
-    assert "긴 글" in page.text and "The pictures that you chose have not been kept" in page.text
+    assert "긴 글" in page.text and "The files that you chose have not been kept" in page.text
     answer = mina.client.post("/pictures", {"csrfmiddlewaretoken": token, "pictures": file()})
     assert answer.status_code == 403 and "logged out" in answer.json()["problem"]
 
@@ -234,13 +234,13 @@ def test_a_picture_follows_its_comment_and_the_post_above(mina: Visitor, guest: 
     assert statuses(picture["url"], guest, mina) == [404, 404]
 
 
-def test_browsers_ask_again_and_that_costs_one_question(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
+def test_only_browsers_cache_and_revalidation_costs_one_question(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
     path = upload(mina).json()["url"]
     services.article(writer_id=mina.id, content=path)
     first = guest.client.get(path, headers={"Accept-Encoding": "gzip"})
     assert len(first.getvalue()) == int(first["Content-Length"]) and "Content-Encoding" not in first
     assert (first["Content-Type"], first["X-Content-Type-Options"]) == ("image/jpeg", "nosniff")
-    assert first["Cache-Control"] == "private, no-cache"
+    assert first["Cache-Control"] == "private, max-age=3600" and "Cookie" in first["Vary"]
     services.asked.clear()
     assert fetch(guest.client, path, **{"If-None-Match": first["ETag"]}) == (304, b"") and len(services.asked) == 1
     for wrong in (

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from board_web.pictures import receiving
-from board_web.pictures.slots import Slots
+from board_web.pictures import receiving, slots
+from board_web.pictures.slots import FairQueue, Slots
 from board_web.request_threads import RequestThreads
 from django.core.handlers.wsgi import WSGIHandler
 from django.db import connections
@@ -87,3 +87,27 @@ def test_a_form_that_is_cut_off_comes_back_early_with_its_text(
 def test_a_guest_gets_no_room_and_keeps_the_text(guest: Visitor) -> None:
     done = Exchange(guest)
     assert done.status == 403 and "긴 글</textarea>" in done.text and "have not been kept" in done.text and done.unsent > 0
+
+
+def test_uploads_wait_and_members_take_turns() -> None:
+    queue, order = FairQueue(total=1, each=1), []
+
+    async def upload(member: int) -> None:
+        async with queue.take(member):
+            order.append(member)
+            await asyncio.sleep(0)
+            assert order[-1] == member
+
+    async def crowd() -> None:
+        await asyncio.gather(*map(upload, (1, 1, 1, 2, 3)))
+
+    with asyncio.Runner() as runner:
+        runner.run(crowd())
+    assert order == [1, 2, 3, 1, 1]
+
+
+def test_a_form_that_has_waited_too_long_keeps_its_text(join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(slots, "QUEUE_SECONDS", 0)
+    monkeypatch.setattr(receiving, "FairQueue", lambda total, each: FairQueue(total=0, each=each))
+    done = Exchange(join("mina"))
+    assert done.status == 422 and "busy with other" in done.text and "긴 글</textarea>" in done.text

@@ -1,6 +1,7 @@
 """The address of a picture: `/pictures/ID-WIDTHxHEIGHT.jpg`, and `….page.jpg` for its smaller version.
 
 It has the size, so rendering a text asks no database, and its result can be cached for ever.
+An attachment has no size in pixels, and the address `/files/ID.pdf`.
 """
 
 import re
@@ -15,6 +16,26 @@ ID = f"[0-9a-f]{{{ID_LENGTH}}}"
 MEDIA_TYPES = {"jpg": "image/jpeg", "png": "image/png", "webp": "image/webp"}
 _SIDE = "[1-9][0-9]{0,4}"
 _ADDRESS = re.compile(rf"{PREFIX}({ID})-({_SIDE})x({_SIDE})(?:\.page)?\.({'|'.join(MEDIA_TYPES)})")
+FILE_PREFIX, NO_SIZE = "/files/", (0, 0)
+FILE_MEDIA_TYPES = {
+    "pdf": "application/pdf",
+    "hwp": "application/x-hwp",
+    "hwpx": "application/hwp+zip",
+    "doc": "application/msword",
+    "docx": "application/vnd.openxmlformats-officedocument.wordprocessingml.document",
+    "xls": "application/vnd.ms-excel",
+    "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
+    "ppt": "application/vnd.ms-powerpoint",
+    "pptx": "application/vnd.openxmlformats-officedocument.presentationml.presentation",
+    "odt": "application/vnd.oasis.opendocument.text",
+    "ods": "application/vnd.oasis.opendocument.spreadsheet",
+    "odp": "application/vnd.oasis.opendocument.presentation",
+    "csv": "text/csv",
+    "txt": "text/plain",
+    "zip": "application/zip",
+    "gpx": "application/gpx+xml",
+}
+_FILE_ADDRESS = re.compile(rf"{FILE_PREFIX}({ID})\.({'|'.join(FILE_MEDIA_TYPES)})(?![a-z])")
 # These would end the alternative text, or join it with what follows.
 _NO_MARKS = str.maketrans("[]`\\<>|", "()'/‹›/")
 
@@ -28,7 +49,17 @@ class Address:
     ending: str
 
     @property
+    def is_attachment(self) -> bool:
+        return self.size == NO_SIZE
+
+    @property
+    def media_type(self) -> str:
+        return (FILE_MEDIA_TYPES if self.is_attachment else MEDIA_TYPES)[self.ending]
+
+    @property
     def path(self) -> str:
+        if self.is_attachment:
+            return f"{FILE_PREFIX}{self.id}.{self.ending}"
         return f"{PREFIX}{self.id}-{self.size[0]}x{self.size[1]}.{self.ending}"
 
     @property
@@ -41,8 +72,9 @@ class Address:
         return self.path if self.page_size == self.size else self.path.replace(".", ".page.")
 
     def markdown(self, alt: str) -> str:
-        """What shows the picture in a text."""
-        return f"![{' '.join(alt.translate(_NO_MARKS).split())}]({self.path})"
+        """What shows the picture in a text, or links the attachment."""
+        mark = "" if self.is_attachment else "!"
+        return f"{mark}[{' '.join(alt.translate(_NO_MARKS).split())}]({self.path})"
 
 
 def parse(path: str) -> Address | None:
@@ -51,9 +83,16 @@ def parse(path: str) -> Address | None:
     return _address(found) if found else None
 
 
+def parse_file(path: str) -> Address | None:
+    """Return None if this is not the path of an attachment."""
+    found = _FILE_ADDRESS.fullmatch(path)
+    return Address(found[1], NO_SIZE, found[2]) if found else None
+
+
 def find(text: str) -> Iterator[Address]:
-    """All that a text has, in their order; also those in links and in code."""
-    return map(_address, _ADDRESS.finditer(text))
+    """Yield the pictures of a text in their order, and then its attachments; also those in links and in code."""
+    yield from map(_address, _ADDRESS.finditer(text))
+    yield from (Address(found[1], NO_SIZE, found[2]) for found in _FILE_ADDRESS.finditer(text))
 
 
 def _address(found: re.Match[str]) -> Address:

@@ -10,16 +10,18 @@ from servicekit.rest.headers import FORMS
 from servicekit.rest.problems import Unavailable
 
 from board_web.clients.http import Refused
+from board_web.markup.picture_addresses import FILE_PREFIX
 from board_web.ui import errors
 
 POLICY = "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; object-src 'none'"
 
 
 class TextGZipMiddleware(GZipMiddleware):
-    """Pictures are compressed already."""
+    """Pictures and most attachments are compressed already, and a download needs its length to show progress."""
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
-        return response if response.get("Content-Type", "").startswith("image/") else super().process_response(request, response)
+        is_upload = response.get("Content-Type", "").startswith("image/") or request.path.startswith(FILE_PREFIX)
+        return response if is_upload else super().process_response(request, response)
 
 
 class PagesMiddleware:

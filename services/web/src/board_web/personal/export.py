@@ -27,7 +27,6 @@ from board_web.accounts.models import Profile, User
 from board_web.clients import board, writings
 from board_web.clients.board import Json
 from board_web.clients.http import Refused, pages_of
-from board_web.markup.picture_addresses import MEDIA_TYPES
 from board_web.moderation.models import Block, Report
 from board_web.personal.subscriptions import subscription_of
 from board_web.pictures.models import Picture
@@ -73,7 +72,7 @@ def write(user: User, file: IO[bytes], bytes_max: float = math.inf) -> None:
 
 
 def response_with(user: User, file: IO[bytes]) -> FileResponse:
-    """What `write` has written, and the person's pictures. It closes the file."""
+    """What `write` has written, and the person's pictures and attachments. It closes the file."""
     pictures = list(Picture.objects.filter(owner=user).order_by("created_at"))
     name = f"{user.name}-{timezone.localdate()}.json"
     response = FileResponse(file, as_attachment=True, filename=name, headers={"Cache-Control": "no-store"})
@@ -106,14 +105,21 @@ def _pieces(user: User) -> Iterator[bytes]:
 
 
 def _with_pictures(beginning: Any, pictures: list[Picture]) -> Iterator[bytes]:
-    """Each with its whole file in Base64, since its address ends with the account; null if the file is lost."""
     yield from beginning
-    yield b',\n  "pictures": ['
+    yield from _uploads("pictures", [one for one in pictures if not one.name])
+    yield from _uploads("files", [one for one in pictures if one.name])
+    yield b"\n}\n"
+
+
+def _uploads(key: str, pictures: list[Picture]) -> Iterator[bytes]:
+    """Each with its whole file in Base64, since its address ends with the account; null if the file is lost."""
+    yield f',\n  "{key}": ['.encode()
     comma = ""
     for picture in pictures:
         fields = {
             "url": picture.address.path,
-            "media_type": MEDIA_TYPES[picture.ending],
+            **({"name": picture.name} if picture.name else {}),
+            "media_type": picture.address.media_type,
             "created_at": format_time(picture.created_at),
             "base64": None,
         }
@@ -122,7 +128,7 @@ def _with_pictures(beginning: Any, pictures: list[Picture]) -> Iterator[bytes]:
         yield from _base64(picture.file_name(picture.address.path))
         yield after.encode()
         comma = ","
-    yield b"\n  ]\n}\n" if comma else b"]\n}\n"
+    yield b"\n  ]" if comma else b"]"
 
 
 def _base64(name: str) -> Iterator[bytes]:

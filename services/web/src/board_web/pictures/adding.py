@@ -1,10 +1,11 @@
-"""An uploaded file becomes a picture of a member, within their quota. The cheap refusals come first."""
+"""An uploaded file becomes a picture or an attachment of a member, within their quota. The cheap refusals come first."""
 
 import hashlib
 import logging
 import secrets
 import threading
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from django.conf import settings
@@ -21,8 +22,8 @@ from board_web import picture_sizes
 from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.clients.http import Refused
-from board_web.markup.picture_addresses import ID_LENGTH
-from board_web.pictures import converting, removing
+from board_web.markup.picture_addresses import FILE_MEDIA_TYPES, ID_LENGTH
+from board_web.pictures import converting, file_names, removing
 from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
 from board_web.uploads import operations
@@ -45,15 +46,44 @@ def picture_add(owner: User, upload: "UploadedFile[Any]", key: str | None = None
     kind, picture_id = converting.kind_of(upload.file), _id_for(owner, upload, key)
     if (known := Picture.objects.filter(id=picture_id).first()) is not None:
         return known
+    with _within_limits(owner), converting.converted(upload.file, kind, owner.id) as made:
+        picture = Picture(id=picture_id, owner=owner, width=made.size[0], height=made.size[1], ending=made.ending)
+        # A small picture has one path for both versions, and then the whole one is stored.
+        versions = {picture.address.page_path: File(made.page, "page"), picture.address.path: File(made.whole, "whole")}
+        return _store(picture, versions)
+
+
+def attachment_add(owner: User, upload: "UploadedFile[Any]", name: str, key: str | None = None) -> Picture:
+    """Store a file unchanged. The same file with the same name and `key` is stored once.
+
+    Raises NotTaken if the upload is refused.
+    """
+    name, extension = file_names.clean(name), file_names.extension_of(name)
+    if extension not in FILE_MEDIA_TYPES:
+        raise NotTaken("file_type")
+    if not upload.size:
+        raise NotTaken("empty")
+    if upload.size > picture_sizes.BYTES_MAX:
+        raise NotTaken("too_large")
+    file_id = _id_for(owner, upload, key and f"{key}/{name}")
+    if (known := Picture.objects.filter(id=file_id).first()) is not None:
+        return known
+    with _within_limits(owner):
+        attachment = Picture(id=file_id, owner=owner, width=0, height=0, ending=extension, name=name)
+        return _store(attachment, {attachment.address.path: File(upload.file, "attachment")})
+
+
+@contextmanager
+def _within_limits(owner: User) -> Iterator[None]:
+    """Check the rate limit and the quota before the block, and turn a failure of the storage into NotTaken."""
     try:
         limits.count_picture(owner)
         _make_room(owner, COUNTED_BYTES_MIN)
-        with converting.converted(upload.file, kind, owner.id) as made:
-            return _store(owner, picture_id, made)
+        yield
     except limits.TooMany as error:
         raise NotTaken("too_often", error.seconds) from error
     except OSError as error:
-        log.exception("a picture was not stored")
+        log.exception("an upload was not stored")
         raise NotTaken("not_stored") from error
 
 
@@ -90,23 +120,21 @@ def _require_room(owner: User, needed: int) -> None:
         raise NotTaken("over_quota")
 
 
-def _store(owner: User, picture_id: str, made: converting.Converted) -> Picture:
-    (width, height), whole, page = made.size, File(made.whole, "whole"), File(made.page, "page")
-    size = max(COUNTED_BYTES_MIN, whole.size + page.size)
-    picture = Picture(
-        id=picture_id, owner=owner, width=width, height=height, ending=made.ending, stored_bytes=size, created_at=now()
-    )
-    _make_room(owner, size)
+def _store(picture: Picture, versions: "dict[str, File[Any]]") -> Picture:
+    """Store each version under its path, and then the row."""
+    picture.stored_bytes = max(COUNTED_BYTES_MIN, sum(file.size for file in versions.values()))
+    picture.created_at = now()
+    _make_room(picture.owner, picture.stored_bytes)
     with _storing:
-        if (known := Picture.objects.filter(id=picture_id).first()) is not None:
+        if (known := Picture.objects.filter(id=picture.id).first()) is not None:
             return known
         try:
-            for path, file in ({picture.address.page_path: page} | {picture.address.path: whole}).items():
+            for path, file in versions.items():
                 operations.replace(default_storage, picture.file_name(path), file)
             _insert(picture)
         except (NotTaken, OSError, IntegrityError):
             # Another replica may have stored the same upload meanwhile, and then the files belong to its row.
-            if (known := Picture.objects.filter(id=picture_id).first()) is not None:
+            if (known := Picture.objects.filter(id=picture.id).first()) is not None:
                 return known
             removing.remove(picture)
             raise

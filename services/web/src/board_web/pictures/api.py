@@ -1,7 +1,8 @@
-"""The REST API of pictures. Texts get them by their `markdown`, through the APIs of the article and comment services."""
+"""The REST API of pictures and attachments. Texts get them by their `markdown`, through the article and comment services."""
 
 from typing import Any
 
+from django.db.models import Q
 from drf_spectacular.types import OpenApiTypes
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework import serializers, status
@@ -14,18 +15,19 @@ from servicekit.rest.fields import StringField, TimeField
 from servicekit.rest.identity import caller_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import body_of, query_of
-from servicekit.rest.problems import IDEMPOTENCY_HEADER, NotFound
+from servicekit.rest.problems import IDEMPOTENCY_HEADER, BadInput, NotFound
 
 from board_web import picture_sizes
 from board_web.accounts.models import User
 from board_web.markup import picture_addresses
 from board_web.pictures import adding, receiving, removing
-from board_web.pictures.models import Picture
+from board_web.pictures.models import NAME_MAX, Picture
 from board_web.pictures.refusals import NotTaken
 
 DEFAULT_ALT = "Picture"
+PICTURES, ATTACHMENTS = Q(name=""), ~Q(name="")
 KEY = OpenApiParameter(
-    IDEMPOTENCY_HEADER, str, OpenApiParameter.HEADER, description="The same file with the same key is the same picture."
+    IDEMPOTENCY_HEADER, str, OpenApiParameter.HEADER, description="The same file with the same key is stored once."
 )
 
 
@@ -71,24 +73,58 @@ class PictureListOutput(serializers.Serializer[Any]):
     quota_bytes = serializers.IntegerField()
 
 
-class PicturesView(APIView):
-    """The pictures of the token's owner."""
+class NameQuery(serializers.Serializer[Any]):
+    name = StringField(required=False, max_length=NAME_MAX, help_text="With its extension. Required if the file is the body.")
+
+
+class FileInput(NameQuery):
+    file = serializers.FileField(allow_empty_file=True)
+
+
+class FileOutput(serializers.Serializer[Any]):
+    id = serializers.CharField()
+    name = serializers.CharField()
+    url = serializers.CharField(source="address.path", help_text="A path. For those who may read a text of the owner with it.")
+    media_type = serializers.CharField(source="address.media_type")
+    stored_bytes = serializers.IntegerField(help_text="What it takes of the quota.")
+    created_at = TimeField()
+    markdown = serializers.SerializerMethodField(help_text="Put this into the `content` of an article or a comment.")
+
+    def get_markdown(self, attachment: Picture) -> str:
+        return attachment.address.markdown(attachment.name)
+
+
+class FileListOutput(serializers.Serializer[Any]):
+    items = FileOutput(many=True)
+    next_cursor = serializers.CharField(allow_null=True)
+    used_bytes = serializers.IntegerField()
+    quota_bytes = serializers.IntegerField()
+
+
+class UploadView(APIView):
+    """Takes a file as the body or in a form, and says when a refused one may be sent again."""
 
     permission_classes = (IsAuthenticated,)
     parser_classes = (MultiPartParser, BodyParser)
 
+    def handle_exception(self, exc: Exception) -> Response:
+        response = super().handle_exception(exc)
+        if isinstance(exc, NotTaken) and exc.retry_after is not None:
+            response["Retry-After"] = str(exc.retry_after)
+        return response
+
+
+class PicturesView(UploadView):
+    """The pictures of the token's owner."""
+
     @extend_schema(operation_id="pictures_list", parameters=[PictureQuery], responses=PictureListOutput)
     def get(self, request: Request) -> Response:
         """By id, with the quota."""
-        owner, query = _owner(request), query_of(request, PictureQuery)
-        found = Picture.objects.filter(owner=owner, id__gt=query["cursor"] or "").order_by("id")[: query["page_size"] + 1]
-        items = listed(*page(list(found), query["page_size"], lambda picture: picture.id))
-        quota = {"used_bytes": adding.used_bytes(owner), "quota_bytes": adding.quota_bytes()}
-        return Response(PictureListOutput(items | quota).data)
+        return Response(PictureListOutput(_list(request, PICTURES)).data)
 
     @extend_schema(request={"image/*": OpenApiTypes.BINARY}, parameters=[AltQuery, KEY], responses={201: PictureOutput})
     def post(self, request: Request) -> Response:
-        """Add a JPEG, PNG, WebP, GIF or HEIC of at most 100 MB: as the body, or as the field `file` of multipart/form-data.
+        """Add a JPEG, PNG, WebP, GIF, HEIC, AVIF or BMP of at most 100 MB: as the body, or as the multipart field `file`.
 
         It is encoded again, upright and without metadata, and removed after two days unless a text of its owner has it.
         """
@@ -99,12 +135,6 @@ class PicturesView(APIView):
             picture = adding.picture_add(_owner(request), upload, request.headers.get(IDEMPOTENCY_HEADER))
         found = PictureOutput(picture, context={"alt": given.get("alt")}).data
         return Response(found, status.HTTP_201_CREATED, headers={"Location": f"/v1/pictures/{picture.id}"})
-
-    def handle_exception(self, exc: Exception) -> Response:
-        response = super().handle_exception(exc)
-        if isinstance(exc, NotTaken) and exc.retry_after is not None:
-            response["Retry-After"] = str(exc.retry_after)
-        return response
 
 
 class PictureView(APIView):
@@ -123,6 +153,55 @@ class PictureView(APIView):
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
+class FilesView(UploadView):
+    """The attachments of the token's owner."""
+
+    @extend_schema(operation_id="files_list", parameters=[PictureQuery], responses=FileListOutput)
+    def get(self, request: Request) -> Response:
+        """List them by id, with the quota that they share with pictures."""
+        return Response(FileListOutput(_list(request, ATTACHMENTS)).data)
+
+    @extend_schema(
+        request={"application/octet-stream": OpenApiTypes.BINARY}, parameters=[NameQuery, KEY], responses={201: FileOutput}
+    )
+    def post(self, request: Request) -> Response:
+        """Add a PDF, HWP, Office, text, ZIP or GPX file of at most 100 MB: as the body, or as the multipart field `file`.
+
+        It is stored unchanged, and removed after two days unless a text of its owner links it.
+        """
+        receiving.require_whole(request)
+        given = {**query_of(request, NameQuery), **body_of(request, FileInput)}
+        with given["file"] as upload:
+            if "name" not in given and not request.content_type.startswith("multipart/"):
+                raise BadInput("name", "a file that is sent as the body needs a name, such as ?name=minutes.pdf", "required")
+            name, key = given.get("name", upload.name), request.headers.get(IDEMPOTENCY_HEADER)
+            added = adding.attachment_add(_owner(request), upload, name, key)
+        return Response(FileOutput(added).data, status.HTTP_201_CREATED, headers={"Location": f"/v1/files/{added.id}"})
+
+
+class FileView(APIView):
+    """One attachment of the token's owner."""
+
+    permission_classes = (IsAuthenticated,)
+
+    @extend_schema(responses=FileOutput)
+    def get(self, request: Request, file_id: str) -> Response:
+        return Response(FileOutput(_own(request, file_id, ATTACHMENTS)).data)
+
+    @extend_schema(responses={204: None})
+    def delete(self, request: Request, file_id: str) -> Response:
+        """Remove it at once. Links to it then lead to 404."""
+        removing.remove(_own(request, file_id, ATTACHMENTS))
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+
+def _list(request: Request, kind: Q) -> dict[str, Any]:
+    owner, query = _owner(request), query_of(request, PictureQuery)
+    found = Picture.objects.filter(kind, owner=owner, id__gt=query["cursor"] or "").order_by("id")[: query["page_size"] + 1]
+    items = listed(*page(list(found), query["page_size"], lambda picture: picture.id))
+    return items | {"used_bytes": adding.used_bytes(owner), "quota_bytes": adding.quota_bytes()}
+
+
 def _owner(request: Request) -> User:
     owner = User.objects.filter(id=caller_of(request).id).first()
     if owner is None:
@@ -130,8 +209,8 @@ def _owner(request: Request) -> User:
     return owner
 
 
-def _own(request: Request, picture_id: str) -> Picture:
-    picture = Picture.objects.filter(id=picture_id, owner_id=caller_of(request).id).first()
+def _own(request: Request, picture_id: str, kind: Q = PICTURES) -> Picture:
+    picture = Picture.objects.filter(kind, id=picture_id, owner_id=caller_of(request).id).first()
     if picture is None:
-        raise NotFound(f"you have no picture {picture_id}")
+        raise NotFound(f"you have no {'picture' if kind is PICTURES else 'file'} {picture_id}")
     return picture

@@ -1,45 +1,70 @@
-"""Pictures that come with the form of a post or a comment, as they do without JavaScript."""
+"""Pictures and attachments that come with the form of a post or a comment, as they do without JavaScript."""
 
+from typing import Any
+
+from django.core.files.uploadedfile import UploadedFile
 from django.forms import Form
 from django.http import HttpRequest
 from django.utils.translation import gettext as _
 
 from board_web.accounts.models import User
-from board_web.pictures import receiving, uses
-from board_web.pictures.adding import picture_add
+from board_web.markup.picture_addresses import FILE_MEDIA_TYPES
+from board_web.pictures import file_names, receiving, uses
+from board_web.pictures.adding import attachment_add, picture_add
+from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
 
-FILES, ALT = "pictures", "picture_alt"
+FILES, ATTACHMENTS, ALT = "pictures", "files", "picture_alt"
 FILES_MAX = 20
 NAME_SHOWN = 60
+# These only choose the message of a refusal. A picture is recognized by its content.
+PICTURE_EXTENSIONS = ("jpg", "jpeg", "png", "webp", "gif", "heic", "heif", "avif", "bmp", "svg", "tif", "tiff")
 
 
 def attach(request: HttpRequest, user: User, form: Form) -> None:
     """Store them, and add them to the end of the text; one that is refused is an error of the form. Before `is_valid`."""
-    uploads, added, problems = request.FILES.getlist(FILES), [], []
+    uploads, added, problems = request.FILES.getlist(FILES) + request.FILES.getlist(ATTACHMENTS), [], []
     try:
         receiving.require_whole(request)
     except NotTaken as refusal:
         uploads, problems = [], [refusal.problem]
     if len(uploads) > FILES_MAX:
-        uploads, problems = [], [_("Choose at most %(count)d pictures at a time.") % {"count": FILES_MAX}]
+        uploads, problems = [], [_("Choose at most %(count)d files at a time.") % {"count": FILES_MAX}]
     for upload in uploads:
         try:
             # Each page that is sent out has another token.
-            picture = picture_add(user, upload, request.POST.get("csrfmiddlewaretoken"))
-            added.append(picture.address.markdown(alt_of(request)))
+            picture = upload_add(user, upload, request.POST.get("csrfmiddlewaretoken"))
+            added.append(picture.address.markdown(picture.name or alt_of(request)))
         except NotTaken as refusal:
-            problems.append(f"{(upload.name or '')[:NAME_SHOWN]}: {refusal.problem}")
+            problems.append(f"{file_names.clean(upload.name or '')[:NAME_SHOWN]}: {refusal.problem}")
     if added:
         typed = request.POST.copy()
         typed["content"] = "\n\n".join(filter(None, [request.POST.get("content", "").rstrip(), *added]))
         # Pages of errors keep the text of the request.
         form.data = request.POST = typed  # type: ignore[assignment] # the stubs know it as immutable
         if not problems:
-            for upload in request.FILES.pop(FILES):
+            request.FILES.pop(FILES, None)
+            request.FILES.pop(ATTACHMENTS, None)
+            for upload in uploads:
                 upload.close()
     for problem in problems:
         form.add_error(None, problem)
+
+
+def upload_add(user: User, upload: "UploadedFile[Any]", key: str | None = None) -> Picture:
+    """Store a file as an attachment if it has the extension of one, and otherwise as a picture.
+
+    Raises NotTaken if the upload is refused.
+    """
+    extension = file_names.extension_of(upload.name or "")
+    if extension in FILE_MEDIA_TYPES:
+        return attachment_add(user, upload, upload.name or "", key)
+    try:
+        return picture_add(user, upload, key)
+    except NotTaken as refusal:
+        if refusal.code == "no_picture" and extension not in PICTURE_EXTENSIONS:
+            raise NotTaken("file_type") from refusal
+        raise
 
 
 def alt_of(request: HttpRequest) -> str:

@@ -27,12 +27,15 @@ SIGNATURES = {
     "PNG": rb"\x89PNG\r\n\x1a\n",
     "GIF": rb"GIF8[79]a",
     "WEBP": rb"RIFF....WEBP",
+    "BMP": rb"BM.{12}[\x0c\x28\x34\x38\x40\x6c\x7c]\0\0\0",
+    # AVIF comes before HEIF, because both may have a generic major brand. Then the compatible brands decide.
+    "AVIF": rb"....ftyp((mif1|msf1)(....)+)?avi[fs]",
     "HEIF": rb"....ftyp(hei[cxms]|hev[cxms]|mif1|msf1)",
 }
-WAIT_SECONDS, RUN_SECONDS = 60.0, 120.0
+WAIT_SECONDS, RUN_SECONDS = 240.0, 120.0
 # The process needs to find Python and its libraries, and learns nothing of keys and databases.
 INHERITED = ("PATH", "HOME", "PYTHON", "LD_LIBRARY_PATH", "NIX_LD")
-# Who waits holds a thread for requests; most of those stay free for pages.
+# Waiting here holds a request thread. Uploads queue in `receiving`, so this only bounds those that did not pass through it.
 _queue = Slots(total=8, each=4)
 _decoder_lock = threading.Lock()
 
@@ -50,7 +53,7 @@ class Converted:
 def kind_of(file: IO[bytes]) -> str:
     """Pillow's name of its format. Raises NotTaken if the upload is refused."""
     file.seek(0)
-    head = file.read(12)
+    head = file.read(40)
     for kind, signature in SIGNATURES.items():
         if re.match(signature, head, re.DOTALL):
             return kind

@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO, Any
 
-from PIL import ExifTags, Image, ImageCms, ImageSequence
+from PIL import ExifTags, Image, ImageChops, ImageCms, ImageSequence, PngImagePlugin
 
 from board_web import picture_sizes
 from board_web.picture_sizes import Size
@@ -30,6 +30,7 @@ ANIMATION_PIXELS_KEPT = 60_000_000
 # Browsers show a frame without a duration for so long.
 FRAME_MS = 100
 STRIP_ROWS = 256
+JPEG_END = b"\xff\xd9"
 ENDINGS = {"JPEG": "jpg", "PNG": "png", "WEBP": "webp"}
 UPRIGHT = {
     2: Image.Transpose.FLIP_LEFT_RIGHT,
@@ -50,16 +51,46 @@ def convert(source: IO[bytes], kind: str, whole: IO[bytes], page: IO[bytes]) -> 
     """Refused, and whatever a decoder raises."""
     if kind == "HEIF":
         return _write_still(_read_heif(source), kind, whole, page)
-    image = Image.open(source, formats=[kind])
+    if kind == "AVIF":
+        from PIL import AvifImagePlugin  # noqa: PLC0415 - other formats do not need its libraries
+
+        # A thread for each core would exhaust the address space on a large machine.
+        AvifImagePlugin.DEFAULT_MAX_THREADS = 1
+    image: Image.Image = Image.open(source, formats=[kind])
     _check_pixels(image.size, picture_sizes.PHOTO_MEGAPIXELS_MAX if kind == "JPEG" else picture_sizes.MEGAPIXELS_MAX)
     # The further pictures in a JPEG (MPO) are previews, depth maps and gain maps.
     if kind != "JPEG" and getattr(image, "is_animated", False):
         return _write_animation(image, whole)
+    try:
+        _load(image)
+    except OSError:
+        if kind != "JPEG":
+            raise
+        image = _read_unterminated_jpeg(source)
+    return _write_still(_upright(_pixels(image, picture_sizes.kept(image.size)), _orientation(image)), kind, whole, page)
+
+
+def _load(image: Image.Image) -> Image.Image:
     # A JPEG is decoded at a half or a quarter of its size, where that is nearly what is kept.
-    width, height = picture_sizes.fit(image.size)
+    width, height = picture_sizes.kept(image.size)
     image.draft(None, (math.ceil(0.9 * width), math.ceil(0.9 * height)))
     image.load()
-    return _write_still(_upright(_pixels(image, picture_sizes.fit(image.size)), _orientation(image)), kind, whole, page)
+    return image
+
+
+def _read_unterminated_jpeg(source: IO[bytes]) -> Image.Image:
+    """Read a JPEG that lacks only its end marker. Raises Refused if pixels are missing too.
+
+    Given the marker, libjpeg silently makes up missing pixels. They are complete if padding before the marker changes none.
+    """
+    source.seek(0)
+    data = source.read().removesuffix(JPEG_END[:1])
+    plain, padded = (
+        _load(Image.open(io.BytesIO(data + padding + JPEG_END), formats=["JPEG"])) for padding in (b"", bytes(range(254, 0, -1)))
+    )
+    if ImageChops.difference(plain, padded).getbbox():
+        raise Refused("damaged")
+    return plain
 
 
 def _check_pixels(size: Size, megapixels: int) -> None:
@@ -75,22 +106,25 @@ def _read_heif(source: IO[bytes]) -> Image.Image:
     heif = pillow_heif.open_heif(source, remove_stride=False)
     _check_pixels(heif.size, picture_sizes.PHOTO_MEGAPIXELS_MAX)
     data, stride, (width, height) = memoryview(heif.data), heif.stride, heif.size
-    factor = max(1, int(1.1 * width / picture_sizes.fit(heif.size)[0]))
+    factor = max(1, int(1.1 * width / picture_sizes.kept(heif.size)[0]))
     image = Image.new("RGBA" if heif.has_alpha else "RGB", (math.ceil(width / factor), math.ceil(height / factor)))
     for top in range(0, height, STRIP_ROWS * factor):
         size = width, min(STRIP_ROWS * factor, height - top)
         strip = Image.frombytes(heif.mode, size, data[top * stride :], "raw", heif.mode, stride)
         image.paste(_eight_bits(strip).convert(image.mode).reduce(factor), (0, top // factor))
     image.info["icc_profile"] = heif.info.get("icc_profile")
-    return _pixels(image, picture_sizes.fit(image.size))
+    return _pixels(image, picture_sizes.kept(image.size))
 
 
 def _pixels(image: Image.Image, size: Size) -> Image.Image:
     """A new image of this size in sRGB, without metadata; RGBA only if something is transparent."""
     profile = image.info.get("icc_profile")
-    image = _eight_bits(image).resize(size, Image.Resampling.LANCZOS, reducing_gap=2)
+    image = _eight_bits(image)
+    # Pillow copies an image even where nothing changes, and a copy of a long capture takes up to 256 MB.
+    if image.size != size:
+        image = image.resize(size, Image.Resampling.LANCZOS, reducing_gap=2)
     alpha = image.getchannel("A") if image.mode in ("LA", "RGBA") else None
-    colours = _in_srgb(image.convert(image.mode.removesuffix("A")), profile)
+    colours = _in_srgb(image if alpha is None else image.convert(image.mode.removesuffix("A")), profile)
     if alpha is not None and alpha.getextrema() != (255, 255):
         colours.putalpha(alpha)
     # Encoders would write the comment and the profile that they find there.
@@ -134,10 +168,12 @@ def _upright(image: Image.Image, orientation: Any) -> Image.Image:
 
 def _write_still(image: Image.Image, kind: str, whole: IO[bytes], page: IO[bytes]) -> dict[str, Any]:
     """Photos become JPEG, and drawings and screenshots PNG, which keeps their edges; all else WebP."""
-    name = "PNG" if kind in ("PNG", "GIF") else "WEBP" if kind == "WEBP" or image.mode == "RGBA" else "JPEG"
+    # WebP cannot hold a long capture.
+    compact = "WEBP" if max(image.size) <= picture_sizes.KEPT_SIDE else "PNG" if image.mode == "RGBA" else "JPEG"
+    name = "PNG" if kind in ("PNG", "GIF", "BMP") else compact if kind == "WEBP" or image.mode == "RGBA" else "JPEG"
     encoded = _encoded(image, name)
-    if name == "PNG" and len(encoded) > DRAWING_BYTES_FREE + DRAWING_BYTES_PER_PIXEL * math.prod(image.size):
-        name, encoded = "WEBP", _encoded(image, "WEBP")
+    if name == "PNG" != compact and len(encoded) > DRAWING_BYTES_FREE + DRAWING_BYTES_PER_PIXEL * math.prod(image.size):
+        name, encoded = compact, _encoded(image, compact)
     whole.write(encoded)
     if (size := picture_sizes.for_page(image.size)) != image.size:
         page.write(_encoded(image.resize(size, Image.Resampling.LANCZOS), name))
@@ -181,6 +217,8 @@ def _restrain() -> None:
             resource.setrlimit(name, (most, most))
     # Its warning begins below what phones produce; `_check_pixels` has the limits.
     Image.MAX_IMAGE_PIXELS = None
+    # Drawing programs keep their whole document in one text chunk. The bound on all chunks together remains.
+    PngImagePlugin.MAX_TEXT_CHUNK = PngImagePlugin.MAX_TEXT_MEMORY
 
 
 def main(kind: str, whole_descriptor: str, page_descriptor: str) -> None:

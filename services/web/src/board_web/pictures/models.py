@@ -1,26 +1,29 @@
-"""Who owns which picture. Which texts show it is not stored: their services know (`uses`)."""
+"""Who owns which picture or attachment. Which texts show it is not stored: their services know (`uses`)."""
 
 from django.conf import settings
 from django.db import models
 
-from board_web.markup.picture_addresses import ID_LENGTH, PREFIX, Address
+from board_web.markup.picture_addresses import ID_LENGTH, Address
 
 DIRECTORY = "pictures"
+NAME_MAX = 255
 
 
 def file_name(owner_id: int, path: str) -> str:
     """In the storage. Each owner has a directory, so erasing an account needs no rows."""
-    return f"{DIRECTORY}/{owner_id}/{path.removeprefix(PREFIX)}"
+    return f"{DIRECTORY}/{owner_id}/{path.rpartition('/')[2]}"
 
 
 class Picture(models.Model):
-    """Its files are stored before the row, and deleted after it."""
+    """A picture, or an attachment (ADR 0102). Its files are stored before the row, and deleted after it."""
 
     id = models.CharField(primary_key=True, max_length=ID_LENGTH)
     owner = models.ForeignKey(settings.AUTH_USER_MODEL, models.CASCADE, related_name="+")
     width = models.PositiveIntegerField()
     height = models.PositiveIntegerField()
     ending = models.CharField(max_length=4)
+    # Only an attachment has a name. Its width and height are 0.
+    name = models.CharField(max_length=NAME_MAX, default="", db_default="")
     # Of both versions.
     stored_bytes = models.PositiveIntegerField()
     created_at = models.DateTimeField()

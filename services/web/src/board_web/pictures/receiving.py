@@ -1,4 +1,4 @@
-"""Requests with pictures, before Django: the only ones that may be larger than 1 MiB. They go to a file, never into memory.
+"""Requests with uploads, before Django: the only ones that may be larger than 1 MiB. They go to a file, never into memory.
 
 One that is refused here is answered at once, and by Django all the same, which gets its beginning: a form's text stands before
 its files, so the response has the reason in the reader's language, and the text.
@@ -6,10 +6,11 @@ its files, so the response has the reason in the reader's language, and the text
 
 import asyncio
 import io
+import os
 import re
 import tempfile
 from collections.abc import AsyncIterator
-from contextlib import ExitStack, suppress
+from contextlib import AsyncExitStack, suppress
 from importlib import import_module
 from typing import IO
 
@@ -25,11 +26,13 @@ from servicekit.rest.identity import TokenAuthentication
 from board_web import picture_sizes
 from board_web.asgi import Message, Receive, Scope, Send, refuse
 from board_web.pictures.refusals import NotTaken
-from board_web.pictures.slots import RETRY_SECONDS, Slots
+from board_web.pictures.slots import RETRY_SECONDS, FairQueue, Slots
 from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads, environ_of
 from board_web.ui.errors import API, CUT
 
-PATHS = re.compile(r"/v1/pictures|/pictures|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
+PATHS = re.compile(r"/v1/pictures|/v1/files|/pictures|/settings/profile|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
+# A file input in which nothing was chosen is sent with an empty name.
+_FILE_PART = re.compile(rb'; filename="[^"]')
 # Room for the longest text and the other fields of a form.
 BEGINNING_BYTES = 1 << 20
 REQUEST_BYTES_MAX = picture_sizes.BYTES_MAX + BEGINNING_BYTES
@@ -50,14 +53,17 @@ class Uploads:
 
     def __init__(self, threads: RequestThreads) -> None:
         self._threads = threads
-        self._slots = Slots(total=16, each=4)
+        # An upload passes three bounds: on open connections, on large temporary files, and on request threads.
+        self._slots = Slots(total=200, each=40)
+        self._receiving = FairQueue(total=16, each=4)
+        self._processing = FairQueue(total=3, each=1)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if not _may_have_pictures(scope):
             await self._threads(scope, receive, send)
             return
         pieces, environ = _pieces(receive), environ_of(scope, b"")
-        with ExitStack() as stack:
+        async with AsyncExitStack() as stack:
             try:
                 body = await self._receive(pieces, _declared_bytes(scope), environ, stack)
             except TimeoutError:
@@ -72,7 +78,7 @@ class Uploads:
             await _drop(pieces)
             await send({"type": "http.response.body"})
 
-    async def _receive(self, pieces: AsyncIterator[bytes], declared: int, environ: Environ, stack: ExitStack) -> IO[bytes]:
+    async def _receive(self, pieces: AsyncIterator[bytes], declared: int, environ: Environ, stack: AsyncExitStack) -> IO[bytes]:
         """The body, or its beginning with CUT in `environ`.
 
         Raises TimeoutError if the client sends too slowly, and ConnectionError if the client disconnects.
@@ -82,26 +88,45 @@ class Uploads:
         if declared > REQUEST_BYTES_MAX and environ["PATH_INFO"].startswith(API):
             environ[CUT] = "too_large"
             return beginning
-        if await _copy(pieces, beginning, BEGINNING_BYTES):
+        is_whole = await _copy(pieces, beginning, BEGINNING_BYTES)
+        if is_whole and not environ["PATH_INFO"].startswith(API) and not _FILE_PART.search(beginning.getvalue()):
             return beginning
         try:
             if declared > REQUEST_BYTES_MAX:
                 raise NotTaken("too_large")
-            stack.enter_context(self._slots.take(await self._threads.in_thread(_sender, environ)))
-            file = stack.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - the stack closes it
-            file.write(beginning.getbuffer())
-            if await _copy(pieces, file, REQUEST_BYTES_MAX):
-                file.flush()
-                beginning.close()
-                return file
-            environ[CUT] = "too_large"
+            sender = await self._threads.in_thread(_sender, environ)
+            return await self._queue(sender, beginning, None if is_whole else pieces, stack)
         except NotTaken as refusal:
-            environ[CUT] = refusal.code
+            # The view answers a guest's small request, whose form may bring a name and a password along.
+            if not (is_whole and refusal.code == "logged_out"):
+                environ[CUT] = refusal.code
         except (TimeoutError, ConnectionError):
             raise
         except (OSError, Error):
             environ[CUT] = "not_stored"
         return beginning
+
+    async def _queue(
+        self, sender: int, beginning: io.BytesIO, rest: AsyncIterator[bytes] | None, stack: AsyncExitStack
+    ) -> IO[bytes]:
+        """Return the whole body once it is this request's turn. Raises NotTaken if the upload is refused."""
+        stack.enter_context(self._slots.take(sender))
+        file = stack.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - the stack closes it
+        size = file.write(beginning.getvalue())
+        file.flush()
+        # A waiting request keeps its beginning on the disk. It is read back for the page that explains a refusal.
+        beginning.truncate(beginning.seek(0))
+        try:
+            if rest is not None:
+                await stack.enter_async_context(self._receiving.take(sender))
+                if not await _copy(rest, file, REQUEST_BYTES_MAX):
+                    raise NotTaken("too_large")
+                file.flush()
+            await stack.enter_async_context(self._processing.take(sender))
+        except (NotTaken, OSError):
+            beginning.write(os.pread(file.fileno(), size, 0))
+            raise
+        return file
 
 
 def _may_have_pictures(scope: Scope) -> bool:
@@ -143,7 +168,10 @@ async def _pieces(receive: Receive) -> AsyncIterator[bytes]:
             raise ConnectionError
         piece, has_more = message.get("body", b""), message.get("more_body", False)
         deadline += len(piece) / BYTES_PER_SECOND_MIN
+        paused_at = loop.time()
         yield piece
+        # The time in a queue does not count against the client.
+        deadline += loop.time() - paused_at
 
 
 async def _copy(pieces: AsyncIterator[bytes], file: IO[bytes], most: int) -> bool:

@@ -1,4 +1,4 @@
-"""Why a picture is not taken, in the reader's language; programs go by the codes."""
+"""Why an upload is not taken, in the reader's language; programs go by the codes."""
 
 from http import HTTPStatus
 
@@ -7,6 +7,7 @@ from django.utils.translation import gettext as _
 from servicekit.rest.problems import BadInput
 
 from board_web import picture_sizes
+from board_web.markup.picture_addresses import FILE_MEDIA_TYPES
 
 # Of the others, the file is the cause.
 STATUSES = {
@@ -30,22 +31,25 @@ class NotTaken(BadInput):
 
 def _reason(code: str) -> str:
     reasons = {
-        "no_picture": _("This is not a picture that the board can show. Choose a JPEG, PNG, WebP, GIF or HEIC file."),
+        "no_picture": _("This is not a picture that the board can show. Choose a JPEG, PNG, WebP, GIF, HEIC, AVIF or BMP file."),
+        "file_type": _("This kind of file cannot be attached. Put it into a ZIP file, or choose one of these: %(extensions)s."),
+        "empty": _("This file is empty. Save it again, or choose another one."),
         "damaged": _("This picture is damaged or incomplete. Save it again, or choose another one."),
-        "too_large": _("This is too large. A picture, or all that are sent together, may have %(megabytes)d MB."),
+        "too_large": _("This is too large. A file, or all that are sent together, may have %(megabytes)d MB."),
         "too_many_pixels": _("This picture is too large. JPEG and HEIC may have %(photo)d megapixels, others %(other)d."),
         "too_long": _("This animation is too long. It may have %(frames)d frames, with %(animation)d megapixels in all."),
         "too_complex": _("This picture takes too much time or memory to read. Make it smaller, or save it as a JPEG."),
         "over_quota": _(
-            "Your pictures may take %(quota)d MB, and there is no room for this one. Remove some from your posts or comments. "
-            "Pictures that you never posted are removed after two days."
+            "Your pictures and files may take %(quota)d MB, and there is no room for this one. "
+            "Remove some from your posts or comments. Those that you never posted are removed after two days."
         ),
-        "too_often": _("You have sent a lot of pictures in a short time. Please try again in an hour."),
+        "too_often": _("You have sent a lot of files in a short time. Please try again in an hour."),
         "busy": _("The board is busy with other pictures. Please try again in a moment."),
-        "not_stored": _("Pictures cannot be stored right now. Please try again later, or tell the staff."),
-        "logged_out": _("You have been logged out. Log in, and add the picture again."),
+        "not_stored": _("Pictures and files cannot be stored right now. Please try again later, or tell the staff."),
+        "logged_out": _("You have been logged out. Log in, and add the file again."),
     }
     return reasons[code] % {
+        "extensions": ", ".join(FILE_MEDIA_TYPES).upper(),
         "megabytes": picture_sizes.MEGABYTES_MAX,
         "photo": picture_sizes.PHOTO_MEGAPIXELS_MAX,
         "other": picture_sizes.MEGAPIXELS_MAX,

@@ -1,13 +1,16 @@
-"""A bound on what members do at the same time, which no single one can use up."""
+"""Bounds on what members do at the same time, which no single one can use up."""
 
+import asyncio
 import threading
 from collections import Counter
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from weakref import WeakValueDictionary
 
 from board_web.pictures.refusals import NotTaken
 
 RETRY_SECONDS = 5
+QUEUE_SECONDS = 120.0
 
 
 class Slots:
@@ -30,3 +33,25 @@ class Slots:
         finally:
             with self._lock:
                 self._taken -= Counter([user_id])
+
+
+class FairQueue:
+    """Like Slots, but a request waits for its place. It waits in the event loop, without a thread or a database connection."""
+
+    def __init__(self, *, total: int, each: int) -> None:
+        self._all, self._each = asyncio.Semaphore(total), each
+        self._by_member = WeakValueDictionary[int, asyncio.Semaphore]()
+
+    @asynccontextmanager
+    async def take(self, user_id: int) -> AsyncIterator[None]:
+        """Raises NotTaken if no place is free within QUEUE_SECONDS."""
+        own = self._by_member.setdefault(user_id, asyncio.Semaphore(self._each))
+        async with AsyncExitStack() as held:
+            try:
+                async with asyncio.timeout(QUEUE_SECONDS):
+                    # The member's own limit comes first, so that a whole album does not queue ahead of everybody else.
+                    await held.enter_async_context(own)
+                    await held.enter_async_context(self._all)
+            except TimeoutError:
+                raise NotTaken("busy", RETRY_SECONDS) from None
+            yield

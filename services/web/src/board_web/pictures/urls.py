@@ -1,4 +1,4 @@
-"""Paths of pictures."""
+"""Paths of pictures and attachments."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
@@ -12,4 +12,7 @@ urlpatterns = [
     path("pictures/<str:name>", declare(Rule.POSTS, accepts_tokens(views.show)), name="picture"),
     path("v1/pictures", declare(Rule.OWN, api.PicturesView.as_view()), name="api-pictures"),
     path("v1/pictures/<slug:picture_id>", declare(Rule.OWN, api.PictureView.as_view()), name="api-picture"),
+    path("files/<str:name>", declare(Rule.POSTS, accepts_tokens(views.download)), name="file"),
+    path("v1/files", declare(Rule.OWN, api.FilesView.as_view()), name="api-files"),
+    path("v1/files/<slug:file_id>", declare(Rule.OWN, api.FileView.as_view()), name="api-file"),
 ]

@@ -83,11 +83,12 @@ def ids_in(text: str) -> set[str]:
 
 
 def ids_used_by(owner: User) -> set[str]:
-    """The pictures in all texts of this person, hidden ones too.
+    """The pictures and attachments in all texts of this person, hidden ones too.
 
     Raises Refused if a service rejects a request, and Unavailable if a service is down.
     """
-    texts = (text for kind in KINDS for page in _pages(kind, owner, picture_addresses.PREFIX) for text in page)
+    prefixes = picture_addresses.PREFIX, picture_addresses.FILE_PREFIX
+    texts = (text for kind in KINDS for prefix in prefixes for page in _pages(kind, owner, prefix) for text in page)
     return {picture_id for text in texts for picture_id in ids_in(text["content"])}
 
 

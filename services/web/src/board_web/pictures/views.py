@@ -1,29 +1,47 @@
-"""A picture for a browser, and a picture from one whose script sends it while the text is being written."""
+"""Serves pictures and attachments, and takes those that the editor's script sends while the text is being written."""
 
 from http import HTTPStatus
 
 from django.core.files.storage import default_storage
 from django.http import FileResponse, Http404, HttpRequest, HttpResponseBase, JsonResponse
-from django.utils.cache import get_conditional_response
+from django.utils.cache import get_conditional_response, patch_cache_control, patch_vary_headers
+from django.utils.http import content_disposition_header
 from django.views.decorators.http import require_POST, require_safe
 
 from board_web.accounts.models import User
 from board_web.markup import picture_addresses
 from board_web.moderation.models import ReportedPicture
 from board_web.pictures import attaching, receiving, uses
-from board_web.pictures.adding import picture_add
 from board_web.pictures.models import Picture, file_name
 from board_web.pictures.refusals import NotTaken
 from board_web.ui.reading import reader_of
 from board_web.ui.signed_in import user_of
 
 PIECE_BYTES = 1 << 17
+BROWSER_CACHE_SECONDS = 3600
 
 
 @require_safe
 def show(request: HttpRequest, name: str) -> HttpResponseBase:
-    """Browsers keep it and ask again each time, so it goes as soon as its text does. A hidden one is like one that never was."""
-    address = picture_addresses.parse(request.path)
+    """Serve a picture, which the reader's own browser may cache. A hidden one is like one that never was."""
+    response = _serve(request, picture_addresses.parse(request.path), name)
+    patch_cache_control(response, private=True, max_age=BROWSER_CACHE_SECONDS)
+    # After a log-out the cookies differ, so the next person at this browser does not get the cached copy.
+    patch_vary_headers(response, ("Cookie", "Authorization"))
+    return response
+
+
+@require_safe
+def download(request: HttpRequest, name: str) -> HttpResponseBase:
+    """Serve an attachment, always as a download, because nothing has checked its content."""
+    # A report keeps a deleted attachment for staff, but not its name.
+    stored = Picture.objects.filter(id=address.id).first() if (address := picture_addresses.parse_file(request.path)) else None
+    response = _serve(request, address, name)
+    response["Content-Disposition"] = str(content_disposition_header(True, stored.name if stored else name))
+    return response
+
+
+def _serve(request: HttpRequest, address: picture_addresses.Address | None, name: str) -> HttpResponseBase:
     if address is None or (owner_id := _owner_if_visible(address, reader_of(request))) is None:
         raise Http404
     tag = f'"{name}"'
@@ -33,7 +51,7 @@ def show(request: HttpRequest, name: str) -> HttpResponseBase:
             file = default_storage.open(file_name(owner_id, request.path))
         except FileNotFoundError as error:
             raise Http404 from error
-        response = FileResponse(file, content_type=picture_addresses.MEDIA_TYPES[address.ending])
+        response = FileResponse(file, content_type=address.media_type)
         response.block_size = PIECE_BYTES
     response["ETag"] = tag
     return response
@@ -52,7 +70,7 @@ def _owner_if_visible(address: picture_addresses.Address, reader: User | None) -
 
 @require_POST
 def add(request: HttpRequest) -> JsonResponse:
-    """`{markdown, url}`, or `{problem}` in the reader's language."""
+    """`{markdown, url}`, or `{code, problem}` in the reader's language."""
     user, upload = user_of(request), request.FILES.get(attaching.FILES)
     try:
         if user is None:
@@ -60,7 +78,8 @@ def add(request: HttpRequest) -> JsonResponse:
         receiving.require_whole(request)
         if upload is None:
             raise NotTaken("no_picture")
-        address = picture_add(user, upload).address
+        added = attaching.upload_add(user, upload)
     except NotTaken as refusal:
-        return JsonResponse({"problem": refusal.problem}, status=refusal.answer[0])
-    return JsonResponse({"markdown": address.markdown(attaching.alt_of(request)), "url": address.path}, status=HTTPStatus.CREATED)
+        return JsonResponse({"code": refusal.code, "problem": refusal.problem}, status=refusal.answer[0])
+    markdown = added.address.markdown(added.name or attaching.alt_of(request))
+    return JsonResponse({"markdown": markdown, "url": added.address.path}, status=HTTPStatus.CREATED)

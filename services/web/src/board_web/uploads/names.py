@@ -4,7 +4,7 @@ import re
 
 # Each directory, with the pattern of the names below it. A new kind of file needs an entry here.
 PATTERNS = {
-    "pictures": re.compile(r"\d+/[0-9a-f]{24}-\d+x\d+[\w.]+"),
+    "pictures": re.compile(r"\d+/[0-9a-f]{24}(-\d+x\d+[\w.]+|\.[a-z]{3,4})"),
     "exports": re.compile(r"[0-9a-f]{32}\w*\.json"),
 }
 # No purge could erase an export from a backup.

@@ -1,4 +1,4 @@
-// A picture that is chosen, pasted or dropped gets a placeholder at the caret, and is sent at once. Its Markdown replaces the
+// A file that is chosen, pasted or dropped gets a placeholder at the caret, and is sent at once. Its Markdown replaces the
 // placeholder, wherever typing has moved that meanwhile. Without this file it is sent with the form, and goes to the end of the text.
 "use strict";
 
@@ -29,9 +29,11 @@ function placeholderRange(text, { placeholder, before }) {
 
 document.querySelectorAll(".attach").forEach((box) => {
   const form = box.closest("form");
-  const { content, pictures, picture_alt: alt } = form.elements;
+  const { content, pictures, files: attachments, picture_alt: alt } = form.elements;
   const [status, problems] = box.querySelectorAll("[aria-live]");
-  // All uploads of this page, each { name, placeholder, before, response }. `before` is the text as it was when the file was chosen.
+  const thumbnails = box.querySelector(".thumbnails");
+  const [RETRIES, RETRY_MS] = [10, 5000];
+  // All uploads of this page, each { name, isFile, placeholder, before, response }. `before` is the text as it was when the file was chosen.
   const uploads = [];
   // Those that the status line counts. It is emptied when the last of them has its place.
   let batch = [];
@@ -43,6 +45,9 @@ document.querySelectorAll(".attach").forEach((box) => {
   // Without this file a picture is enough, so the page does not say that a text is required.
   content.required = true;
 
+  const wording = (name, isFile) => box.getAttribute(`data-${isFile ? "file-" : ""}${name}`);
+  const hasFiles = () => batch.some(({ isFile }) => isFile);
+
   function add(files) {
     if (!files.length) return;
     if (!batch.length) problems.replaceChildren();
@@ -50,7 +55,8 @@ document.querySelectorAll(".attach").forEach((box) => {
     content.blur();
     const { value: before, selectionEnd: at } = content;
     const added = files.map((file) => {
-      const upload = { name: file.name, placeholder: newPlaceholder(), before };
+      const isFile = !file.type.startsWith("image/") && !/\.(jpe?g|png|hei[cf])$/i.test(file.name);
+      const upload = { name: file.name, isFile, placeholder: newPlaceholder(isFile), before };
       queue = queue.then(() => send(file, upload));
       return upload;
     });
@@ -61,24 +67,58 @@ document.querySelectorAll(".attach").forEach((box) => {
     showProgress();
   }
 
-  function newPlaceholder() {
-    const placeholder = `[${box.dataset.placeholder.replace("{number}", ++number)}]`;
-    return content.value.includes(placeholder) ? newPlaceholder() : placeholder;
+  function newPlaceholder(isFile) {
+    const placeholder = `[${wording("placeholder", isFile).replace("{number}", ++number)}]`;
+    return content.value.includes(placeholder) ? newPlaceholder(isFile) : placeholder;
   }
 
   async function send(file, upload) {
     const body = new FormData();
     body.append("csrfmiddlewaretoken", form.elements.csrfmiddlewaretoken.value);
     body.append("pictures", file);
-    upload.response = await fetch("/pictures", { method: "POST", body }).then((one) => one.json()).catch(() => ({}));
-    if (!upload.response.markdown) complain(upload, upload.response.problem ?? box.dataset.failed);
+    upload.response = await post(body, RETRIES);
+    if (!upload.response.markdown) complain(upload, upload.response.problem ?? wording("failed", upload.isFile));
     showProgress();
     settle();
   }
 
+  async function post(body, retries) {
+    const response = await fetch("/pictures", { method: "POST", body }).catch(() => null);
+    const result = (await response?.json().catch(() => null)) ?? {};
+    // A response without a code comes from an overloaded server, or from a proxy that has stopped waiting.
+    const isBusy = result.code ? result.code === "busy" : [502, 503, 504].includes(response?.status);
+    if (!isBusy || !retries) return result;
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS * (1 + Math.random())));
+    return post(body, retries - 1);
+  }
+
+  // The thumbnails follow the text, so an edited post and a restored draft have them too.
+  function showThumbnails() {
+    const urls = [...new Set(content.value.match(/(?<=\]\()\/pictures\/\w{24}-\d+x\d+\.(jpg|png|webp)(?=\))/g))];
+    if (urls.join() !== [...thumbnails.children].map(({ value }) => value).join()) thumbnails.replaceChildren(...urls.map(thumbnail));
+    for (const button of thumbnails.children) button.ariaCurrent = button.value === described;
+  }
+
+  function thumbnail(url, at) {
+    const ariaLabel = box.dataset.thumbnail.replace("{number}", at + 1);
+    const button = Object.assign(document.createElement("button"), { type: "button", value: url, ariaLabel });
+    // Only a picture that is wider than picture_sizes.PAGE_WIDTH has a smaller version.
+    const src = url.match(/-(\d+)x/)[1] > 1344 ? url.replace(".", ".page.") : url;
+    button.append(Object.assign(new Image(), { alt: "", loading: "lazy", src }));
+    button.addEventListener("click", () => {
+      const end = content.value.indexOf(`](${url})`);
+      [described, alt.value] = [url, content.value.slice(content.value.lastIndexOf("[", end) + 1, end)];
+      box.classList.add("added");
+      alt.focus();
+      alt.select();
+      showThumbnails();
+    });
+    return button;
+  }
+
   function showProgress() {
     const current = batch.findIndex(({ response }) => !response) + 1;
-    if (current) status.textContent = box.dataset.sending.replace("{number}", current).replace("{count}", batch.length);
+    if (current) status.textContent = wording("sending", hasFiles()).replace("{number}", current).replace("{count}", batch.length);
   }
 
   function complain({ name }, problem) {
@@ -91,7 +131,7 @@ document.querySelectorAll(".attach").forEach((box) => {
     uploads.filter(({ response, placeholder }) => response && content.value.includes(placeholder)).forEach(place);
     if (!batch.length || batch.some(({ response }) => !response)) return;
     batch.filter(({ response, isPlaced }) => response.markdown && !isPlaced).forEach((one) => complain(one, box.dataset.removed));
-    status.textContent = batch.some(({ isPlaced }) => isPlaced) ? box.dataset.added : "";
+    status.textContent = batch.some(({ isPlaced }) => isPlaced) ? wording("added", hasFiles()) : "";
     const submit = held;
     [batch, held] = [[], null];
     if (submit && !problems.hasChildNodes()) form.requestSubmit(submit.submitter);
@@ -103,6 +143,7 @@ document.querySelectorAll(".attach").forEach((box) => {
     const start = content.value.indexOf(upload.placeholder);
     replaceAround(content, markdown, start, start + upload.placeholder.length);
     upload.isPlaced = true;
+    if (!markdown.startsWith("!")) return;
     box.classList.add("added");
     // A description that is being typed stays with its picture.
     if (document.activeElement !== alt || !alt.value) [described, alt.value] = [url, ""];
@@ -112,11 +153,15 @@ document.querySelectorAll(".attach").forEach((box) => {
   content.draftValue = () =>
     uploads.reduce((text, { placeholder, response }) => text.replace(placeholder, () => response?.markdown ?? ""), content.value);
 
-  form.querySelector("[value=picture]").addEventListener("click", () => pictures.click());
-  pictures.addEventListener("change", () => {
-    add([...pictures.files]);
-    pictures.value = "";
-  });
+  for (const [kind, input] of [["picture", pictures], ["file", attachments]]) {
+    form.querySelector(`.marks [value=${kind}]`).addEventListener("click", () => input.click());
+    input.addEventListener("change", () => {
+      add([...input.files]);
+      input.value = "";
+    });
+  }
+  // A draft is restored when the page is shown, or by a click.
+  for (const kind of ["pageshow", "click", "input"]) addEventListener(kind, () => setTimeout(showThumbnails));
   content.addEventListener("paste", (event) => {
     // Office programs put a picture of the copied text beside it.
     const { files, types } = event.clipboardData;

@@ -1,0 +1,22 @@
+"""The name under which an attachment is shown and downloaded. It is never a part of a path in the storage."""
+
+import re
+import unicodedata
+
+from board_web.pictures.models import NAME_MAX
+
+# A line break would end the header, and a bidirectional control could disguise the extension.
+_CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
+
+
+def clean(sent: str) -> str:
+    """Return the name without directories, and in NFC: macOS sends Hangul decomposed, which Windows shows as single letters."""
+    name = unicodedata.normalize("NFC", _CONTROLS.sub("", re.split(r"[/\\]", sent)[-1])).strip()
+    stem, dot, extension = name.rpartition(".")
+    return stem[: NAME_MAX - len(dot + extension)] + dot + extension
+
+
+def extension_of(name: str) -> str:
+    """Return it in lower case and without the dot. It is empty if the name has none."""
+    _, dot, extension = clean(name).rpartition(".")
+    return extension.lower() if dot else ""

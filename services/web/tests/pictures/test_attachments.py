@@ -1,0 +1,119 @@
+"""Attachments through the pages and the REST API: their names, who may download them, and when they go."""
+
+import base64
+import json
+import re
+import threading
+import unicodedata
+from collections.abc import Callable
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts import keys
+from board_web.accounts.models import User
+from board_web.markup.markdown import render
+from board_web.markup.picture_addresses import FILE_MEDIA_TYPES, NO_SIZE, Address, find
+from board_web.personal import account_eraser, leaving
+from board_web.pictures import file_names, inventory, removing
+from board_web.uploads import names, operations
+from django.core.files.storage import default_storage
+from django.core.files.uploadedfile import SimpleUploadedFile
+from django.test import Client
+from page_visitor import Visitor
+from servicekit.outbox.publishing import now
+
+PDF, NAME = b"%PDF-1.7\n" + bytes(30_000), "3월 회의록(최종).PDF"
+
+
+@pytest.fixture
+def mina(join: Callable[..., Visitor], settings: Any, tmp_path: Path) -> Visitor:
+    settings.MEDIA_ROOT = tmp_path / "uploads"
+    return join("mina", language="en")
+
+
+@pytest.fixture
+def api(mina: Visitor) -> Client:
+    return Client(headers={"Authorization": f"Bearer {keys.token_for(User.objects.get(id=mina.id), timedelta(minutes=5))}"})
+
+
+def upload(api: Client, name: str = NAME, data: bytes = PDF, **headers: str) -> Any:
+    return api.post("/v1/files", {"file": SimpleUploadedFile(name, data)}, headers=headers)
+
+
+def stored() -> list[str]:
+    return [f"/files/{Path(name).name}" for name in operations.walk(default_storage)]
+
+
+def test_a_file_from_a_mac_is_a_download_for_the_readers_of_its_post(
+    mina: Visitor, guest: Visitor, services: BoardServices
+) -> None:
+    file = SimpleUploadedFile(unicodedata.normalize("NFD", NAME), PDF, "text/html")
+    sent = mina.post("/b/free/new", board="free", title="회의", content="", files=file)
+    ((path, label),) = re.findall('<a href="(/files/.*?)".*?>(.*?)</a>', guest.get(sent.location).html)
+    response = guest.client.get(path, headers={"Accept-Encoding": "gzip"})
+    assert (response.getvalue(), response["Content-Type"], label) == (PDF, "application/pdf", NAME)
+    assert response["Content-Disposition"] == f"attachment; filename*=utf-8''{quote(NAME)}"
+    assert (response["Cache-Control"], response["X-Content-Type-Options"]) == ("private, no-cache", "nosniff")
+    assert guest.client.get(path.replace(".pdf", ".txt")).status_code == 404
+    (article,) = services.now.articles.values()
+    article["hidden_reason"] = "spam"
+    assert guest.client.get(path, headers={"If-None-Match": response["ETag"]}).status_code == 404
+
+
+def test_a_refused_file_keeps_the_text_and_lists_the_allowed_types(mina: Visitor) -> None:
+    page = mina.post("/b/free/new", board="free", title="t", content="긴 글", files=SimpleUploadedFile("a.html", b"<p>"))
+    assert page.status == 422 and "PDF, HWP, HWPX" in page.text and "긴 글</textarea>" in page.html and not stored()
+
+
+def test_every_type_is_found_in_texts_and_in_the_storage() -> None:
+    for extension in FILE_MEDIA_TYPES:
+        address = Address("a" * 24, NO_SIZE, extension)
+        text = address.markdown(f"]회비_최종_.{extension}")
+        assert list(find(text)) == [address] and f'href="{address.path}"' in render(text)
+        assert names.is_ours(f"pictures/7/{address.id}.{extension}")
+
+
+def test_names_lose_directories_and_controls_but_keep_their_extension() -> None:
+    assert file_names.clean("C:\\문서/회\r\n비\u202e.hwp ") == "회비.hwp"
+    assert file_names.clean("가" * 300 + ".hwpx") == "가" * 250 + ".hwpx"
+
+
+def test_the_rest_api(api: Client, settings: Any) -> None:
+    settings.PICTURE_QUOTA_MB = 1
+    first = upload(api, **{"Idempotency-Key": "k"}).json()
+    assert api.post(f"/v1/files?name={quote(NAME)}", PDF, "application/pdf", headers={"Idempotency-Key": "k"}).json() == first
+    assert api.post("/v1/files", PDF, "application/pdf").json()["errors"][0]["field"] == "name"
+    refused = upload(api, "a.pdf.exe"), upload(api, "pdf"), upload(api, data=b""), upload(api, data=bytes(990_000))
+    assert [one.json()["code"] for one in refused] == ["file_type", "file_type", "empty", "over_quota"]
+    files, pictures = api.get("/v1/files").json(), api.get("/v1/pictures").json()
+    assert (files["items"], pictures["items"], pictures["used_bytes"]) == ([first], [], len(PDF))
+    assert api.get(first["url"]).getvalue() == PDF and Client().get(first["url"]).status_code == 404
+    assert [api.delete(f"/v1/{kind}/{first['id']}").status_code for kind in ("pictures", "files")] == [404, 204]
+    assert not stored()
+
+
+def test_a_purge_keeps_only_linked_files_and_a_lost_one_is_noticed(api: Client, mina: Visitor, services: BoardServices) -> None:
+    kept, dropped = upload(api).json(), upload(api).json()
+    article = services.article(writer_id=mina.id, content=kept["markdown"] + dropped["markdown"])
+    removing.sweep()
+    article["content"] = kept["markdown"]
+    removing.erase_unused(now())
+    assert stored() == [kept["url"]] and not inventory.missing(default_storage)
+    default_storage.delete(*inventory.required())
+    assert list(inventory.missing(default_storage).values()) == [kept["id"]]
+
+
+def test_they_are_exported_and_erased_with_the_account(api: Client, mina: Visitor, services: BoardServices) -> None:
+    upload(api)
+    exported = json.loads(api.get("/v1/accounts/me/data").getvalue())
+    assert [(one["name"], base64.b64decode(one["base64"])) for one in exported["files"]] == [(NAME, PDF)]
+    assert exported["pictures"] == []
+    user = User.objects.get(id=mina.id)
+    leaving.account_delete(user, by=user)
+    services.down |= {"article", "comment"}
+    account_eraser.AccountEraser().erase_due(threading.Event())
+    assert not stored()
