@@ -57,6 +57,8 @@ def test_every_answer_is_as_the_document_says(own_board: EmbeddedBoard, name: st
             f"--max-examples={EXAMPLES_PER_OPERATION}",
             f"--request-timeout={ANSWER_TIMEOUT_SECONDS}",
             "--no-color",
+            # Its only DELETEs switch a mute or a follow off, and a GET then says so with 200 rather than 404.
+            *(["--exclude-checks=use_after_free"] if name == "notification" else []),
         ],
         cwd=tmp_path,  # where it keeps its findings
         stdin=subprocess.DEVNULL,

@@ -3,7 +3,7 @@
 Two things are allowed and not demanded. Whether `@name` in code or with a particle names somebody is the service's choice. And a
 purge takes decisions and deleted comments out of the log, while their notifications stay.
 
-Follows, notices and reports are in no event. So their notifications are not demanded either, but each must be the only one of
+Follows and notices are in no event. So their notifications are not demanded either, but each must be the only one of
 its cause, and have the right text.
 """
 
@@ -50,8 +50,8 @@ def compare_notifications(
 
 
 def _cause(item: Json) -> Cause:
-    if item["kind"] in ("notice", "report"):
-        return item["kind"], item["article_id"] or item["id"]
+    if item["kind"] == "notice":
+        return "notice", item["article_id"]
     subject = ("comment", item["comment_id"]) if item["comment_id"] else ("article", item["article_id"] or "")
     return ("decision", item["action"], subject[1], item["created_at"]) if item["kind"] == "decision" else subject
 
@@ -101,8 +101,6 @@ def _compare_item(causes: Causes, person: str, item: Json, differences: Differen
     beginning = text.beginning if text is not None and item["comment_id"] and _is_shown(causes, text) else None
     excerpt = item["excerpt"] and item["excerpt"][: len(beginning) if beginning else None]
     differences.expect(f"{name}, excerpt", beginning or "", excerpt)
-    if item["kind"] == "report":
-        return
     if item["kind"] == "notice":
         differences.expect(f"{name}, its post can be read", True, article is not None and article.beginning is not None)
         return

@@ -11,7 +11,7 @@ from rest_framework.permissions import IsAdminUser, IsAuthenticated
 from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
-from servicekit.rest.fields import ID, IdField, IdInputField, TimeField
+from servicekit.rest.fields import ID, IdField, IdInputField, StringField, TimeField
 from servicekit.rest.identity import caller_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import body_of, query_of
@@ -105,7 +105,7 @@ class ThreadInput(serializers.Serializer[Any]):
 
 
 class SelectionInput(serializers.Serializer[Any]):
-    causes = serializers.ListField(child=serializers.CharField(max_length=KEY_MAX), max_length=SELECTED_MAX)
+    causes = serializers.ListField(child=StringField(f"[a-z0-9.:-]{{1,{KEY_MAX}}}"), max_length=SELECTED_MAX)
 
 
 class FollowingOutput(serializers.Serializer[Any]):
@@ -204,7 +204,7 @@ class CausesView(OwnView):
 
     @extend_schema(operation_id="notifications_all", parameters=[IdQuery], responses=CauseListOutput)
     def get(self, request: Request) -> Response:
-        """One for each cause, the last one first; also those that a mute or a block keeps out of the list."""
+        """One for each cause except reports, the last one first; also those that a mute or a block keeps out of the list."""
         query, member_id = query_of(request, IdQuery), caller_of(request).id
         found = selectors.causes(member_id, before_id=query["cursor"], limit=query["page_size"] + 1, only=_readable(request))
         items, next_cursor = page(found, query["page_size"], lambda one: str(one.id))

@@ -138,7 +138,8 @@ def _entries(folds: Iterable[dict[str, Any]]) -> list[Entry]:
 
 def causes(member_id: int, *, before_id: int | None, limit: int, only: Q = EVERYTHING) -> list[Notification]:
     """Each by itself, the last one first; also those that a mute or a block keeps from the member."""
-    found = _existing().filter(only, recipient_id=member_id).select_related("text", "article")
+    # Reports are the staff's shared queue, and not part of one member's history.
+    found = _existing().filter(only, recipient_id=member_id).exclude(kind=Kind.REPORT).select_related("text", "article")
     return list((found if before_id is None else found.filter(id__lt=before_id)).order_by("-id")[:limit])
 
 

@@ -7,6 +7,7 @@ The notification service keeps the counts in Valkey and publishes each change; t
 import asyncio
 import logging
 from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING, cast
 
 from django.conf import settings
 from django.contrib.auth import get_user
@@ -15,8 +16,11 @@ from django.db import Error, close_old_connections
 from django.http import HttpRequest, parse_cookie
 from servicekit.runtime.valkey_async import client_for
 
-from board_web.accounts.models import User
 from board_web.asgi import Scope
+
+# The benchmarks import this module without Django's settings, which models need.
+if TYPE_CHECKING:
+    from board_web.accounts.models import User
 
 log = logging.getLogger(__name__)
 # A hash, member id -> count above 0; and the channel that says "MEMBER COUNT" (`notification.badges`).
@@ -73,7 +77,7 @@ async def member_of(scope: Scope) -> int | None:
     return None if user is None else user.id
 
 
-async def user_of(scope: Scope) -> User | None:
+async def user_of(scope: Scope) -> "User | None":
     """Who is logged in with the cookie of this request, right now; None for a guest.
 
     Raises NotKnown if the session cannot be read.
@@ -90,11 +94,11 @@ async def user_of(scope: Scope) -> User | None:
         raise NotKnown from error
 
 
-def _user_of(session_key: str) -> User | None:
+def _user_of(session_key: str) -> "User | None":
     request = HttpRequest()
     request.session = SessionStore(session_key)
     try:
         user = get_user(request)
-        return user if isinstance(user, User) else None
+        return cast("User", user) if user.is_authenticated else None
     finally:
         close_old_connections()
