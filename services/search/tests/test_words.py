@@ -1,5 +1,6 @@
 """What finds what, and what is marked."""
 
+import random
 import unicodedata
 from unittest.mock import Mock
 
@@ -40,8 +41,43 @@ FINDS = [
     ("東京都のｶﾞｲﾄﾞ", "京都 ガイド", ["京都", "ガｲド"]),
     ("<b>it's</b> a\\b", "it's a\\b", ["it's", "a\\b"]),
     ("가 " * 20_000 + "맨 끝에", '"맨 끝"', ["맨 끝"]),
+    ("이번 정기 모임은", "정기모임", ["정기 모임"]),
+    ("이번 정기모임은", "정기 모임", ["정기모임"]),
+    ("이번 정기모임은", '"정기 모임"', ["정기모임"]),
+    ("산책 모임과 책 모임", "책모임", ["책 모임"]),
+    ("새 집을", "새집", ["새 집"]),
+    ("생산 불가, 산불", "산불", ["산불"]),
+    ("산책 뒤에 책을 책상에", "책이", ["책"]),
+    ("정기회의 자전거", "회의 자전거를", ["회의", "자전거"]),
+    ("회비 30,000원입니다", "30000원", ["30,000원"]),
+    ("회비 30000원입니다", "30,000원", ["30000원"]),
+    ("we pay 30,000 a year", '"we pay 30,000 a year"', ["we pay 30,000 a year"]),
+    ("101,102호", "102호", ["102호"]),
+    ("010-1234-5678", "01012345678", ["010-1234-5678"]),
+    ("01012345678", "010-1234-5678", ["01012345678"]),
+    ("010-1234-5678", "1234-5678", ["1234-5678"]),
+    ("010-1234-5678", "5678", ["5678"]),
+    ("iPhone15 10km", "iphone km", ["iPhone", "km"]),
+    ("iPhone 15", "iphone15", ["iPhone 15"]),
+    ("café Lodz", "cafe Łódź", ["café", "Lodz"]),
+    ("hikers hiking batteries", "hike battery", ["hiking", "batteries"]),
+    ("try GPU menus, focused", "tries gpus menu focus", ["try", "GPU", "menus", "focused"]),
+    ("photon photography", "photo", ["photography"]),
 ]
 MISSES = [
+    ("이 사진", "이사"),
+    ("사고 양이", "고양이"),
+    ("산책을 책상에", "책이"),
+    ("사 먹다", "사과"),
+    ("3.5", "35"),
+    ("12:30", "1230"),
+    ("30000", "30"),
+    ("1,500,000", "1500"),
+    ("1,500,000", "500000"),
+    ("iPhone15", "iphone1"),
+    ("iOS", "io"),
+    ("![사진](/pictures/1-2x3.jpg)", "사진"),
+    ("![Picture](/pictures/1-2x3.jpg)", "picture"),
     ("생산 불가", "산불"),
     ("생산~~불가", "산불"),
     ("가나 나다", "가나다"),
@@ -71,6 +107,13 @@ def test_these_are_found_and_marked(index: Index) -> None:
 def test_these_are_not(index: Index) -> None:
     for content, query in MISSES:
         assert index.write(content=content).article_id not in index.found(query), (content, query)
+
+
+@pytest.mark.full
+def test_the_terms_of_the_most_varied_text_fit_into_the_index(index: Index) -> None:
+    content = "".join(map(chr, random.Random(1).choices(range(0x20000, 0x2A000), k=65_536)))
+    assert sum(len(term.encode()) for term in set(text.terms(content))) < 1 << 20
+    assert [index.write(content=content).article_id] == index.found(content[-4:])
 
 
 AS_TYPED = [

@@ -2,14 +2,14 @@
 
 import re
 from bisect import bisect_left, bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import accumulate, islice
 from typing import NamedTuple
 
 from board_rules.excerpts import LENGTH_MAX, excerpt
 
 from search.queries import Phrase
-from search.text import FOLDING, PIECE, fold
+from search.text import FOLDING, fold
 
 # An excerpt has up to so many characters before its first mark.
 LEAD = 40
@@ -19,6 +19,8 @@ MATCHES_MAX = 50
 STARTS_MAX = 250
 # Characters of a text times pieces of the query: each piece may be compared at each place. Eight get the longest text whole.
 WORK_MAX = 8 << 16
+# Of all phrases together, the words of one text that are stemmed to see whether they match.
+STEMMED_MAX = 1000
 ELLIPSIS = "…"
 Span = tuple[int, int]
 
@@ -34,8 +36,10 @@ class Marker:
     """For one query. The texts are `composed`."""
 
     def __init__(self, phrases: Sequence[Phrase]) -> None:
-        self._patterns = [re.compile(phrase.pattern) for phrase in phrases]
-        self._read_max = WORK_MAX // max(1, sum(len(PIECE.findall(phrase.folded)) for phrase in phrases))
+        self._patterns = {phrase: re.compile(phrase.pattern) for phrase in phrases}
+        # A long run counts as one piece for every four syllables.
+        pieces = max(1, sum(max(len(phrase.terms) // 4, len(phrase.tokens)) for phrase in phrases))
+        self._read_max, self._tries_max = WORK_MAX // pieces, max(1, STEMMED_MAX // pieces)
 
     def whole(self, text: str) -> Marked:
         return Marked(text, _merged(self._find(text)))
@@ -54,10 +58,20 @@ class Marker:
         ]
         return Marked(before + part + (ELLIPSIS if end < len(text) else ""), marks)
 
+    def _spans(self, phrase: Phrase, folded: str) -> Iterator[Span]:
+        position = 0
+        for _ in range(self._tries_max):
+            if not (match := self._patterns[phrase].search(folded, position)):
+                return
+            position = match.start() + 1
+            if phrase.accepts(match):
+                yield match.span()
+                position = match.end()
+
     def _find(self, text: str) -> list[list[Span]]:
         """The places of each phrase."""
         folded = fold(text)[: self._read_max]
-        found = [[match.span() for match in islice(pattern.finditer(folded), MATCHES_MAX)] for pattern in self._patterns]
+        found = [list(islice(self._spans(phrase, folded), MATCHES_MAX)) for phrase in self._patterns]
         if text.isascii() or not any(found):
             return found
         # Where each character ends in the folded text: `ß` has become two, and what shows nothing none.

@@ -1,46 +1,92 @@
 """What somebody has typed, as phrases that must all occur. There are no operators: whatever is typed is text. Pure functions."""
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cached_property
 
-from search import text
+from search import english, korean, text
 
 LENGTH_MAX = 200
 # Phones and word processors make curly quotes. One that is not closed is punctuation.
 _QUOTES = '"\u201c\u201d\u201e\uff02'
 _PHRASE = re.compile(rf"[{_QUOTES}]([^{_QUOTES}]*)[{_QUOTES}]|([^\s{_QUOTES}]+)")
-# Those that say where, whence or with whom may have one more behind them: 서울에서는.
-_PARTICLE = (
-    "(?:에게서|한테서|에게|한테|께서|께|에서|에|으로|(?<!으)로|부터|까지|처럼|보다|마다|이랑|랑|하고|와|과)(?:부터|[는은도만의])?"
-    "|이라고|라고|이란|이나|조차|마저|밖에|[은는이가을를의도만]"
-)
 # A stem keeps two syllables, since one is a part of too many words. A Latin letter is found whole: C를.
-_WITH_PARTICLE = re.compile(rf"(\W*+(?:[A-Za-z]|\w.+?))(?:{_PARTICLE})\W*")
+_WITH_PARTICLE = re.compile(rf"(\W*+(?:[A-Za-z]|\w.+?))(?:{korean.PARTICLE})\W*")
 
 
 @dataclass(frozen=True)
 class Phrase:
-    """One word, or several in quotes; `folded` has at least one term."""
+    """One word, or several in quotes; `folded` has at least one term.
+
+    `is_whole` says that it is a syllable which must be a word by itself, with any particle or none.
+    """
 
     folded: str
+    is_whole: bool = False
+
+    @cached_property
+    def tokens(self) -> list[text.Token]:
+        """A number loses its separators, unless the phrase has more around it than the index keeps with such a number."""
+        found = text.tokenize(self.folded)
+        for first, stop, number in text.grouped_numbers(self.folded, found):
+            before, after = found[:first], found[stop:]
+            fits = all(len(one.terms) <= text.NEIGHBOUR_MAX and not one.text.isdigit() for one in before + after)
+            if fits and len(before) <= 1 and len(after) <= 1:
+                return [*before, number, *after]
+        return found
+
+    @property
+    def _is_short(self) -> bool:
+        return self.tokens[0].is_run and self.tokens[0].text == self.folded and len(self.folded) <= korean.SHORT_MAX
 
     @property
     def terms(self) -> list[str]:
-        """Without the syllables at its ends that a pair implies: they are common, and would only cost time."""
-        found, pieces = text.terms(self.folded), text.PIECE.findall(self.folded)
-        return found[len(pieces[0][0]) > 1 : len(found) - (len(pieces[-1][0]) > 1)]
+        """Without the syllables at its ends that a pair implies, because a run may go on in the text."""
+        if self._is_short:
+            return [text.short_term(self.folded, is_whole=self.is_whole)]
+        found = [term for token in self.tokens for term in token.terms]
+        return found[len(self.tokens[0].terms) > 1 : len(found) - (len(self.tokens[-1].terms) > 1)]
 
     @property
     def pattern(self) -> str:
-        """A regular expression that finds it in a folded text."""
-        pieces = text.PIECE.findall(self.folded)
-        return " *".join(_word_pattern(word) if word else re.escape(run or symbol) for run, word, symbol in pieces)
+        """A regular expression that finds it in a folded text. It also finds similar words, which `accepts` tells apart."""
+        if not self._is_short:
+            return "[ ,]*+".join(f"({_token_pattern(token)})" for token in self.tokens)
+        first, rest = self.folded[0], self.folded[1:]
+        spaced = " *+".join([f"(?<!{text.UNSPACED}.)", *rest])
+        if len(self.folded) < korean.SHORT_MAX:
+            spaced += f"(?=(?:{korean.PARTICLE})?(?!{text.UNSPACED}))"
+        return f"({first}{spaced})" if self.is_whole else f"({first}(?:{rest}|{spaced}))"
+
+    def accepts(self, match: re.Match[str]) -> bool:
+        """Whether a match of `pattern` is an occurrence of the phrase."""
+        return all(map(_is_spelling, self.tokens, match.groups()))
 
 
-def _word_pattern(word: str) -> str:
-    stem = text.singular(word)
-    # Looking back only behind the word lets the search skip ahead to it.
-    return rf"{stem}(?<!{text.LETTER}{stem}){'s?' if text.singular(f'{stem}s') == stem else ''}(?!{text.LETTER})"
+def _token_pattern(token: text.Token) -> str:
+    """Looking back only behind the first characters lets the search skip ahead to them."""
+    word = token.text
+    if token.is_run:
+        return " *+".join(word)
+    if word.isdecimal():
+        return "[ ,]{0,3}+".join([rf"{word[0]}(?<!\d.)", *word[1:]]) + r"(?!\d)"
+    if not word.isalnum():
+        return re.escape(word)
+    if len(word) == 1:
+        return f"{word}(?<!{text.LETTER}.)(?!{text.LETTER})"
+    # Stemming changes only these letters at the end of what it keeps: `hiking` is `hike`, and `battery` is `batteri`.
+    root = text.stem(word).rstrip("eily") or word[0]
+    letter = text.ALPHABETIC if word.isalpha() else text.LETTER
+    return f"{root}(?<!{letter}{root}){letter}*+"
+
+
+def _is_spelling(token: text.Token, found: str) -> bool:
+    if token.is_run or found == token.text:
+        return True
+    if token.text.isdecimal():
+        return bool(text.GROUPED_NUMBER.fullmatch(found))
+    return text.stem(token.text) in (text.stem(found), english.clipped(found))
 
 
 def parse(typed: str) -> list[Phrase]:
@@ -57,3 +103,25 @@ def without_particles(typed: str) -> str:
         return found[1] if found else phrase[0]
 
     return _PHRASE.sub(stem, text.composed(typed)[:LENGTH_MAX])
+
+
+def fallbacks(typed: str) -> Iterator[tuple[str, list[Phrase]]]:
+    """Yield the queries to try in turn when the typed one finds nothing, each with its phrases.
+
+    Stems of one syllable come last, because many a word only looks like one with a particle: 회의.
+    """
+    shorter = without_particles(typed)
+    if (phrases := parse(shorter)) and phrases != parse(typed):
+        yield shorter, phrases
+    syllables = set()
+
+    def stem(phrase: re.Match[str]) -> str:
+        word = text.fold(phrase[2] or "").strip()
+        if len(word) > 1 and korean.is_monosyllable(word):
+            syllables.add(word[0])
+            return word[0]
+        return without_particles(phrase[0])
+
+    shortest = _PHRASE.sub(stem, text.composed(typed)[:LENGTH_MAX])
+    if syllables:
+        yield shortest, [Phrase(one.folded, is_whole=one.folded in syllables) for one in parse(shortest)]

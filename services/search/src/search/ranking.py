@@ -17,7 +17,7 @@ from search.entries import PLACE_MAX, Entries, in_title
 from search.queries import Phrase
 from search.scanning import Scan, scan
 from search.tables import LIVE
-from search.text import fold, singular
+from search.text import fold, stem
 
 BLOCK = PAGE_SIZE_MAX
 TITLES, OTHERS, ALL = range(3)
@@ -56,7 +56,7 @@ def by_date(match: Match, first: Scan, start: Cursor | None) -> Ranked:
 
 def by_relevance(match: Match, phrases: Sequence[Phrase], first: Scan, start: Cursor | None) -> Ranked:
     """`match.phrases` begins with the terms of `phrases`; its others are filters."""
-    words = [singular(word) for phrase in phrases for word in phrase.folded.split()]
+    words = [_root(word) for phrase in phrases for word in phrase.folded.replace(",", "").split()]
     if start is None and len(first.places) <= BLOCK:
         yield from _sorted(first, ALL, words)
         return
@@ -91,8 +91,15 @@ def _sorted(block: Scan, tier: int, words: Sequence[str], skipped: int = 0) -> R
 def _score(title: str, content: str, words: Sequence[str]) -> float:
     """Counted roughly, which is enough for an order; the engine has found each word at least once."""
     damping = SATURATION * (1 - LENGTH_WEIGHT + LENGTH_WEIGHT * len(content) / USUAL_LENGTH)
-    score = 0.0
+    score, unspaced = 0.0, title.replace(" ", "").replace(",", "")
     for word in words:
         count = content.count(word) or 1
-        score += count / (count + damping) + TITLE_WEIGHT * (word in title)
+        is_in_title = word in title or (len(word) > 2 and not word.islower() and word in unspaced)
+        score += count / (count + damping) + TITLE_WEIGHT * is_in_title
     return score
+
+
+def _root(word: str) -> str:
+    """Return how the forms of a word begin. A stem may end in a letter that they lack: `batteri`."""
+    found = stem(word)
+    return found if word.startswith(found) else found[:-1]

@@ -86,11 +86,12 @@ def search(
     match, stems = _match(phrases, filters, since, until, scope), None
     first = Scan([]) if by_stems else ranking.newest(match)
     if by_stems or (first.has_no_match and cursor is None):
-        shorter = queries.without_particles(typed)
-        if (others := queries.parse(shorter)) and (by_stems or others != phrases):
+        for shorter, others in queries.fallbacks(typed):
             phrases, match = others, _match(others, filters, since, until, scope)
             first = ranking.newest(match)
-            stems = None if first.has_no_match else shorter
+            if not first.has_no_match:
+                stems = shorter
+                break
     ordered = ranking.by_date(match, first, cursor) if sort == NEWEST else ranking.by_relevance(match, phrases, first, cursor)
     ranked = list(islice(ordered, size + 1))
     places = [place for place, _ in ranked[:size] if place is not None]

@@ -14,7 +14,7 @@ from search.engines import STEP_PAGES, Engine, engine, run
 TOPICS = [ARTICLE_TOPIC, COMMENT_TOPIC]
 # The version of the index's format. Raise the first number when you change the tables, or the terms that a text gets; a new text
 # of a post or a comment raises the sum by itself. The worker empties an index of an older shape and reads the log again.
-SHAPE = 1 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
+SHAPE = 2 + len(OPTIONAL_POST_TEXTS) + len(OPTIONAL_COMMENT_TEXTS)
 # An index whose position table has no column `shape` has this one. Migration 0001 creates such an index.
 OLDEST_SHAPE = 1
 # The columns with what people wrote. Articles and comments share them.

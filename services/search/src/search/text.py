@@ -1,31 +1,55 @@
 """From a text to its terms: the same for what is written and what is asked for, and for both engines. Pure functions.
 
-Korean puts particles and compounds together without a space, so a run of syllables has a term for each syllable and, between
-them, for each pair: `서울에` is `서 서울 울 울에 에`. Consecutive terms then find any part of a run, and none across a space.
-Chinese, Japanese and Thai are read the same way. Other words are one term each, and so is a symbol: `C++` is `c + +`.
+Korean spacing varies, so a run of syllables is read without its spaces. Its terms are its pairs, between its first and its last
+syllable: `정기 모임` is `정 정기 기모 모임 임`. Chinese, Japanese and Thai are read the same way. Other words are one term each,
+and so is a symbol: `C++` is `c + +`. Behind these terms a text has variants: short words, and other spellings (ADR 0103).
 
-A change of the terms needs a migration that makes the tables anew: SQLite removes an entry by the terms that it was added with.
+A change of the terms needs a new `tables.SHAPE`: SQLite removes an entry by the terms that it was added with.
 """
 
 import re
 import unicodedata
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from typing import NamedTuple
 
 from board_rules.masks import mask, masked, unmask
 from servicekit.rest.normalizing import TooManyMarks, nfc
 
+from search import english, korean
+
 # Thai, Hangul's letters, Japanese, Chinese, and Hangul's syllables.
 _UNSPACED = "\u0e01-\u0e4e\u1100-\u11ff\u3005-\u3007\u3041-\u30ff\u3400-\u9fff\uac00-\ud7ff\uf900-\ufaff\U00020000-\U000323af"
 LETTER = rf"[^\W{_UNSPACED}]"
-# A run, a word, or a symbol.
-PIECE = re.compile(rf"([{_UNSPACED}]+)|({LETTER}+)|(\S)")
+ALPHABETIC = rf"[^\W\d{_UNSPACED}]"
+UNSPACED = f"[{_UNSPACED}]"
+# A run with its spaces, a word, or a symbol.
+PIECE = re.compile(rf"({UNSPACED}++(?: ++{UNSPACED}++)*)|({LETTER}+)|([^\s,])")
+# `iphone15pro` and `10km` are several words. `s3` and a hash are one.
+_WORDS_AND_NUMBER = re.compile(r"([a-z]{2,})?([0-9]+)([a-z]{2,})?")
+_OTHER_COMMA = re.compile(r",(?:(?<![0-9],)|(?![0-9]{3}(?![0-9])))")
+# An amount, or at least seven digits in groups, as in a phone number or a date. `3.5` and `12:30` are neither.
+GROUPED_NUMBER = re.compile(r"(?<!,)[0-9]{1,3}(?:,[0-9]{3}| 000)+|(?=(?: *[0-9]){7})(?<!,)[0-9]{1,12}(?: {1,3}[0-9]{2,12})+")
+GROUPS_MAX = 5
+# A number without its separators is indexed with so many syllables of its neighbours.
+NEIGHBOUR_MAX = 8
+# This term stands between two variants, so that no phrase spans them. It also begins the term of a short word.
+BREAK = "|"
+# PostgreSQL takes 1 MB of distinct terms for a text, and the longest text may need half of that without its variants.
+VARIANT_BYTES_MAX = 450_000
+# What web calls a picture that its writer has not described, in each language.
+_DEFAULT_DESCRIPTIONS = ("Picture", "사진")
 # The only ASCII characters in terms, besides letters and digits. All others are punctuation, or Markdown's.
 SYMBOLS = "#$%&+<=@"
 WORD_MAX = 64
-SINGULAR_MIN = 3
+SINGULAR_MIN = english.SINGULAR_MIN
+singular = english.singular
 FOLDED_MAX = 20_000
-# Hangul's fillers, and the selectors that choose how an emoji looks.
-_IGNORED = re.compile("[\u115f\u1160\ufe00-\ufe0f]")
+# Accents, Hangul's fillers, and the selectors that choose how an emoji looks.
+_IGNORED = re.compile("[\u0300-\u036f\u115f\u1160\ufe00-\ufe0f]")
+_LATIN_OR_GREEK = re.compile("[\u00c0-\u024f\u0386-\u03ce\u1e00-\u1fff]")
+# Unicode does not decompose these.
+_BASE_LETTERS = {"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"}
 _HALF_WIDTH_KANA = re.compile("[\uff66-\uff9d][\uff9e\uff9f]")
 # Every pattern is bounded, so that a text is read in linear time.
 _LINK = re.compile(r"(!?)\[([^\[\]\n]{0,1000})\]\(([^()\n]{0,2000})\)")
@@ -53,7 +77,10 @@ class _Folding(dict[int, str]):
 def _kept(character: str) -> str:
     category = unicodedata.category(character)
     if character.isascii():
-        return character if character.isalnum() or character in SYMBOLS else " "
+        return character if character.isalnum() or character in f"{SYMBOLS}," else " "
+    if _LATIN_OR_GREEK.match(character):
+        base = unicodedata.normalize("NFD", character)[0]
+        return _BASE_LETTERS.get(base, base)
     if category == "Cf" or _IGNORED.match(character):
         return ""
     return " " if category[0] in "PZ" or category in ("Cc", "Cs") else character
@@ -83,28 +110,92 @@ def shown(markdown: str) -> str:
     return unmask(plain("".join(parts)))
 
 
+def _link_text(link: re.Match[str]) -> str:
+    if not link[1]:
+        return f"{link[2]} ({link[3]})"
+    return " " if link[2] in _DEFAULT_DESCRIPTIONS else f" {link[2]} "
+
+
 def _prose(markdown: str) -> str:
-    text = _LINK.sub(lambda link: f" {link[2]} " if link[1] else f"{link[2]} ({link[3]})", markdown)
+    text = _LINK.sub(_link_text, markdown)
     return _ESCAPE.sub(r"\1", _EMPHASIS.sub(r"\2", text))
 
 
 def fold(text: str) -> str:
-    """Of a `composed` text: without case and width, and with spaces for punctuation."""
-    return text.translate(FOLDING)
+    """Of a `composed` text: without case, width and accents, and with spaces for all punctuation but thousands separators."""
+    return _OTHER_COMMA.sub(" ", text.translate(FOLDING))
 
 
-def singular(word: str) -> str:
-    """So that `offset` finds `offsets`, and the other way round."""
-    return word[:-1] if len(word) > SINGULAR_MIN and word[-1] == "s" and word[-2] != "s" else word
+class Token(NamedTuple):
+    """A word, a number, a symbol, or a run without its spaces, and where it is in the folded text."""
+
+    text: str
+    start: int
+    end: int
+    is_run: bool = False
+
+    @property
+    def terms(self) -> list[str]:
+        if not self.is_run:
+            return [stem(self.text)]
+        run = self.text
+        return [run[0], *map(str.__add__, run, run[1:]), run[-1]] if len(run) > 1 else [run]
+
+
+def stem(word: str) -> str:
+    return english.stem(word[:WORD_MAX])
+
+
+def tokenize(folded: str) -> list[Token]:
+    found: list[Token] = []
+    for piece in PIECE.finditer(folded):
+        if piece[1]:
+            found.append(Token(piece[1].replace(" ", ""), *piece.span(), is_run=True))
+        elif not piece[0].isalpha() and (parts := _WORDS_AND_NUMBER.fullmatch(folded, *piece.span())):
+            found += (Token(parts[group], *parts.span(group)) for group in (1, 2, 3) if parts[group])
+        else:
+            found.append(Token(piece[0], *piece.span()))
+    return found
+
+
+def grouped_numbers(folded: str, tokens: Sequence[Token]) -> Iterator[tuple[int, int, Token]]:
+    """Yield the start and the stop of each slice of tokens that can be read as one number, and that number."""
+    for first, token in enumerate(tokens):
+        if not token.text.isdigit():
+            continue
+        digits = token.text
+        for stop, last in enumerate(tokens[first + 1 : first + GROUPS_MAX], first + 2):
+            if not last.text.isdigit():
+                break
+            digits += last.text
+            if GROUPED_NUMBER.fullmatch(folded, token.start, last.end) and not folded.startswith(",", last.end):
+                yield first, stop, Token(digits, token.start, last.end)
+
+
+def short_term(syllables: str, *, is_whole: bool = False) -> str:
+    """Return the term of a short word. `is_whole` says that it is no part of a longer word."""
+    return BREAK + syllables + BREAK * is_whole
+
+
+def _variants(folded: str, tokens: Sequence[Token]) -> Iterator[str]:
+    """Yield what else finds a text, each as its terms with spaces between them."""
+    for token in tokens:
+        if token.is_run:
+            words = folded[token.start : token.end].split()
+            yield from map(short_term, korean.short_words(words))
+            yield from (short_term(word[0], is_whole=True) for word in words if korean.is_monosyllable(word))
+        elif short := english.clipped(token.text):
+            yield f"{BREAK} {short}"
+    for first, stop, number in grouped_numbers(folded, tokens):
+        before = tokens[first - 1].terms[-NEIGHBOUR_MAX:] if first else []
+        after = tokens[stop].terms[:NEIGHBOUR_MAX] if stop < len(tokens) else []
+        yield " ".join([BREAK, *before, *number.terms, *after])
 
 
 def terms(folded: str) -> list[str]:
-    found: list[str] = []
-    for run, word, symbol in PIECE.findall(folded):
-        if run:
-            both = [""] * (2 * len(run) - 1)
-            both[::2], both[1::2] = run, map(str.__add__, run, run[1:])
-            found += both
-        else:
-            found.append(symbol or singular(word)[:WORD_MAX])
-    return found
+    """Return the terms that a text is indexed with: those of its tokens in order, and then its variants."""
+    tokens = tokenize(folded)
+    variants = " ".join(dict.fromkeys(_variants(folded, tokens))).encode()
+    if len(variants) > VARIANT_BYTES_MAX:
+        variants = variants[: variants.rindex(b" ", 0, VARIANT_BYTES_MAX)]
+    return [term for token in tokens for term in token.terms] + variants.decode().split()
