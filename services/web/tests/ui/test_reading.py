@@ -141,6 +141,21 @@ def test_staff_make_a_board_private_and_it_is_marked(join: Join, services: Board
     assert all("Staff only" in staff.get(path).text for path in ("/b/free", "/b/free/new", f"/a/{minutes}"))
 
 
+def test_staff_keep_the_site_for_members(
+    join: Join, guest: Visitor, services: BoardServices, reading: Reading, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def policy(asked: Question) -> Any:
+        if asked.path != "/v1/reading":
+            return answer(asked)
+        reading.site = asked.body.get("site", reading.site)
+        return {"site": reading.site, "site_is_fixed": False}
+
+    answer, staff = services.answer, join("olga", is_staff=True)
+    monkeypatch.setattr(services, "answer", policy)
+    assert staff.post("/mod/reading", reading="staff").status == 422 and guest.get("/").status == 200
+    assert staff.post("/mod/reading", reading="members").status == 303 and guest.get("/").status == 302
+
+
 def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("SESSION_SECONDS", "SHARED_SECONDS"):
         monkeypatch.setattr(filtering, name, 0)

@@ -1,0 +1,172 @@
+"""A guest, a suspended member and a member look for a private post on every route of every service."""
+
+import json
+import re
+import secrets
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+import pytest
+import requests
+from board_cli.services import SERVICES
+from photos import photo
+from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard, embedded_board
+from waiting import wait_until
+
+pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
+# The post is searched by one word and recognized by another, because responses repeat the query.
+WORD, SECRET = "zebrafinch", "quokka7731"
+LIST_ROUTES = """
+import json
+from board_rules.reading.routes import rule_of
+from django.urls import URLResolver, get_resolver
+
+def walk(resolver, prefix):
+    for one in resolver.url_patterns:
+        route = prefix + str(one.pattern)
+        yield from walk(one, route) if isinstance(one, URLResolver) else [(route, rule_of(one.callback) is not None)]
+
+print(json.dumps(dict(walk(get_resolver(), "/"))))
+"""
+# They are slow, and the same for everybody.
+SKIPPED = ("/v1/openapi", "/readyz")
+QUERIES = {
+    "/search": f"?q={WORD}",
+    "/v1/search": f"?q={WORD}",
+    "/v1/comments": "?article_id=<id:article_id>",
+    "/v1/comments/states": "?ids=<id:comment_id>",
+    "/v1/articles/states": "?ids=<id:article_id>",
+}
+# A member must find the post at least here, which shows that the test would notice a leak.
+SHOWN = {
+    *(f"web {path}" for path in ("/", "/b/<slug:slug>", "/a/<id:article_id>", "/search", "/feed.atom", "/notifications")),
+    *(f"web {path}" for path in ("/saved", "/u/<str:name>", "/u/<str:name>/comments", "/pictures/<str:name>")),
+    *("article /v1/articles", "read-view /v1/articles", "comment /v1/comments", "search /v1/search"),
+    *("notification /v1/notifications", "popular /v1/popular"),
+}
+Routes = dict[tuple[str, str], bool]
+
+
+@pytest.fixture(scope="module")
+def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
+    """Not the shared board, whose tests expect that nothing is private and that the brokers run."""
+    with embedded_board(tmp_path_factory.mktemp("board"), brokers=1) as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def routes(board: EmbeddedBoard) -> Routes:
+    """Whether each route of each service has a rule. Unlike an OpenAPI document, this includes pages and internal routes."""
+    found, layout = {}, board.layout
+    for name, service in SERVICES.items():
+        command = layout.manage("shell", "--no-imports", "-c", LIST_ROUTES)
+        listed = subprocess.check_output(command, cwd=service.directory, env=layout.service_env(service))
+        found |= {(name, route): has_rule for route, has_rule in json.loads(listed).items()}
+    return found
+
+
+def test_every_route_has_a_reading_rule(routes: Routes) -> None:
+    assert [route for route, has_rule in routes.items() if not has_rule] == [], "wrap the view in `declare` in its urls.py"
+
+
+class Person:
+    """A guest, who has both a session and a token after `join`."""
+
+    def __init__(self, board: EmbeddedBoard) -> None:
+        self._board, self.name = board, f"reader{secrets.token_hex(4)}"
+        self.headers: dict[str, str] = {}
+        self._cookies: dict[str, str] = {}
+
+    def join(self) -> "Person":
+        account = {"name": self.name, "password": secrets.token_urlsafe()}
+        made = self._board.ask("web", "POST", "accounts", account).json()
+        self.headers = {"Authorization": f"Bearer {made['token']}"}
+        self.send("/login", "/login", account)
+        return self
+
+    def request(self, url: str, form: dict[str, str] | None = None) -> requests.Response:
+        options = {"headers": self.headers, "cookies": self._cookies, "timeout": ANSWER_TIMEOUT_SECONDS}
+        response = requests.request("POST" if form else "GET", url, data=form, allow_redirects=False, **options)
+        self._cookies |= response.cookies.get_dict()
+        return response
+
+    def send(self, page: str, path: str, form: dict[str, str]) -> None:
+        web = self._board.urls["web"]
+        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', self.request(web + page).text)[0]
+        assert self.request(web + path, form | {"csrfmiddlewaretoken": token}).status_code == 303
+
+    def finds(self, urls: dict[str, str]) -> set[str]:
+        """Return the routes that show the secret or its picture."""
+        responses = {route: self.request(url) for route, url in urls.items()}
+        assert [route for route, one in responses.items() if one.status_code == 500] == []
+        return {route for route, one in responses.items() if SECRET.encode() in one.content or is_picture(route, one)}
+
+
+def is_picture(route: str, response: requests.Response) -> bool:
+    return route.startswith("web /pictures/") and response.status_code == 200
+
+
+@dataclass
+class Club:
+    board: EmbeddedBoard
+    staff: dict[str, str]
+
+    def change(self, method: str, path: str, **body: str) -> dict[str, str]:
+        return self.board.made("article", method, path, body, headers=self.staff)
+
+    def new_board(self, reading: str) -> dict[str, str]:
+        return self.change("POST", "boards", slug=f"club-{secrets.token_hex(4)}", name_ko="회의", name_en="Club", reading=reading)
+
+
+def write_minutes(board: EmbeddedBoard, on: dict[str, str], mentioned: Person, routes: Routes) -> tuple[str, dict[str, str]]:
+    """Write a post with a picture and a comment. Return its id, and for each route a URL that is about it."""
+    author = Person(board).join()
+    headers = author.headers | {"Content-Type": "image/jpeg"}
+    picture = requests.post(f"{board.urls['web']}/v1/pictures", photo(), headers=headers, timeout=ANSWER_TIMEOUT_SECONDS).json()
+    body = {"board_id": on["id"], "title": f"{WORD} {SECRET}", "content": f"@{mentioned.name} {SECRET}\n\n{picture['markdown']}"}
+    post = board.made("article", "POST", "articles", body, headers=author.headers)
+    comment = board.made("comment", "POST", "comments", {"article_id": post["id"], "content": SECRET}, headers=author.headers)
+    board.like(post["id"], AUTHOR)
+    values = {"article_id": post["id"], "comment_id": comment["id"], "parent_id": comment["id"], "writer_id": post["writer_id"]}
+    values |= {"board_id": on["id"], "slug": on["slug"], "name": author.name, "topic": "article-topic"}
+    urls = {}
+    for service, route in routes:
+        values["subject_id"] = comment["id"] if "/comment/" in route else post["id"]
+        path = re.sub(r"<\w+:(\w+)>", lambda part: values.get(part[1], "1"), route + QUERIES.get(route, ""))
+        if route not in SKIPPED:
+            urls[f"{service} {route}"] = board.urls[service] + (picture["url"] if route.startswith("/pictures/") else path)
+    return post["id"], urls
+
+
+def test_no_route_shows_a_post_to_those_who_may_not_read_it(board: EmbeddedBoard, routes: Routes) -> None:
+    club = Club(board, {"Authorization": f"Bearer {board.staff_token()}"})
+    on = club.new_board("everybody")
+    guest, member, suspended = Person(board), Person(board).join(), Person(board).join()
+    article_id, urls = write_minutes(board, on, member, routes)
+    member.send("/rules", f"/a/{article_id}/save", {})
+    board.must("suspend", suspended.name, "--reason", "spam")
+    usual = {route: urls[route] for route in SHOWN}
+
+    def require_hidden(*people: Person) -> None:
+        # Each service has a lease of its own, and these routes are of all services that show posts.
+        wait_until(lambda: not any(one.finds(usual) for one in people), "the post to be withheld")
+        assert [one.finds(urls) for one in people] == [set()] * len(people)
+
+    club.change("PUT", "reading", site="members")
+    wait_until(lambda: member.finds(usual) == SHOWN, "a member to find the post")
+    require_hidden(guest)
+    with requests.get(f"{board.urls['web']}/live", stream=True, timeout=ANSWER_TIMEOUT_SECONDS) as stream:
+        assert not stream.ok
+
+    club.change("PATCH", f"boards/{on['id']}", reading="members")
+    club.change("PUT", "reading", site="everybody")
+    closed = club.new_board("staff")
+    require_hidden(guest, suspended)
+    wait_until(lambda: member.finds(usual) == SHOWN, "a member to find the post")
+
+    with board.stopped(*board.broker_names()):
+        club.change("PUT", f"articles/{article_id}/board", board_id=closed["id"], reason=SECRET)
+        require_hidden(member)
+        assert guest.finds(usual) == suspended.finds(usual) == set()
+        assert member.request(urls["web /"]).status_code == 200
