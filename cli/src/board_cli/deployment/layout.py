@@ -257,7 +257,7 @@ class Layout:
 
     def service_metrics_ports(self) -> dict[str, int]:
         """The metrics port of each server, worker and jobs process. They are not in `ports`: the board starts without them."""
-        ports = {}
+        ports: dict[str, int] = {}
         for service in SERVICES.values():
             ports |= {service.name: self.web_port(service), f"{service.name} worker": self.health_port(service)}
             if service.jobs:

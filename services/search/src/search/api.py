@@ -91,7 +91,10 @@ class SearchOutput(serializers.Serializer[Any]):
     next_cursor = serializers.CharField(allow_null=True, help_text="Also a page with few or no items may have one.")
     count = serializers.IntegerField(help_text=f"Of all pages, up to {BLOCK}; of this page while the index is not up to date.")
     has_more = serializers.BooleanField(help_text="Whether there are more than `count`; with `partial`, there may be.")
-    partial = serializers.BooleanField(help_text="One request could not check all texts. `next_cursor` continues the search.")
+    # DRF moves declared fields out of the class, so this one does not collide with the serializer's attribute `partial`.
+    partial = serializers.BooleanField(  # type: ignore[assignment]
+        help_text="One request could not check all texts. `next_cursor` continues the search."
+    )
     index = IndexOutput()
     query = serializers.CharField(allow_blank=True, help_text="The query that was used: `q`, unless `without_particles`.")
     without_particles = serializers.BooleanField(help_text="`q` found nothing, and these are the results of its words' stems.")

@@ -36,6 +36,7 @@ _patient, _impatient = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neighbours(1, P
 
 
 def _ask(path: str, *, is_optional: bool = False, **query: str) -> dict[str, Any] | None:
+    """Ask the article service, at the setting ARTICLE_URL."""
     return (_impatient if is_optional else _patient).get(f"{settings.ARTICLE_URL}/v1/{path}", **query)
 
 

@@ -27,7 +27,7 @@ class ConsumerLag:
     @cached_property
     def _admin(self) -> AdminClient:
         # The consumers already log every broker that is down.
-        options = {"bootstrap.servers": bootstrap_servers(), "log_level": 0}
+        options: dict[str, str | int] = {"bootstrap.servers": bootstrap_servers(), "log_level": 0}
         return AdminClient({**options, **kafka_options(), **kafka_config.for_producer()})
 
     def __call__(self) -> Iterator[Sample]:

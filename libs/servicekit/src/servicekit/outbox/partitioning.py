@@ -7,9 +7,9 @@ from contextlib import closing
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, Producer, TopicPartition
 
-from servicekit.consuming.log_ends import is_end, reader
 from servicekit.envelope import KINDS
 from servicekit.outbox.partition_history import HISTORY_TOPIC, Period, parse_period, partition_of
+from servicekit.runtime.kafka_reader import is_end, reader
 from servicekit.runtime.project import bootstrap_servers, service_name
 
 # How long the history is cached. A period is announced a minute ahead, and the rest allows for slow writes and clock skew.

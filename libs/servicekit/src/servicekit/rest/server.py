@@ -34,7 +34,7 @@ KEEP_ALIVE_SECONDS = 60.0
 DRAIN_POLL_SECONDS = 0.05
 
 
-class _Task(WSGITask):
+class _Task(WSGITask):  # type: ignore[misc] # waitress has no type annotations
     """One request, in its thread."""
 
     channel: Any
@@ -56,10 +56,11 @@ class _Task(WSGITask):
         if not self.channel.server.accepting or time.time() - self.channel.creation_time > KEEP_ALIVE_SECONDS:
             # Waitress then answers with the same header, and closes the connection after the response.
             self.request.headers["CONNECTION"] = "close"
-        return super().build_response_header()
+        header: bytes = super().build_response_header()
+        return header
 
 
-class _Channel(HTTPChannel):
+class _Channel(HTTPChannel):  # type: ignore[misc] # waitress has no type annotations
     task_class = _Task
 
 
