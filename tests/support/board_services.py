@@ -395,6 +395,8 @@ class BoardServices:
         if parts == ["access"]:
             ids = asked.query["ids"].split(",")
             return {"items": [self._access(one, asked.caller) for one in self.now.articles.values() if one["id"] in ids]}
+        if parts == ["gone"]:
+            return {"items": sorted(self.now.deleted & set(asked.query["ids"].split(",")))}
         if parts == ["cursors"]:
             ids, every = sorted(map(int, self.now.articles)), int(asked.query["every"])
             return {"items": [str(one) for one in ids[every::every]]}

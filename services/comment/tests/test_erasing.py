@@ -59,3 +59,15 @@ def test_none_goes_while_a_service_does_not_answer(others: BoardServices, settin
     with pytest.raises(CommandError, match="it is not known which articles are deleted"):
         call_command("purge", "before", "--began", timezone.now().isoformat())
     assert Comment.objects.count() == 2
+
+
+@pytest.mark.parametrize("unaware", ["/v1/articles", "/v1/articles/gone"])
+def test_either_tombstone_is_enough(others: BoardServices, monkeypatch: pytest.MonkeyPatch, unaware: str) -> None:
+    class Unaware(erasing.Neighbours):
+        def get(self, url: str, **query: Any) -> Any:
+            return {"items": [], "deleted": []} if url.endswith(unaware) else super().get(url, **query)
+
+    monkeypatch.setattr(erasing, "Neighbours", Unaware)
+    thread(deleted_article(others))
+    erasing.delete_orphans(timezone.now())
+    assert not Comment.objects.exists()

@@ -32,7 +32,7 @@ def delete_orphans(began: datetime) -> None:
 
 
 def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
-    """Both have to agree: the article service also lacks what was never written, and read-view calls a hidden article deleted."""
+    """Return those that are both missing and gone. A missing one may never have been written, and a hidden one is gone too."""
     url = f"{settings.ARTICLE_URL}/v1/articles/access"
     response = neighbours.get(url, ids=",".join(map(str, ids)))
     if response is None:
@@ -40,8 +40,11 @@ def _deleted(neighbours: Neighbours, ids: list[int]) -> list[int]:
     missing = set(ids) - {int(item["id"]) for item in response["items"]}
     if not missing:
         return []
-    view = neighbours.get(f"{settings.READ_VIEW_URL}/v1/articles", ids=",".join(map(str, sorted(missing))), view=SHORT)
-    return sorted(missing & set(map(int, view["deleted"]))) if view is not None else []
+    asked = ",".join(map(str, sorted(missing)))
+    # Neither has all tombstones: a busy read-view leaves out evicted articles, and the owner lacks those of early releases.
+    view = neighbours.get(f"{settings.READ_VIEW_URL}/v1/articles", ids=asked, view=SHORT) or {"deleted": []}
+    gone = neighbours.get(f"{settings.ARTICLE_URL}/v1/articles/gone", ids=asked) or {"items": []}
+    return sorted(missing & set(map(int, [*view["deleted"], *gone["items"]])))
 
 
 def _delete_thread(article_id: int) -> None:
