@@ -46,7 +46,8 @@ def server_urls(url: str) -> list[str]:
     if kind != "sentinel":
         return [url]
     login, at, hosts = parts.netloc.rpartition("@")
-    name = unquote(parts.path.split("/")[1])
+    name, _, database = parts.path.removeprefix("/").partition("/")
+    name = unquote(name)
     options = dict(parse_qsl(parts.query))
     sentinel_login = {key: options.pop(f"sentinel_{key}", None) for key in ("username", "password")}
     query = urlencode(options)
@@ -59,4 +60,4 @@ def server_urls(url: str) -> list[str]:
             sentinel.sentinels.append(clients.enter_context(client))
         servers = [sentinel.discover_master(name), *sentinel.discover_slaves(name)]
     addresses = [f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in servers]
-    return [f"{scheme}://{login}{at}{address}?{query}" for address in addresses]
+    return [f"{scheme}://{login}{at}{address}/{database}?{query}" for address in addresses]

@@ -65,13 +65,16 @@ def test_clients_and_subscribers_leave_a_primary_that_hangs(start: Callable[...,
     config = "requirepass secret\nmasterauth secret\nrepl-diskless-sync-delay 0\n"
     primary = start(first, config)
     start(second, f"{config}replicaof 127.0.0.1 {first}")
-    with valkey.client_for(f"redis://:secret@127.0.0.1:{first}", 30) as direct:
-        eventually(lambda: direct.set("kept", "yes") and direct.wait(1, 100), "the replica")
+    with valkey.client_for(f"redis://:secret@127.0.0.1:{first}/2", 30) as direct:
+        eventually(lambda: direct.set("kept", "yes"), "the primary")
+    # WAIT would also count a replica that has not loaded its first snapshot yet.
+    with valkey.client_for(f"redis://:secret@127.0.0.1:{second}/2", 30) as replica:
+        eventually(lambda: replica.get("kept"), "the replica")
     start(watching, f"requirepass own\nsentinel monitor b 127.0.0.1 {first} 1\nsentinel auth-pass b secret", "--sentinel")
-    url = f"redis+sentinel://:secret@127.0.0.1:{dead},127.0.0.1:{watching}/b/0?sentinel_password=own"
+    url = f"redis+sentinel://:secret@127.0.0.1:{dead},127.0.0.1:{watching}/b/2?sentinel_password=own"
     patient = f"{url}&socket_timeout=30&socket_connect_timeout=30"
-    both = [f"redis://:secret@127.0.0.1:{port}?" for port in (first, second)]
-    eventually(lambda: server_urls(url) == both, "the purge to find both servers")
+    both = [f"redis://:secret@127.0.0.1:{port}/2?" for port in (first, second)]
+    eventually(lambda: server_urls(url) == both, "the commands to find both servers, and the services' database")
 
     with (
         valkey.client_for(url, 0.5) as client,
