@@ -65,3 +65,9 @@ def test_a_connection_that_the_server_has_closed_costs_no_query(database: Databa
     with psycopg.connect(database.url) as administrator:
         administrator.execute("SELECT pg_terminate_backend(%s, 60000)", [first])
     assert session() != first
+
+
+def test_a_callback_outside_a_transaction_keeps_no_connection() -> None:
+    called = threading.Event()
+    transaction.on_commit(called.set)
+    assert called.is_set() and connection.connection is None

@@ -73,6 +73,12 @@ class DatabaseWrapper(base.DatabaseWrapper):
         self.open_cursors.add(wrapper := _DebugCursor(cursor, self))
         return wrapper
 
+    def get_autocommit(self) -> bool:
+        """Django would connect to answer, as for `on_commit` outside a transaction, and nothing would release that connection."""
+        if self.connection is None and not self.in_atomic_block:
+            return bool(self.settings_dict["AUTOCOMMIT"])
+        return super().get_autocommit()
+
     def set_autocommit(self, autocommit: bool, force_begin_transaction_with_broken_autocommit: bool = False) -> None:
         """`atomic` calls this last, when its transaction has ended."""
         try:
