@@ -4,12 +4,13 @@ import json
 import threading
 from datetime import timedelta
 from io import StringIO
+from unittest.mock import Mock
 
 import pytest
 from article import events, moderation, services, writers
 from article.models import Article, Tombstone
 from article.republishing import Articles
-from confluent_kafka import KafkaError, Producer
+from confluent_kafka import KafkaError, KafkaException, Producer
 from django.core.management import CommandError, call_command
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
@@ -310,6 +311,22 @@ def test_a_batch_that_kafka_refuses_goes_through_the_outbox(stores: Stores, monk
     kept = write("kept")
     result = stores.republish(routine=True, consumed=consumed(stores))
     assert (as_read(stores.events(result)), redundant_ids(stores)) == ({(kept, "article"): "kept"}, set())
+
+
+@either_database
+def test_a_bulk_run_needs_no_metadata_after_its_first_batch(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+    class FailingOver(Producer):
+        def produce(self, *args, headers, on_delivery):
+            if "redundant-from" in dict(headers):
+                self.list_topics = Mock(side_effect=KafkaException(KafkaError(KafkaError._TIMED_OUT)))
+            super().produce(*args, headers=headers, on_delivery=on_delivery)
+
+    monkeypatch.setattr(run, "make_producer", lambda: FailingOver({"bootstrap.servers": stores.address}))
+    monkeypatch.setattr("servicekit.outbox.partitioning.CACHE_SECONDS", 0)
+    monkeypatch.setattr(bulk, "BATCH_ROWS", 1)
+    ids = {write(), write()}
+    stores.republish(routine=True, consumed=consumed(stores))
+    assert redundant_ids(stores) == ids
 
 
 @pytest.mark.parametrize("in_bulk", [False, True])

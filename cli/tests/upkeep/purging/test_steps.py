@@ -3,9 +3,11 @@
 import json
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from board_cli.deployment.layout import Layout
+from board_cli.errors import CliError
 from board_cli.terminal import Terminal
 from board_cli.upkeep.purging import reading, steps
 from confluent_kafka import Message
@@ -41,3 +43,14 @@ def test_comments_are_looked_at_when_the_deletions_of_accounts_and_posts_have_be
     monkeypatch.setattr(steps.Purge, "_wait_for_groups", lambda _, topics: done.extend(topics) or {})
     steps.Purge(Layout(tmp_path), Terminal())._complete_deletions()
     assert done == ["web", "user-topic", "article", "article-topic", "comment", "comment-topic"]
+
+
+def test_nothing_is_cut_if_partitions_were_added_meanwhile(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    topics = Mock()
+    monkeypatch.setattr(steps, "Topics", lambda *_: topics)
+    monkeypatch.setattr(steps.cluster, "ranges", lambda *_: {})
+    monkeypatch.setattr(steps.Purge, "_complete_deletions", lambda _: {("article-topic", 2): 5})
+    monkeypatch.setattr(steps.Purge, "_republish", lambda *_: {("article-topic", 2): 6, ("article-topic", 3): 1})
+    with pytest.raises(CliError, match="partitions were added"):
+        steps.Purge(Layout(tmp_path), Terminal()).run()
+    topics.cut.assert_not_called()

@@ -15,6 +15,7 @@ from itertools import islice
 from board_cli.deployment import containers
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import Record
+from board_cli.errors import CliError
 from board_cli.services import SERVICES, TOPICS, Service
 from board_cli.startup.prepare import dead_letter_topics
 from board_cli.terminal import Terminal
@@ -47,6 +48,9 @@ class Purge:
         starts = self._complete_deletions()
         rolled_at, ends = _now(), self._topics.roll(TOPICS)
         cuts = self._republish(starts)
+        # A new partition may have the mark of only one of its writers, and a cut there would lose the events of the other.
+        if cuts.keys() - starts.keys():
+            raise CliError("partitions were added during the purge, so nothing was cut; run it again")
         self._wait_for_groups(TOPICS)
         self.has_left_some = reading.has_deletions(self._servers, {key: range(starts[key], cut) for key, cut in cuts.items()})
         letter_ends, letter_cuts = self._roll_letters(cuts)

@@ -65,8 +65,10 @@ class BulkSender:
     """
 
     def __init__(self, producer: Producer, starts: Mapping[Partition, int]) -> None:
-        self._producer, self._starts = producer, starts
+        self._producer = producer
         self._partitioner, self._sending = Partitioner(), position_table.Sending()
+        # The history already covers every key that the log has. Reading it again would let any failover end a long run.
+        self._partitioner.refresh(producer, {topic for topic, _ in starts})
         self._last: dict[Partition, Message] = {}
         self._is_in_order = True
         # A record names its outbox row, so that an older copy of the database is noticed. These records share one unused id.
@@ -78,8 +80,7 @@ class BulkSender:
         self._headers: dict[Partition, Any] = {one: [*shared, (redundant.HEADER, str(start))] for one, start in starts.items()}
 
     def prepare(self) -> None:
-        """Refresh the partitioner while no row is locked. Its history already covers every key that the log has."""
-        self._partitioner.refresh(self._producer, {topic for topic, _ in self._starts})
+        """Begin a batch."""
         self._is_in_order = True
 
     def send(self, rows: Sequence[OutboxEvent], changed_keys: set[str]) -> list[OutboxEvent]:
