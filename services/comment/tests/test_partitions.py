@@ -78,6 +78,23 @@ def test_old_keys_stay_and_new_ones_spread_whatever_the_setting_says_later(board
     assert {one.partitions for one in Topics(board.servers, "test").describe(TOPICS).values()} == {8}
 
 
+def test_a_relay_keeps_a_history_that_it_no_longer_sees_until_the_log_is_new(
+    board: Board, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def chosen(servers: str) -> list[int | None]:
+        partitioner.refresh(Producer({"bootstrap.servers": servers}), [COMMENT_TOPIC])
+        return [partitioner.choose(COMMENT_TOPIC, key.encode()) for key in keys]
+
+    board.start("6")
+    partitioner, keys = partitioning.Partitioner(), ids()
+    before = chosen(board.servers)
+    monkeypatch.setattr(partitioning, "HISTORY_TOPIC", "not-listed")
+    assert chosen(board.servers) == before
+    with BrokerThread() as new:
+        Board(new.bootstrap_servers, monkeypatch).start("3")
+        assert set(chosen(new.bootstrap_servers)) == set(range(3))
+
+
 def test_an_interrupted_raise_moves_nothing_and_the_next_start_finishes_it(board: Board) -> None:
     board.start("3")
     with pytest.MonkeyPatch.context() as patch:

@@ -50,7 +50,13 @@ class Partitioner:
         if not wanted or (wanted <= self._ready and 0 <= now - self._read_at < CACHE_SECONDS):
             return
         found = producer.list_topics(timeout=TIMEOUT_SECONDS).topics
-        self._history = read_history() if HISTORY_TOPIC in found else []
+        if HISTORY_TOPIC in found:
+            self._history = read_history()
+        elif self._history and any(
+            name in found and 0 < len(found[name].partitions) < self._history[-1].partitions for name in wanted
+        ):
+            # Only a new log has fewer partitions. Otherwise the topic is hidden, for example by an ACL, and its history holds.
+            self._history = []
         self._ready = {name for name, count in self._initial.items() if name in found and len(found[name].partitions) >= count}
         self._read_at = now
 
