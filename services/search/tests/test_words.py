@@ -62,6 +62,7 @@ FINDS = [
     ("café Lodz", "cafe Łódź", ["café", "Lodz"]),
     ("hikers hiking batteries", "hike battery", ["hiking", "batteries"]),
     ("try GPU menus, focused", "tries gpus menu focus", ["try", "GPU", "menus", "focused"]),
+    ("[회의록.pdf](/files/1a2b.pdf)", "회의록", ["회의록"]),
     ("photon photography", "photo", ["photography"]),
 ]
 MISSES = [
@@ -75,6 +76,7 @@ MISSES = [
     ("1,500,000", "1500"),
     ("1,500,000", "500000"),
     ("iPhone15", "iphone1"),
+    ("[회의록.pdf](/files/1a2b.pdf)", "files"),
     ("iOS", "io"),
     ("![사진](/pictures/1-2x3.jpg)", "사진"),
     ("![Picture](/pictures/1-2x3.jpg)", "picture"),

@@ -112,7 +112,8 @@ def shown(markdown: str) -> str:
 
 def _link_text(link: re.Match[str]) -> str:
     if not link[1]:
-        return f"{link[2]} ({link[3]})"
+        # The address of an attachment says nothing.
+        return f" {link[2]} " if link[3].startswith("/files/") else f"{link[2]} ({link[3]})"
     return " " if link[2] in _DEFAULT_DESCRIPTIONS else f" {link[2]} "
 
 
