@@ -29,6 +29,17 @@ def test_a_new_board_is_in_every_menu_before_all_else(join: Join, guest: Visitor
     assert "산행" in Visitor("en").get("/b/hikes").text
 
 
+@pytest.mark.parametrize("names", [["산"] * 9, ["가" * 19] * 2], ids=["many", "long"])
+def test_boards_that_do_not_fit_in_a_row_are_behind_a_button(join: Join, guest: Visitor, names: list[str]) -> None:
+    staff, row = join("olga", is_staff=True), guest.get("/b/free").html
+    assert "popover" not in row and "menu-says-it" in row
+    for number, name in enumerate(names):
+        assert staff.post("/mod/boards", slug=f"club{number}", name_ko=name, listed="on").status == 303
+    page = guest.get("/b/free").html
+    assert 'popovertarget="board-menu"' in page and 'id="board-menu" popover' in page and "menu-says-it" not in page
+    assert "club1" in menu(guest)
+
+
 def test_a_board_is_renamed_closed_and_taken_out_of_the_menu(join: Join, guest: Visitor) -> None:
     staff, member = join("olga", is_staff=True), join("mina")
     assert 'value="자유"' in staff.get("/mod/boards/free").html and "수다" not in guest.get("/b/free").text
