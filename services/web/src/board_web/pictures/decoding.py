@@ -2,7 +2,7 @@
 
 It reads standard input, and writes the two versions to the file descriptors WHOLE and PAGE; PAGE stays empty for a small picture.
 Its output is JSON: `{size, ending}`, or `{refused}` with a code of `refusals`. Only pixels are carried over, upright and in sRGB.
-No other module imports Pillow, and no other process imports this one.
+Only this module and `portrait` import Pillow, and no other process imports this one.
 """
 
 import io
