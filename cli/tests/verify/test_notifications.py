@@ -52,6 +52,15 @@ def test_the_right_ones_make_no_difference() -> None:
     assert compared(right()) == ""
 
 
+def test_a_follower_may_be_told_of_each_text_once_and_of_a_notice_besides() -> None:
+    rows = right()
+    rows["3"] += [row("thread", "21", "1", "`@user3`"), row("post", "", "1", ""), row("notice", "", None, "")]
+    assert compared(rows) == ""
+    rows["3"].append(row("thread", "20", "2", "@user3 보세요"))
+    rows["1"].append(row("post", "", "1", ""))
+    assert "expected 1, found 2" in compared(rows) and "is a post for that user" in compared(rows)
+
+
 def test_a_post_of_a_blocked_writer_has_no_title() -> None:
     rows = right()
     rows["2"][0] |= {"article_blocked": True, "title": ""}
