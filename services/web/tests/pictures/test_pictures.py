@@ -222,6 +222,12 @@ def test_a_picture_follows_its_post(mina: Visitor, guest: Visitor, join: Join, s
     assert statuses(*everybody) == [404, 404, 404, 404]
 
 
+def test_staff_see_a_picture_when_they_decide(join: Join, services: BoardServices) -> None:
+    address = Address("a" * 24, (64, 48), "jpg")
+    article = services.article(content="long " * 400 + address.markdown("산"))
+    assert f'<img src="{address.path}"' in join("boss", is_staff=True).get(f"/mod/article/{article['id']}").html
+
+
 def test_a_picture_follows_its_comment_and_the_post_above(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
     picture, article = upload(mina).json(), services.article()
     comment = services.comment(article["id"], writer_id=mina.id, content=picture["markdown"])
