@@ -22,6 +22,7 @@ import requests
 from board_cli.clients.groups import wait_for_groups
 from board_cli.deployment.purge_record import Record
 from board_cli.services import GROUPS, SERVICES, TOPICS
+from board_cli.startup.partitions import HISTORY_TOPIC
 from board_cli.upkeep.purging import cluster, reading
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, ResourceType
@@ -284,6 +285,41 @@ def test_the_job_purges_when_something_was_deleted_also_after_a_restart(tmp_path
         board.up()
         wait_until(lambda: record.history().erased_until > deleted_at, "the purge", 300)
         assert not places(DELETED, tmp_path)
+
+
+@pytest.mark.soak
+def test_after_more_partitions_a_failover_and_eviction_from_a_private_board(tmp_path: Path) -> None:
+    with embedded_board(tmp_path) as board:
+        staff, private = {"Authorization": f"Bearer {board.staff_token()}"}, board.new_board()
+        assert board.ask("article", "PATCH", f"boards/{private}", {"reading": "members"}, headers=staff).ok
+        evicted, closed, public = (board.post(*one)["id"] for one in ((DELETED, private), ("closed", private), ("public", "1")))
+        board.made("comment", "POST", "comments", {"article_id": evicted, "content": BELOW})
+        board.down()
+        board.environment["BOARD_PARTITIONS"] = "5"
+        board.up()
+        history = AdminClient({"bootstrap.servers": board.bootstrap_servers}).list_topics(timeout=30).topics[HISTORY_TOPIC]
+        board.kill(board.layout.broker_name(history.partitions[0].leader))
+        newer = [board.post()["id"] for _ in range(100)]
+        settle(board)
+        with Redis(port=board.layout.valkey_port) as valkey:
+            valkey.config_set("maxmemory", 1)
+            wait_until(lambda: not valkey.keys(f"read_view:*:{evicted}"), "the eviction")
+            valkey.config_set("maxmemory", 0)
+        for reader, rest in ((None, [public]), (2, [public, closed, evicted])):
+            page = board.made("read-view", "GET", "articles", by=reader, cursor=newer[0])
+            assert ([one["id"] for one in page["items"]], page["total"]) == (rest, len(newer) + len(rest))
+        assert board.call("read-view", "GET", f"articles/{closed}").status_code == 404
+        assert board.ask("article", "DELETE", f"articles/{evicted}", headers=staff).ok
+        producer = Producer({"bootstrap.servers": board.bootstrap_servers})
+        producer.produce("article-topic", json.dumps({"type": "article.created", "specversion": [LETTER]}), partition=4)
+        assert producer.flush(30) == 0
+        kept = write_and_delete(board)
+        board.wait_ready()
+        board.must("purge")
+        assert_erased(board, kept)
+        for name in ("read-view", "search"):
+            rebuild(board, name)
+        assert_erased(board, kept)
 
 
 @pytest.mark.soak
