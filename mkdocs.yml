@@ -67,6 +67,11 @@ nav:
   - How-to guides:
       - Operate:
           - Run a board: docs/operating.md
+          - Keep a board private: docs/private.md
+          - Run several replicas: docs/replicas.md
+          - Run on Kubernetes: docs/kubernetes.md
+          - Store uploads in S3: docs/uploads.md
+          - Monitor and trace: docs/observability.md
           - Upgrade: docs/upgrading.md
           - Upgrade a program from 0.1.0: docs/upgrading-from-0.1.md
           - Secure a cluster: docs/security.md
@@ -97,7 +102,9 @@ nav:
           - popular: services/popular/README.md
           - search: services/search/README.md
           - notification: services/notification/README.md
-          - Pictures: docs/pictures.md
+          - Members: docs/members.md
+          - Following and mail: docs/notifications.md
+          - Pictures and attachments: docs/pictures.md
       - Python APIs:
           - Overview: docs/api/README.md
           - servicekit.outbox: docs/api/outbox.md
@@ -129,5 +136,6 @@ nav:
       - Architecture: ARCHITECTURE.md
       - Inside the broker: docs/broker.md
       - Inside the board: docs/board.md
+      - Scaling: docs/scaling.md
       - Reliability: docs/reliability.md
       - Decisions: docs/adr/README.md
