@@ -102,8 +102,8 @@ KEEPS: dict[str, Callable[[Any, Any], bool]] = {
     "required": _not_above,
     "always": lambda old, new: bool(new) or not old,
     "gives": lambda old, new: not old or (bool(new) and set(new) <= set(old)),
-    # Whether one pattern includes another cannot be told here.
-    "pattern": lambda old, new: new in (None, old),
+    # Whether one pattern includes another cannot be told here, unless it only adds alternatives.
+    "pattern": lambda old, new: new in (None, old) or (old is not None and new.startswith(f"{old}|")),
     "default": lambda old, new: old in (None, new),
     "parameters": lambda old, new: old is None or (new is not None and _takes_the_same_calls(old, new)),
     **dict.fromkeys(("takes", "choices", "values"), _not_fewer),

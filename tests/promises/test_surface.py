@@ -80,6 +80,7 @@ TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
         (fields("a", a=TEXT), fields(a=TEXT)),
         (fields(a=TEXT | {"maxLength": 5}), fields(a=TEXT | {"maxLength": 6})),
         (fields(a=TEXT | {"pattern": "^a$"}), fields(a=TEXT)),
+        (fields(a=TEXT | {"pattern": "^a$"}), fields(a=TEXT | {"pattern": "^a$|^b$"})),
         (fields(a=NUMBER | {"minimum": 1}), fields(a=NUMBER | {"minimum": 0})),
         (fields(a=NUMBER | {"maximum": 9}), fields(a=NUMBER)),
         (fields(a=TEXT | {"enum": ["x"]}), fields(a=TEXT | {"enum": ["x", "y"]})),

@@ -15,8 +15,8 @@ MENTIONS_MAX = 10
 # More words than that are examined, because many name nobody (`@Override`).
 WORDS_MAX = 50
 WORD_MAX = 40
-# The Latin letters of European languages and Vietnamese, as the inside of a character class.
-LATIN_LETTERS = "A-Za-zÀ-ÖØ-öø-žƠơƯưȘ-țẠ-ỹ"
+# The Latin letters of European languages and Vietnamese, as the inside of a character class. NFKC changes none of them.
+LATIN_LETTERS = "A-Za-zÀ-ÖØ-öø-ıĴ-ľŁ-ňŊ-žƠơƯưȘ-țẠ-ỹ"
 
 _LATIN = f"{LATIN_LETTERS}0-9Ａ-Ｚａ-ｚ０-９"
 WORD = f"[{_LATIN}가-힣_＿－-]"

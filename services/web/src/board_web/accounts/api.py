@@ -21,15 +21,22 @@ from board_web.accounts.models import EMAIL_MAX, User
 from board_web.accounts.names import NAME_MAX, NAME_MIN, SHAPE
 
 LIFETIME = timedelta(hours=1)
+# A published pattern grows only by alternatives, so that tests/promises can prove that it still accepts what it did.
+NAME_PATTERN = f"^[A-Za-z가-힣][A-Za-z가-힣0-9_-]*$|^{SHAPE.pattern}$"
 
 
-@extend_schema_field({"type": "string", "minLength": NAME_MIN, "maxLength": NAME_MAX, "pattern": f"^{SHAPE.pattern}$"})
+@extend_schema_field({"type": "string", "minLength": NAME_MIN, "maxLength": NAME_MAX, "pattern": NAME_PATTERN})
 class NameField(serializers.CharField):
     """The name of a person; `names.parse_name` looks at it."""
 
 
+@extend_schema_field({"type": "string", "maxLength": EMAIL_MAX, "pattern": f"{NAME_PATTERN}|^[!-~]+@[!-~¡-힣]+$"})
+class NameOrEmailField(serializers.CharField):
+    """What somebody logs in with."""
+
+
 class LogInInput(serializers.Serializer[Any]):
-    name = serializers.CharField(max_length=EMAIL_MAX, help_text="The name or the e-mail address of the account.")
+    name = NameOrEmailField(max_length=EMAIL_MAX, help_text="The name or the e-mail address of the account.")
     password = StringField(min_length=1, max_length=services.PASSWORD_MAX, trim_whitespace=False)
 
 
