@@ -7,7 +7,7 @@ The notification service keeps the counts in Valkey and publishes each change; t
 import asyncio
 import logging
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from django.conf import settings
 from django.contrib.auth import get_user
@@ -99,6 +99,6 @@ def _user_of(session_key: str) -> "User | None":
     request.session = SessionStore(session_key)
     try:
         user = get_user(request)
-        return cast("User", user) if user.is_authenticated else None
+        return user if user.is_authenticated else None
     finally:
         close_old_connections()
