@@ -36,7 +36,9 @@ class NameOrEmailField(serializers.CharField):
 
 
 class LogInInput(serializers.Serializer[Any]):
-    name = NameOrEmailField(max_length=EMAIL_MAX, help_text="The name or the e-mail address of the account.")
+    name: serializers.CharField = NameOrEmailField(
+        max_length=EMAIL_MAX, help_text="The name or the e-mail address of the account."
+    )
     password = StringField(min_length=1, max_length=services.PASSWORD_MAX, trim_whitespace=False)
 
 
