@@ -43,7 +43,7 @@ SHOWN = {
     *(f"web {path}" for path in ("/", "/b/<slug:slug>", "/a/<id:article_id>", "/search", "/feed.atom", "/notifications")),
     *(f"web {path}" for path in ("/saved", "/u/<str:name>", "/u/<str:name>/comments", "/pictures/<str:name>")),
     *("article /v1/articles", "read-view /v1/articles", "comment /v1/comments", "search /v1/search"),
-    *("notification /v1/notifications", "popular /v1/popular"),
+    *("notification /v1/notifications", "popular /v1/popular", "web /files/<str:name>"),
 }
 Routes = dict[tuple[str, str], bool]
 
@@ -120,22 +120,27 @@ class Club:
 
 
 def write_minutes(board: EmbeddedBoard, on: dict[str, str], mentioned: Person, routes: Routes) -> tuple[str, dict[str, str]]:
-    """Write a post with a picture and a comment. Return its id, and for each route a URL that is about it."""
+    """Write a post with a picture, a PDF and a comment. Return its id, and for each route a URL that is about it."""
     author = Person(board).join()
     headers = author.headers | {"Content-Type": "image/jpeg"}
     picture = requests.post(f"{board.urls['web']}/v1/pictures", photo(), headers=headers, timeout=ANSWER_TIMEOUT_SECONDS).json()
     body = {"board_id": on["id"], "title": f"{WORD} {SECRET}", "content": f"@{mentioned.name} {SECRET}\n\n{picture['markdown']}"}
+    pdf = {"file": ("minutes.pdf", f"%PDF-1.4\n{SECRET}\n%%EOF\n".encode())}
+    file = requests.post(
+        f"{board.urls['web']}/v1/files", files=pdf, headers=author.headers, timeout=ANSWER_TIMEOUT_SECONDS
+    ).json()
+    body["content"] += f"\n\n{file['markdown']}"
     post = board.made("article", "POST", "articles", body, headers=author.headers)
     comment = board.made("comment", "POST", "comments", {"article_id": post["id"], "content": SECRET}, headers=author.headers)
     board.like(post["id"], AUTHOR)
     values = {"article_id": post["id"], "comment_id": comment["id"], "parent_id": comment["id"], "writer_id": post["writer_id"]}
     values |= {"board_id": on["id"], "slug": on["slug"], "name": author.name, "topic": "article-topic"}
-    urls = {}
+    urls, uploads = {}, {"/pictures/<str:name>": picture["url"], "/files/<str:name>": file["url"]}
     for service, route in routes:
         values["subject_id"] = comment["id"] if "/comment/" in route else post["id"]
         path = re.sub(r"<\w+:(\w+)>", lambda part: values.get(part[1], "1"), route + QUERIES.get(route, ""))
         if route not in SKIPPED:
-            urls[f"{service} {route}"] = board.urls[service] + (picture["url"] if route.startswith("/pictures/") else path)
+            urls[f"{service} {route}"] = board.urls[service] + uploads.get(route, path)
     return post["id"], urls
 
 
