@@ -1,5 +1,6 @@
 """The REST API of pictures and attachments. Texts get them by their `markdown`, through the article and comment services."""
 
+import re
 from typing import Any
 
 from django.db.models import Q
@@ -29,6 +30,16 @@ PICTURES, ATTACHMENTS = Q(name=""), ~Q(name="")
 KEY = OpenApiParameter(
     IDEMPOTENCY_HEADER, str, OpenApiParameter.HEADER, description="The same file with the same key is stored once."
 )
+# JSON Schema has no flag that ignores case.
+_EXTENSIONS = re.sub("[a-z]", lambda letter: f"[{letter[0]}{letter[0].upper()}]", "|".join(picture_addresses.FILE_MEDIA_TYPES))
+NAME_PATTERN = rf"^[^\x00]*\.({_EXTENSIONS})$"
+NAME = OpenApiParameter(
+    "name",
+    {"type": "string", "pattern": NAME_PATTERN, "maxLength": NAME_MAX},
+    required=True,
+    description="The name of the download, with its extension. Only a multipart form may leave it out.",
+)
+FILE_BODY = {"application/octet-stream": {"type": "string", "format": "binary", "minLength": 1}}
 
 
 class BodyParser(FileUploadParser):
@@ -74,7 +85,12 @@ class PictureListOutput(serializers.Serializer[Any]):
 
 
 class NameQuery(serializers.Serializer[Any]):
-    name = StringField(required=False, max_length=NAME_MAX, help_text="With its extension. Required if the file is the body.")
+    name = StringField(required=False, max_length=NAME_MAX, trim_whitespace=False)
+
+    def validate_name(self, name: str) -> str:
+        if not re.fullmatch(NAME_PATTERN, name):
+            raise NotTaken("file_type")
+        return name
 
 
 class FileInput(NameQuery):
@@ -161,9 +177,7 @@ class FilesView(UploadView):
         """List them by id, with the quota that they share with pictures."""
         return Response(FileListOutput(_list(request, ATTACHMENTS)).data)
 
-    @extend_schema(
-        request={"application/octet-stream": OpenApiTypes.BINARY}, parameters=[NameQuery, KEY], responses={201: FileOutput}
-    )
+    @extend_schema(request=FILE_BODY, parameters=[NAME, KEY], responses={201: FileOutput})
     def post(self, request: Request) -> Response:
         """Add a PDF, HWP, Office, text, ZIP or GPX file of at most 100 MB: as the body, or as the multipart field `file`.
 
