@@ -17,7 +17,7 @@ from board_cli.deployment import containers
 from board_cli.deployment.layout import PORT_BASE, Layout
 from board_cli.deployment.loopback import new_session
 from board_cli.errors import CliError
-from board_cli.kubernetes.waiting import say, wait_for
+from board_cli.kubernetes.waiting import RESPONSE_SECONDS, say, wait_for
 
 # A GIF of one pixel.
 PICTURE = base64.b64decode("R0lGODlhAQABAIAAAAAAAP///ywAAAAAAQABAAACAkQBADs=")
@@ -61,7 +61,15 @@ def _write_and_read(board: Board, session: requests.Session, user: str) -> None:
 
         wait_for("the post in the list", is_listed, TIMEOUT_SECONDS)
         wait_for("the post in search", is_found, TIMEOUT_SECONDS)
-        _fetch_from_replicas(session, picture["url"])
+        wait_for("the replicas of web", lambda: _all_replicas_answer(session, picture["url"]), TIMEOUT_SECONDS)
+
+
+def _all_replicas_answer(session: requests.Session, path: str) -> bool:
+    try:
+        _fetch_from_replicas(session, path)
+    except requests.ConnectionError:
+        return False  # Just after an upgrade, DNS may still name a pod that has ended.
+    return True
 
 
 def _fetch_from_replicas(session: requests.Session, path: str) -> None:
@@ -71,7 +79,10 @@ def _fetch_from_replicas(session: requests.Session, path: str) -> None:
         # With this header, web does not take the request for one of a misconfigured proxy.
         headers = {"X-Forwarded-Proto": "http"}
         response = session.get(
-            f"http://{host}:{PORT_BASE}{path}", headers=headers, timeout=TIMEOUT_SECONDS, allow_redirects=False
+            f"http://{host}:{PORT_BASE}{path}",
+            headers=headers,
+            timeout=(RESPONSE_SECONDS, TIMEOUT_SECONDS),
+            allow_redirects=False,
         )
         if response.status_code == HTTPStatus.MOVED_PERMANENTLY:
             say("not checked: the picture on each replica, because this board serves pictures only through its HTTPS proxy")
