@@ -130,7 +130,9 @@ def _watch(terminal: Terminal, seconds: float, metrics: Metrics, stop: threading
     with terminal.progress(*columns) as progress:
         task = progress.add_task("load", total=seconds, counts="")
         began = time.monotonic()
-        while (passed := time.monotonic() - began) < seconds and not stop.wait(0.2):
+        while (passed := time.monotonic() - began) < seconds and not stop.is_set():
+            # The signal handler runs in this thread, and would deadlock if it interrupted `stop.wait` while that holds its lock.
+            time.sleep(0.2)
             counts = f"{metrics.requests} requests, {metrics.refused + metrics.unanswered} errors"
             progress.update(task, completed=passed, counts=counts)
 
