@@ -54,6 +54,7 @@ x-service-environment: &service-environment
   # Tells the cookies of a restored board from those of its original on the same machine.
   BOARD_COOKIE_SUFFIX: ${BOARD_COOKIE_SUFFIX:-}
   BOARD_READING: ${BOARD_READING:-}
+  READING_CHECKS: strict
   BOARD_SIGN_UP: ${BOARD_SIGN_UP:-}
   BOARD_POSTING_LIMITS: ${BOARD_POSTING_LIMITS:-}
   BOARD_UPLOADS: ${BOARD_UPLOADS:-/data/uploads}

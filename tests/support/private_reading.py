@@ -42,7 +42,7 @@ def reading(monkeypatch: pytest.MonkeyPatch) -> Iterator[Reading]:
     from board_rules.reading.lease import lease
 
     fake = Reading()
-    monkeypatch.setenv("READING_CHECKS", "on")
+    monkeypatch.setenv("READING_CHECKS", "strict")
     monkeypatch.setattr("board_rules.reading.lease._ask", fake.respond)
     lease.reset()
     yield fake

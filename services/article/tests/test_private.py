@@ -64,6 +64,26 @@ def test_an_author_can_only_export_and_delete_what_was_moved_out_of_reach(staff:
     assert items(Client(), f"reading/articles?ids={article_id},5", "reading") == ["staff"]
 
 
+@pytest.mark.parametrize(("checks", "status"), [("strict", 503), ("", 409)], ids=["Valkey is down", "not strict"])
+def test_the_first_private_audience_is_refused_if_others_could_miss_it(
+    monkeypatch: pytest.MonkeyPatch, checks: str, status: int
+) -> None:
+    monkeypatch.setenv("READING_CHECKS", checks)
+    client = client_of(9, staff=True)
+    before = client.get("/v1/reading").json()
+    board = {"slug": "minutes", "name_ko": "회의록", "name_en": "Minutes", "reading": "staff"}
+    assert client.post("/v1/boards", board, JSON).status_code == status
+    assert client.patch("/v1/boards/1", {"reading": "staff"}, JSON).status_code == status
+    assert client.put("/v1/reading", {"site": "members"}, JSON).status_code == status
+    assert client.get("/v1/reading").json() == before
+    assert client.patch("/v1/boards/1", {"reading": "everybody"}, JSON).status_code == 200
+
+
+def test_a_further_board_is_closed_while_valkey_is_down(staff: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("READING_CHECKS", "strict")
+    assert staff.patch("/v1/boards/1", {"reading": "staff"}, JSON).json()["reading"] == "staff"
+
+
 def test_the_variable_closes_the_site_until_staff_open_it(staff: Client, settings: Any) -> None:
     def open_site(client: Client) -> int:
         return client.put("/v1/reading", {"site": "everybody"}, JSON).status_code

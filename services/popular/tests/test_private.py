@@ -4,7 +4,7 @@ from datetime import date
 from types import SimpleNamespace
 
 import pytest
-from board_rules.reading.announcements import announce, says_public
+from board_rules.reading.announcements import announce, announce_closing, says_public
 from board_rules.reading.lease import RENEW_SECONDS, VALID_SECONDS, lease
 from board_rules.reading.policy import EVERYBODY, MEMBERS, Policy
 from django.test import Client
@@ -73,6 +73,25 @@ def test_without_the_article_service_only_a_board_known_to_be_public_is_read(
         clock.now += 3600
         assert statuses() == expected
         client.flushall()
+
+
+def test_a_service_that_runs_alone_is_public_until_it_hears_otherwise(
+    reading: Reading, clock: SimpleNamespace, client: Redis, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("READING_CHECKS")
+    reading.is_down = True
+    assert statuses() == OPEN
+    assert announce_closing()
+    clock.now += RENEW_SECONDS
+    assert statuses() == IN_DOUBT
+
+
+def test_a_renewal_before_the_commit_does_not_take_the_announcement_back(client: Redis) -> None:
+    assert announce_closing()
+    announce(Policy(), may_be_outdated=True)
+    assert says_public() is False
+    announce(Policy())
+    assert says_public() is True
 
 
 def test_a_full_valkey_still_takes_the_announcement_and_the_key(client: Redis) -> None:

@@ -279,6 +279,7 @@ class Layout:
             "KAFKA_BOOTSTRAP_SERVERS": self.bootstrap_servers,
             "VALKEY_URL": f"redis://{HOST}:{self.valkey_port}/0",
             "TOKEN_PUBLIC_KEY_FILE": str(self.public_key_file),
+            "READING_CHECKS": "strict",
             # The running board's, whatever the shell of a later command says.
             "BOARD_PUBLIC_URL": self.public_url,
             KAFKA_CONFIG: self.client_file(service.name),

@@ -7,7 +7,8 @@ an existing post must call `revise`.
 import secrets
 from collections.abc import Collection
 
-from board_rules.reading.announcements import announce
+from board_rules.reading import mode
+from board_rules.reading.announcements import announce, announce_closing
 from board_rules.reading.policy import EVERYBODY, MEMBERS, Policy, Scope, audience_of
 from django.conf import settings
 from django.core.exceptions import PermissionDenied
@@ -15,7 +16,7 @@ from django.db import transaction
 from servicekit.db.plain_sql import places, rows
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.identity import Caller
-from servicekit.rest.problems import FieldConflict, NotFound
+from servicekit.rest.problems import FieldConflict, NotFound, Unavailable
 
 from article.models import SITE_ID, Article, Site
 
@@ -62,6 +63,7 @@ def site_set(reading: str, *, by: Caller) -> None:
     if is_site_fixed() and reading != MEMBERS:
         raise FieldConflict("site", "BOARD_READING=members is set; first restart the board without it", "fixed")
     with unit_of_work():
+        prepare_for(reading, field="site")
         revise(reading=reading)
 
 
@@ -70,6 +72,19 @@ def store_fixed_site() -> None:
     if is_site_fixed() and not Site.objects.filter(reading=MEMBERS).exists():
         with unit_of_work():
             revise(reading=MEMBERS)
+
+
+def prepare_for(reading: str, *, field: str = "reading") -> None:
+    """Call this before storing an audience. It refuses the first private one unless the other services are sure to obey it.
+
+    They go on showing a public board while this service is down. So Valkey must know of the change before it is committed.
+    """
+    if reading == EVERYBODY or not mode.is_checking() or not policy().is_public:
+        return
+    if not mode.is_strict():
+        raise FieldConflict(field, "to make anything private, first restart all services with READING_CHECKS=strict", "unsafe")
+    if not announce_closing():
+        raise Unavailable("nothing was made private, because Valkey cannot tell the other services; try again when it is back")
 
 
 def revise(**changes: str) -> None:

@@ -24,6 +24,8 @@ def board_change(board_id: int, *, by: Caller, position: int | None = None, **ch
     board = next((one for one in boards if one.id == board_id), None)
     if board is None:
         raise NotFound(f"board not found: {board_id}")
+    if "reading" in changes:
+        audiences.prepare_for(changes["reading"])
     for name, value in changes.items():
         setattr(board, name, value)
     board.save(update_fields=list(changes))

@@ -54,6 +54,7 @@ def board_create(
         raise PermissionDenied("only staff may create boards")
     try:
         with transaction.atomic():
+            audiences.prepare_for(reading)
             board = Board.objects.create(
                 id=next_id(), slug=slug, name_ko=name_ko, name_en=name_en, staff_only=staff_only, listed=listed, reading=reading
             )

@@ -19,10 +19,17 @@ from board_rules.reading.policy import Policy
 
 log = logging.getLogger(__name__)
 KEY = "article:reading"
-TIMEOUT_SECONDS = 0.25
+# While this key exists, a transaction that makes something private may be about to commit.
+CLOSING_KEY, CLOSING_SECONDS = f"{KEY}:closing", 30
+TIMEOUT_SECONDS, CLOSING_TIMEOUT_SECONDS = 0.25, 1.0
 RETRY_SECONDS, SILENCE_SECONDS = 5.0, 60.0
 # With the flag allow-oom the script may write while Valkey is full.
 _ANNOUNCE = """#!lua flags=allow-oom
+if ARGV[2] == 'closing' then
+    redis.call('SET', KEYS[2], '', 'EX', ARGV[3])
+elseif ARGV[2] == 'unless closing' and redis.call('EXISTS', KEYS[2]) == 1 then
+    return
+end
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then
     redis.call('SET', KEYS[1], ARGV[1])
     redis.call('PUBLISH', KEYS[1], '')
@@ -32,16 +39,28 @@ _repeating = threading.Lock()
 
 
 @cache
-def _client(url: str | None) -> Redis:
-    return client_for(url or "", TIMEOUT_SECONDS)
+def _client(url: str | None, timeout_seconds: float = TIMEOUT_SECONDS) -> Redis:
+    return client_for(url or "", timeout_seconds)
 
 
-def announce(policy: Policy) -> None:
+def announce_closing() -> bool:
+    """Announce, before the commit, that something becomes private. Return whether Valkey has stored that."""
+    return _send(_client(valkey_url(), CLOSING_TIMEOUT_SECONDS), "private", "closing")
+
+
+def announce(policy: Policy, *, may_be_outdated: bool = False) -> None:
     """Store and publish the announcement if it has changed. A failure is no error, since leases also expire by themselves."""
+    value = f"{'public' if policy.is_public else 'private'} {policy.revision}"
+    _send(_client(valkey_url()), value, "unless closing" if may_be_outdated and policy.is_public else "always")
+
+
+def _send(client: Redis, value: str, condition: str) -> bool:
     try:
-        _client(valkey_url()).eval(_ANNOUNCE, 1, KEY, f"{'public' if policy.is_public else 'private'} {policy.revision}")
+        client.eval(_ANNOUNCE, 2, KEY, CLOSING_KEY, value, condition, str(CLOSING_SECONDS))
     except RedisError as error:
         log.debug("the reading policy was not announced: %s", error)
+        return False
+    return True
 
 
 def repeat(policy: Policy) -> None:
@@ -49,7 +68,7 @@ def repeat(policy: Policy) -> None:
 
     def run() -> None:
         try:
-            announce(policy)
+            announce(policy, may_be_outdated=True)
         finally:
             _repeating.release()
 

@@ -20,7 +20,7 @@ from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 from servicekit.rest.problems import Unavailable
 
-from board_rules.reading import announcements
+from board_rules.reading import announcements, mode
 from board_rules.reading.policy import AUDIENCES, MEMBERS, STAFF, Policy, Scope
 
 log = logging.getLogger(__name__)
@@ -38,11 +38,6 @@ _patient, _impatient = Neighbours(CONNECTIONS, TIMEOUT_SECONDS), Neighbours(1, P
 def _ask(path: str, *, is_optional: bool = False, **query: str) -> dict[str, Any] | None:
     """Ask the article service, at the setting ARTICLE_URL."""
     return (_impatient if is_optional else _patient).get(f"{settings.ARTICLE_URL}/v1/{path}", **query)
-
-
-def _is_checking() -> bool:
-    """READING_CHECKS=off is for a service that runs without an article service. It takes everything to be public."""
-    return os.environ.get("READING_CHECKS") != "off"
 
 
 class _Revision:
@@ -85,7 +80,7 @@ class Lease:
 
     def scope(self, audience: str) -> Scope:
         """Return what this audience may read. Raises Unavailable if that is in doubt, which it never is for staff."""
-        if not _is_checking():
+        if not mode.is_checking():
             return _PUBLIC.scopes[audience]
         # One thread renews. The others wait for it only if they cannot use what is held.
         is_public = self._held.policy.is_public
@@ -108,7 +103,7 @@ class Lease:
 
     def follow(self) -> None:
         """Renew after each announcement, in a thread, until the process ends."""
-        if _is_checking():
+        if mode.is_checking():
             threading.Thread(target=announcements.listen, args=(self._renew_now,), name="reading", daemon=True).start()
 
     def _is_due(self) -> bool:
@@ -145,12 +140,13 @@ class Lease:
     def _infer(self, *, lacks_route: bool) -> None:
         """Without a policy, the board is public only if something says so and nothing says otherwise.
 
-        An article service that lacks the route is of a release without private boards.
+        An article service that lacks the route is of a release without private boards. A deployment that is not strict
+        cannot have any either.
         """
         says_public = os.environ.get("BOARD_READING", "").lower() != MEMBERS and announcements.says_public()
         if says_public is False and (self._held is _UNKNOWN or self._held.policy.is_public):
             self._valid_until, self._held = -math.inf, _PRIVATE
-        elif self._held is _UNKNOWN and (says_public or lacks_route):
+        elif self._held is _UNKNOWN and (says_public or lacks_route or not mode.is_strict()):
             self._held = _PUBLIC
 
 
