@@ -134,6 +134,14 @@ def test_a_post_that_becomes_private_leaves_every_response_and_the_badge(board: 
     assert badge(JUN) == 2
 
 
+def test_a_mail_does_not_look_up_the_posts_of_other_notifications(board: Any, reading: Reading) -> None:
+    post = board.post(MINJI)
+    board.comment(JUN, post)
+    reading.set(boards={1: "everybody", 2: "staff"}, posts={post: 1})
+    assert board.ask(MINJI, "post", "notifications/selection", {"causes": ["comment:0"]})["items"] == []
+    assert "reading/articles" not in reading.asked
+
+
 def test_only_followers_who_may_read_are_told_and_in_doubt_they_wait(board: Any, reading: Reading) -> None:
     reading.set(boards={1: "staff"})
     as_web("put", "staff", {"user_ids": ["1", "2"], "reports": []})

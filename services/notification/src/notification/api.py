@@ -126,8 +126,8 @@ class NoticeOutput(serializers.Serializer[Any]):
     announced = serializers.BooleanField()
 
 
-def _readable(request: Request) -> Q:
-    return selectors.readable(scope_of(request), Notification.objects.filter(recipient_id=caller_of(request).id))
+def _readable(request: Request, among: Q = selectors.EVERYTHING) -> Q:
+    return among & selectors.readable(scope_of(request), Notification.objects.filter(among, recipient_id=caller_of(request).id))
 
 
 def _article(article_id: int | None, article: Text | None, blocked: set[int], *, is_muted: bool) -> Json:
@@ -294,7 +294,7 @@ class SelectionView(OwnView):
     def post(self, request: Request) -> Response:
         """The content of a mail: the newest entries of those causes that are unread and readable now. It changes nothing."""
         member_id = caller_of(request).id
-        only = _readable(request) & Q(cause__in=body_of(request, SelectionInput)["causes"], is_read=False)
+        only = _readable(request, Q(cause__in=body_of(request, SelectionInput)["causes"], is_read=False))
         entries = selectors.entries(member_id, after=None, limit=MAIL_ENTRIES_MAX, only=only)
         return self.respond(EntryListOutput, listed(_entries(member_id, entries), None) | selectors.counts(member_id, only))
 
