@@ -48,6 +48,11 @@ def test_every_list_has_what_its_reader_may_read(staff: Client) -> None:
         assert (b"minutes" in client.get("/v1/articles?board_id=3").content) == (not closed)
 
 
+def test_the_outbox_tells_only_readers_when_a_post_has_changed(staff: Client) -> None:
+    path = f"/v1/outbox?key={write(staff, 3).json()['id']}"
+    assert [len(one.get(path).json()["events"]) for one in (Client(), client_of(7), staff)] == [0, 0, 1]
+
+
 def test_an_author_can_only_export_and_delete_what_was_moved_out_of_reach(staff: Client) -> None:
     author = client_of(7)
     article_id, before = write(author, 1).json()["id"], Client().get("/v1/reading").json()["revision"]

@@ -1,7 +1,7 @@
 """The URL patterns of the article service. The converter `id` accepts a 64-bit id."""
 
 from board_rules.decisions.api import DecisionsView
-from board_rules.reading.routes import Rule, declare
+from board_rules.reading.routes import Rule, declare, may_read_post
 from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
@@ -34,5 +34,5 @@ urlpatterns = [
     path("v1/reading", declare(Rule.OPEN, audiences_api.PolicyView.as_view())),
     path("v1/reading/articles", declare(Rule.OPEN, audiences_api.AudiencesView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),
-    path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view())),
+    path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view(may_read=may_read_post))),
 ]

@@ -1,7 +1,7 @@
 """Paths of the comment service."""
 
 from board_rules.decisions.api import DecisionsView
-from board_rules.reading.routes import Rule, declare
+from board_rules.reading.routes import Rule, declare, may_read_post
 from django.urls import path, register_converter
 from servicekit.outbox.report_api import OutboxView
 from servicekit.rest.fields import IdConverter
@@ -23,5 +23,5 @@ urlpatterns = [
     path("v1/comment-counts", declare(Rule.POSTS, api.CountsView.as_view())),
     path("v1/comment-counts/new", declare(Rule.POSTS, new_counts_api.NewCountsView.as_view())),
     path("v1/decisions", declare(Rule.POSTS, DecisionsView.as_view())),
-    path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view())),
+    path("v1/outbox", declare(Rule.OPEN, OutboxView.as_view(may_read=may_read_post))),
 ]

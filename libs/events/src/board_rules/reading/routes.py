@@ -58,6 +58,10 @@ def scope_of(request: HttpRequest | Request) -> Scope:
     return scope
 
 
+def may_read_post(request: Request, article_id: int) -> bool:
+    return bool(scope_of(request).readable([article_id]))
+
+
 def _find_scope(request: Any) -> Scope:
     scope_for: Callable[[str], Scope] = import_string(getattr(settings, "READING_SCOPE", "board_rules.reading.lease.scope"))
     caller, _ = TokenAuthentication().authenticate(request) or (None, None)

@@ -1,5 +1,6 @@
 """`GET /v1/outbox` reports how many events wait, since when and why. With `?key=` it also has the times of that key's events."""
 
+from collections.abc import Callable
 from typing import Any
 
 from drf_spectacular.utils import extend_schema
@@ -40,9 +41,14 @@ class OutboxOutput(serializers.Serializer[Any]):
 class OutboxView(APIView):
     """The events that wait to be sent, without their contents."""
 
+    # An argument of `as_view`, for a service whose subjects are not all public. It gets the request and the key.
+    may_read: Callable[[Request, int], bool] | None = None
+
     @extend_schema(parameters=[OutboxQuery], responses=OutboxOutput)
     def get(self, request: Request) -> Response:
         query, waiting = query_of(request, OutboxQuery), backlog.waiting()
         events = backlog.events_of(str(query["key"])) if "key" in query else []
+        if events and self.may_read is not None and not self.may_read(request, int(query["key"])):
+            events = []
         found = {"unsent": waiting.unsent, "oldest_at": waiting.oldest_at, "refused": refusals.summary(), "events": events}
         return Response(OutboxOutput(found | {"log": position_table.state()}).data)
