@@ -51,3 +51,17 @@ def test_no_match_is_lost_in_an_index_of_many_pages(index: Index) -> None:
     for limit in (99, 100, 2000):
         found = engine.candidates(Match([["red", "fox"]], (), 0, 2000), limit)
         assert found == [(number, number in matches) for number in range(2000, 2000 - limit, -1)]
+
+
+def test_windows_of_time_find_every_match_once(index: Index, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The texts are between a millisecond and decades apart, so PostgreSQL uses buckets of every size."""
+    monkeypatch.setattr("search.engines.SAMPLE_ROWS", 3)
+    engine, numbers = LIVE.engine, sorted({2**55 - 2**bits + step for bits in range(12, 55) for step in (-1, 0, 1)}, reverse=True)
+    with engine.writing():
+        for rank, number in enumerate(numbers):
+            engine.add(number, [f"every{step}" for step in (1, 7, 128) if rank % step == 0])
+    for step in (1, 7, 128):
+        for lowest, highest in ((0, 2**63 - 1), (numbers[-10], numbers[10]), (1, 2)):
+            wanted = [one for one in numbers[::step] if lowest <= one <= highest]
+            for limit in (1, 10, 200):
+                assert engine.find(Match([[f"every{step}"]], (), lowest, highest), limit) == wanted[:limit]

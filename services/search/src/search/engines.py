@@ -27,9 +27,17 @@ ANYWHERE = 100_000_000
 NO_LIMIT = -1
 # FTS5 may take so many times the steps for a phrase that it took for the phrase's candidates, and so many more.
 STEPS_FACTOR, STEPS_SPARE = 2, 100
-# On PostgreSQL, terms that so many of the newest texts have are looked for by reading at most WALK_MAX rows in order.
-SAMPLE_HITS_MIN, SAMPLE_ROWS, WALK_MAX = 3, 500, 50_000
+# On PostgreSQL a search begins by reading so many of the newest rows. Each further window is at most so many times as wide.
+SAMPLE_ROWS, WINDOW_GROWTH_MAX = 300, 32
+# A bucket is a number without so many of its low bits: the texts of about two minutes, half an hour, and so on up to four years.
+BUCKET_SHIFTS, BUCKETS_MAX = (29, 33, 37, 41, 45, 49), 32
+# The last two digits tell buckets of different sizes apart.
+_BUCKETS = f"(ARRAY[{', '.join(f'(number >> {shift}) * 100 + {shift}' for shift in BUCKET_SHIFTS)}])"
+# Every query reads the whole list of rows that GIN has not yet indexed.
+PENDING_LIST_KB = 256
 Terms = Sequence[str]
+# SQL, and the values of its parameters.
+Condition = tuple[str, list[str]]
 
 
 @dataclass(frozen=True)
@@ -68,13 +76,8 @@ class Engine(ABC):
         """`terms`: those that it was added with."""
 
     @abstractmethod
-    def _select(self, match: Match) -> tuple[str, list[Any]]:
-        """A statement for the numbers, and its values."""
-
     def find(self, match: Match, limit: int) -> list[int]:
-        """The highest first."""
-        statement, values = self._select(match)
-        return [number for (number,) in run(f"{statement} ORDER BY 1 DESC LIMIT {limit:d}", values)]
+        """Return the numbers of the matches, the highest first."""
 
     @abstractmethod
     def candidates(self, match: Match, limit: int) -> list[tuple[int, bool]]:
@@ -118,10 +121,10 @@ class Fts5(Engine):
     def remove(self, number: int, terms: Terms) -> None:
         run(f"INSERT INTO {self._name} ({self._name}, rowid, terms) VALUES ('delete', %s, %s)", [number, " ".join(terms)])  # noqa: S608 - fixed names
 
-    def _select(self, match: Match) -> tuple[str, list[Any]]:
+    def find(self, match: Match, limit: int) -> list[int]:
         query = f"({self._all(match.phrases)}) NOT ({self._all(match.without)})" if match.without else self._all(match.phrases)
         statement = f"SELECT rowid FROM {self._name} WHERE {self._name} MATCH %s AND rowid BETWEEN %s AND %s"  # noqa: S608 - fixed names
-        return statement, [query, match.lowest, match.highest]
+        return [number for (number,) in run(f"{statement} ORDER BY 1 DESC LIMIT {limit:d}", [query, match.lowest, match.highest])]
 
     def candidates(self, match: Match, limit: int) -> list[tuple[int, bool]]:
         """FTS5 tests a bound on the rowid only at a match, so a phrase without one would be looked for in the whole index.
@@ -209,11 +212,14 @@ class Gin(Engine):
 
     A tsvector keeps at most 256 places of a term, and none behind the 16,383rd. So the index finds what has the terms, and
     their order is checked in a copy of them.
+
+    GIN returns its matches all at once and in no order. To avoid fetching all of them, it also indexes the time buckets of each
+    row, and a search goes back in time through ever wider windows until it has enough.
     """
 
     def create(self) -> None:
         run(f"CREATE TABLE {self._name} (number bigint PRIMARY KEY, lexemes tsvector NOT NULL, terms text NOT NULL)")
-        run(f"CREATE INDEX ON {self._name} USING gin (lexemes)")
+        run(f"CREATE INDEX ON {self._name} USING gin (lexemes, {_BUCKETS}) WITH (gin_pending_list_limit = {PENDING_LIST_KB})")
 
     def add(self, number: int, terms: Terms) -> None:
         lexemes, line = "array_to_tsvector(string_to_array(%s, ' '))", " ".join(terms)
@@ -229,30 +235,45 @@ class Gin(Engine):
             condition, values = f"{condition} AND NOT ({unwanted})", values + more
         return condition, values
 
-    def _select(self, match: Match) -> tuple[str, list[Any]]:
-        condition, values = self._condition(match)
-        statement = f"SELECT number FROM {self._name} WHERE number BETWEEN %s AND %s AND {condition}"  # noqa: S608 - a fixed table; values are parameters
-        return statement, [match.lowest, match.highest, *values]
+    def find(self, match: Match, limit: int) -> list[int]:
+        return [number for number, _ in self._newest(match, limit, self._condition(match), ("TRUE", []))]
 
     def candidates(self, match: Match, limit: int) -> list[tuple[int, bool]]:
-        """The planner takes terms for independent, which those of a phrase or of a Korean word are not.
+        has_terms = self._all([[term] for terms in match.phrases for term in terms])
+        return self._newest(match, limit, has_terms, self._condition(match))
 
-        It would expect few candidates of a common word, and fetch and sort them all. So a sample decides whether they are common.
-        """
-        found = self._candidates_among(match, limit, SAMPLE_ROWS)
-        if SAMPLE_HITS_MIN <= len(found) < limit:
-            found = self._candidates_among(match, limit, WALK_MAX)
-        return found if len(found) == limit else self._candidates_among(match, limit, None)
+    def _newest(self, match: Match, limit: int, where: Condition, check: Condition) -> list[tuple[int, bool]]:
+        """Return the highest numbers in the range of `match` that satisfy `where`, each with the value of `check`."""
+        rows = f"SELECT * FROM {self._name} WHERE number BETWEEN {match.lowest:d} AND {match.highest:d}"  # noqa: S608 - a fixed table
+        sample = f"({rows} ORDER BY number DESC LIMIT {SAMPLE_ROWS}) AS sample"
+        bounds = f"SELECT (SELECT min(number) FROM ({rows}) AS texts), min(number), max(number) FROM {sample}"  # noqa: S608 - only numbers
+        ((oldest, low, newest),) = run(bounds)
+        found: list[tuple[int, bool]] = []
+        if newest is None:
+            return found
+        # OFFSET 0 keeps the planner from choosing between the two indexes. It takes terms for independent, which those of a
+        # phrase or of a Korean word are not, and after a wrong guess it would read the whole table.
+        window = f"(SELECT * FROM {self._name} WHERE number BETWEEN {low} AND {newest} OFFSET 0) AS texts WHERE TRUE"  # noqa: S608 - only numbers
+        while True:
+            matches = f"SELECT number, terms, lexemes FROM {window} AND {where[0]} OFFSET 0"  # noqa: S608 - values are parameters
+            highest = f"SELECT * FROM ({matches}) AS matches ORDER BY number DESC LIMIT {limit - len(found):d}"  # noqa: S608 - as above
+            found += run(f"SELECT number, {check[0]} FROM ({highest}) AS highest ORDER BY number DESC", check[1] + where[1])  # noqa: S608 - as above
+            if len(found) == limit or low <= oldest:
+                return found
+            # At the rate of matches so far, the next window has somewhat more than the missing ones.
+            growth = min(WINDOW_GROWTH_MAX, max(1.5, 1.25 * limit / (len(found) + 1)))
+            low, high = max(oldest, newest - int((newest - low + 1) * growth)), low - 1
+            window = f"{self._name} WHERE {self._between(low, high)}"
 
-    def _candidates_among(self, match: Match, limit: int, newest: int | None) -> list[tuple[int, bool]]:
-        """Look at so many of the newest rows, or with None at all rows in the way that the planner chooses."""
-        is_match, values = self._condition(match)
-        has_terms, query = self._all([[term] for terms in match.phrases for term in terms])
-        rows = f"SELECT * FROM {self._name} WHERE number BETWEEN %s AND %s"  # noqa: S608 - a fixed table
-        rows += f" ORDER BY number DESC LIMIT {newest:d}" if newest else ""
-        found = f"SELECT * FROM ({rows}) AS texts WHERE {has_terms} ORDER BY number DESC LIMIT {limit:d}"  # noqa: S608 - values are parameters
-        statement = f"SELECT number, {is_match} FROM ({found}) AS candidates ORDER BY number DESC"  # noqa: S608 - values are parameters
-        return run(statement, [*values, match.lowest, match.highest, *query])
+    @staticmethod
+    def _between(low: int, high: int) -> str:
+        """Return a condition for a range of numbers that GIN can use. Adding 0 hides it from the primary key's index."""
+        exact = f"number + 0 BETWEEN {low} AND {high}"
+        for shift in BUCKET_SHIFTS:
+            buckets = range(low >> shift, (high >> shift) + 1)
+            if len(buckets) <= BUCKETS_MAX:
+                return f"{exact} AND {_BUCKETS} && ARRAY{[bucket * 100 + shift for bucket in buckets]}::bigint[]"
+        return exact
 
     @staticmethod
     def _all(phrases: Sequence[Terms]) -> tuple[str, list[str]]:

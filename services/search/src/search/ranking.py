@@ -70,6 +70,11 @@ def by_relevance(match: Match, phrases: Sequence[Phrase], first: Scan, start: Cu
     for tier in (TITLES, OTHERS) if begun == TITLES else (begun,):
         while True:
             block = scan(LIVE.engine, replace(tiers[tier], highest=min(match.highest, highest)), BLOCK)
+            if start is None and (tier, highest) == (TITLES, PLACE_MAX) and block.has_no_match:
+                # No title matches, so the other tier begins with what the first scan has found.
+                yield from _sorted(first._replace(places=first.places[:BLOCK]), OTHERS, words)
+                yield from by_relevance(match, phrases, first, Cursor(OTHERS, first.places[BLOCK]))
+                return
             yield from _sorted(block, tier, words, skipped)
             if block.resume_at is not None:
                 return
