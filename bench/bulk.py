@@ -42,7 +42,7 @@ TABLES = {
     "notification": {
         "text": {"key": KEY, "article_id": ID, "parent": KEY},
         "mention": {"text_id": KEY},
-        "notification": {"cause": KEY, "text_id": KEY, "article_id": KEY},
+        "notification": {"cause": KEY, "text_id": KEY, "article_id": KEY, "mail_priority": "NULL"},
     },
 }
 CONDITIONS = {"notification": f"{TIME.format('at')} > now() - interval '90 days'"}

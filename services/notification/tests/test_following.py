@@ -115,6 +115,23 @@ def test_reading_a_page_of_a_thread_clears_what_is_on_it(board: Any) -> None:
     assert not badges.valkey().exists(badges.THREADS)
 
 
+def test_the_badge_of_a_backlog_is_capped_and_exact_below_the_cap(board: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(badges, "BACKLOG", 4)
+    monkeypatch.setattr(badges, "COUNT_MAX", 2)
+    post = board.post(MINJI)
+    comments = [board.comment(JUN, post) for _ in range(4)]
+    badges.announce([MINJI])
+    assert badge(MINJI) == 4
+    board.comment(JUN, post)
+    badges.announce([MINJI])
+    assert (badge(MINJI), board.unseen(MINJI)) == (2, 5)
+    assert int(badges.valkey().hget(badges.THREADS, "1")) >> int(post) % badges.FILTER_BITS & 1
+    for comment in comments:
+        board.remove_comment(comment)
+    badges.announce([MINJI])
+    assert badge(MINJI) == 1
+
+
 def test_a_post_that_becomes_private_leaves_every_response_and_the_badge(board: Any, reading: Reading) -> None:
     post = board.post(JUN, title="secret")
     selection = {"causes": [f"comment:{board.comment(MINJI, post, 'secret')}"]}

@@ -34,6 +34,9 @@ ALIVE = "notification:alive"
 CURRENT, BEHIND = b"current", b"behind"
 TIMEOUT_SECONDS = 1.0
 BATCH = 200
+# An update must not cost more for a member who never reads. Beyond BACKLOG unread notifications, the count ends at COUNT_MAX,
+# which pages show as "99+", and all bits of the filter are set.
+BACKLOG, COUNT_MAX = 500, 100
 _ANNOUNCE = """
 local function update(key, member, value)
   if (redis.call('HGET', key, member) or '0') ~= value then
@@ -115,7 +118,10 @@ def announce(member_ids: Collection[int]) -> None:
     ids = sorted(member_ids)
     for first in range(0, len(ids), BATCH):
         number, some = valkey().incr(DRAWN), ids[first : first + BATCH]
-        counts, threads = selectors.unseen_counts(some), _thread_filters(some)
+        behind = selectors.with_backlog(some, BACKLOG)
+        others = [one for one in some if one not in behind]
+        counts = selectors.unseen_counts(others) | {one: selectors.unseen_count_up_to(one, COUNT_MAX) for one in behind}
+        threads = _thread_filters(others) | dict.fromkeys(behind, (1 << FILTER_BITS) - 1)
         values = (str(part) for one in some for part in (one, counts.get(one, 0), threads[one]))
         valkey().eval(_ANNOUNCE, 3, COUNTS, NUMBERS, THREADS, str(number), *values)
 

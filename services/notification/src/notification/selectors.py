@@ -10,7 +10,7 @@ from board_rules.reading.policy import MEMBERS, STAFF, Scope
 from django.db.models import Case, Count, Exists, F, Max, Min, OuterRef, Q, QuerySet, Value, When
 from servicekit.rest.problems import NotFound
 
-from notification.models import ARTICLE, Block, Broadcast, Follow, Kind, Mute, Notification, Staff, Text, key_of
+from notification.models import ARTICLE, Block, Broadcast, Follow, Kind, Member, Mute, Notification, Staff, Text, key_of
 
 POSITION = "[01]-[0-9]{1,14}-[0-9]{1,18}"
 EVERYTHING = Q()
@@ -60,9 +60,9 @@ def readable(scope: Scope, among: QuerySet[Notification]) -> Q:
     return condition & (_STANDS_ALONE | Q(article__in=[key_of(ARTICLE, one) for one in scope.readable(article_ids)]))
 
 
-def unread(member_ids: Iterable[int] | None = None) -> QuerySet[Notification]:
+def unread(member_ids: Iterable[int] | None = None, only: Q = EVERYTHING) -> QuerySet[Notification]:
     """Return the unread notifications that these members, or all, may know of. Raises Unavailable in doubt."""
-    found = shown().filter(is_read=False)
+    found = shown().filter(only, is_read=False)
     if member_ids is not None:
         found = found.filter(recipient_id__in=member_ids)
     return found.filter(readable(lease.scope(MEMBERS), found) | Q(recipient_id__in=Staff.objects.values("id")))
@@ -70,7 +70,21 @@ def unread(member_ids: Iterable[int] | None = None) -> QuerySet[Notification]:
 
 def unseen_counts(member_ids: Iterable[int] | None = None) -> dict[int, int]:
     """Of these members, or of all; those without any are left out."""
-    return dict(unread(member_ids).filter(is_seen=False).values_list("recipient_id").annotate(Count("id")))
+    return dict(unread(member_ids, Q(is_seen=False)).values_list("recipient_id").annotate(Count("id")))
+
+
+def with_backlog(member_ids: Iterable[int], size: int) -> set[int]:
+    """Return those of the members who have more than `size` unread notifications, without counting all of these."""
+    beyond = Notification.objects.filter(recipient_id=OuterRef("id"), is_read=False)[size:]
+    return set(Member.objects.filter(Exists(beyond), id__in=member_ids).values_list("id", flat=True))
+
+
+def unseen_count_up_to(member_id: int, limit: int) -> int:
+    """Return the member's count of unseen notifications, or `limit` if it is higher. Usually a sample proves that."""
+    sample = Notification.objects.filter(recipient_id=member_id, is_seen=False).values("id")[: limit + limit // 2]
+    if unread(only=Q(id__in=sample)).count() >= limit:
+        return limit
+    return min(limit, unseen_counts([member_id]).get(member_id, 0))
 
 
 def counts(member_id: int, only: Q = EVERYTHING) -> dict[str, int]:
