@@ -126,3 +126,21 @@ def test_the_staff_commands_work(release: Release) -> None:
     assert "http://127.0.0.1:8000/" in release.inside("board", "invite")
     for command in ("token", "staff", "staff --revoke", "suspend --reason=spam", "suspend --lift", "delete-account --yes"):
         assert release.inside("board", *command.split(), "mina")
+
+
+def test_a_site_for_members_shows_a_guest_nothing(release: Release) -> None:
+    def statuses() -> list[str]:
+        script = """if True:
+            import os, requests
+            paths = {"WEB": "/", "ARTICLE": "/v1/articles", "READ_VIEW": "/v1/articles", "SEARCH": "/v1/search?q=a"}
+            for service, path in paths.items():
+                print(requests.get(os.environ[f"{service}_URL"] + path, allow_redirects=False, timeout=30).status_code)
+        """
+        return release.inside("python3", "-c", script).split()
+
+    assert statuses() == ["200"] * 4
+    release.upgrade("env.BOARD_READING=members")
+    assert release.helm("test", "board", "--logs").count("serves the picture") == 2
+    page, *apis = statuses()
+    assert page in ("302", "303") and apis == ["401"] * 3
+    release.verify()
