@@ -62,7 +62,7 @@ def test_old_keys_stay_and_new_ones_spread_whatever_the_setting_says_later(board
     board.start("")
     first = [*ids(30), "7", "no id", str(2**63 - 1)]
     assert board.send(first) == set(range(3))
-    board.start("5")
+    assert "each event topic has 5 partitions" in board.start("5")
     second = ids(partitions.NOTICE_SECONDS)
     assert board.send(second) == set(range(5))
     board.start("8")

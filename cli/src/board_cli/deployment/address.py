@@ -79,7 +79,7 @@ def warning_if_forgotten(data: Path, url: str) -> str:
 
 def announcement(url: str) -> list[str]:
     """What the operator of a public board is told at its start."""
-    lines = [f"public at {url}, through your proxy; to become staff, sign up there and run {PROGRAM} staff NAME"]
+    lines = [f"public at {url}, through your proxy; to become staff, run {PROGRAM} invite --staff and open its link"]
     lines += [f"the board remembers this address; to forget it, start with {VARIABLE}= (empty)"]
     if url.startswith("http://"):
         lines += ["warning: without https:// passwords cross the network readable; use this in a private network only"]

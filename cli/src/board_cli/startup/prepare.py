@@ -90,6 +90,8 @@ def create_topics(
     events = [found[name] for name in TOPICS if name in found]
     if count > partitions.configured():
         warn(f"the topics keep their {count} partitions, because {partitions.VARIABLE} can only raise the number")
+    elif count > PARTITIONS:
+        warn(f"each event topic has {count} partitions")
     if brokers > 1 and (alone := [topic.name for topic in events if any(len(one.replicas) == 1 for one in topic.partitions)]):
         warn(
             f"warning: topics with one replica on a cluster of {brokers} brokers: {', '.join(alone)}. One lost disk loses the "
