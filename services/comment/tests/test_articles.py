@@ -152,3 +152,16 @@ def test_new_comments_are_counted_by_writer_from_the_time_of_each_article(others
     found = Client().get("/v1/comment-counts/new", {"since": f"{post['id']}-0,{seen['id']}-{'9' * 14},{unread}-0"}).json()
     assert found == {"items": [{"article_id": post["id"], "writer_id": str(WRITER), "count": 2}], "has_more": False}
     assert Client().get("/v1/comment-counts/new?since=1").status_code == 400
+
+
+def test_a_private_comment_looks_like_a_missing_one(others: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    path, other = f"/v1/comments/{write(others.article()['id']).json()['id']}", client_of(AUTHOR)
+
+    def responses() -> list[tuple[int, Any]]:
+        found = other.get(path), other.get(f"{path}/place"), other.patch(path, {"content": "x"}, JSON), other.delete(path)
+        return [(one.status_code, one.json() | {"correlation_id": ""}) for one in found]
+
+    monkeypatch.setattr(articles, "_access", lambda _: articles.Access.PRIVATE)
+    while_private = responses()
+    assert client_of(WRITER).delete(path).status_code == 204
+    assert while_private == responses()

@@ -1,12 +1,14 @@
 """The REST API: shapes in, shapes out. No business rules."""
 
 import hashlib
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from board_rules.decisions.api import ReasonInput
 from board_rules.posting import limits
 from board_rules.reading.routes import credentials_of, scope_of
+from django.core.exceptions import PermissionDenied
 from django.http import HttpResponseBase, HttpResponseNotModified
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers, status
@@ -18,10 +20,10 @@ from servicekit.rest.fields import IdField, IdInputField, IdsField, TextField, T
 from servicekit.rest.identity import WriterInput, caller_of, reader_of
 from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import query_of
-from servicekit.rest.problems import Conflict
+from servicekit.rest.problems import Conflict, NotFound
 
 from comment import selectors, services
-from comment.articles import articles
+from comment.articles import ArticleGone, ArticleHidden, articles
 from comment.models import CONTENT_MAX, DEPTH_MAX, PATH_PART, Comment, Thread
 
 PATH = f"([0-9a-f]{{{PATH_PART}}}){{1,{DEPTH_MAX}}}"
@@ -132,10 +134,16 @@ def _require_writable(request: Request, article_id: int) -> None:
     articles.require(article_id, token_of(request), scope_of(request), to_write=True, by_staff=caller_of(request).is_staff)
 
 
-def _comment(request: Request, comment_id: int) -> Comment:
-    """The comment, if its article may be read."""
+def _comment(request: Request, comment_id: int, *, to_write: bool = False) -> Comment:
+    """Return the comment if its article allows that. A comment of a private article looks like a missing one."""
     comment = selectors.comment_get(comment_id)
-    articles.require(comment.article_id, token_of(request), scope_of(request))
+    try:
+        if to_write:
+            _require_writable(request, comment.article_id)
+        else:
+            articles.require(comment.article_id, token_of(request), scope_of(request))
+    except NotFound:
+        raise NotFound(f"comment not found: {comment_id}") from None
     return comment
 
 
@@ -211,7 +219,7 @@ class CommentView(APIView):
     def patch(self, request: Request, comment_id: int) -> Response:
         """Change the text of a comment. For its author. 409 when `version` is given and is not the present one."""
         given = CommentUpdateInput.read(request)
-        _require_writable(request, selectors.comment_get(comment_id).article_id)
+        _comment(request, comment_id, to_write=True)
         try:
             comment = services.comment_update(comment_id=comment_id, by=caller_of(request), **given)
         except services.VersionChanged as changed:
@@ -221,7 +229,13 @@ class CommentView(APIView):
     @extend_schema(parameters=[ReasonInput], responses={204: None})
     def delete(self, request: Request, comment_id: int) -> Response:
         """Delete a comment. For its author and staff, whatever has become of the article."""
-        services.comment_delete(comment_id=comment_id, by=caller_of(request), **query_of(request, ReasonInput))
+        try:
+            services.comment_delete(comment_id=comment_id, by=caller_of(request), **query_of(request, ReasonInput))
+        except PermissionDenied:
+            # A 403 would confirm that a private comment exists.
+            with suppress(ArticleGone, ArticleHidden):
+                _comment(request, comment_id)
+            raise
         return Response(status=status.HTTP_204_NO_CONTENT)
 
 
