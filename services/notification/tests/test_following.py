@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from django.test import Client
 from django.utils import timezone
-from notification import badges, fan_out, rebuilding
+from notification import badges, consumers, fan_out, rebuilding
 from notification.announcing import Announcer
 from notification.models import Broadcast, Follow, Notification
 from private_reading import Reading, reading
@@ -90,6 +90,8 @@ def test_a_notice_reaches_all_once_and_lets_others_go_first(board: Any, monkeypa
         pass
     staff.put(f"/v1/notices/{post}")
     assert not take_turn() and notices.count() == 10
+    consumers.forget(MINJI)
+    assert Broadcast.objects.get().actor_id == 0
 
 
 def test_staff_are_told_of_reports_while_those_are_open(board: Any) -> None:

@@ -94,3 +94,9 @@ def test_names_with_spaces_accents_and_punctuation() -> None:
 def test_a_quoted_mention_names_nobody() -> None:
     assert named("> @민지\n>> @jun\n- > @jun_h\n\n@철수 a > b") == ["철수"]
     assert named("> @민지\n@jun\n\n>> @철수") == ["jun", "철수"]
+
+
+def test_a_verb_ending_is_no_title() -> None:
+    assert named("@사랑합니다 @사랑해요 @사랑했어 @사랑하는 @사랑스러운", {"사랑"}) == []
+    for ending in ("하고", "한테", "해설위원님"):
+        assert named(f"@사랑{ending}", {"사랑"}) == ["사랑"]

@@ -41,6 +41,8 @@ _RANKS = (
 )
 # Anything may follow 님 and 씨: 민지님안녕하세요, 민지대리님.
 _KNOWN_ENDING = re.compile(f"이?(?:{_RANKS}?님.*|씨.*|{_RANKS}?{_TITLES}{{0,2}}{_PARTICLES}{{0,3}}[_-]*)")
+# These make a verb of the noun before them, so 사랑합니다 does not address 사랑.
+_VERB_ENDING = re.compile("합[니시]|[했됐됩]|해[요서도야주줘]|하[다는게지며면니네세셨시겠자죠]|한다|드[려립렸]|스[럽러]")
 _REST_OF_WORD = re.compile(f"{WORD}*")
 _HANGUL = re.compile("[가-힣]")
 _DOMAIN = re.compile(r"\.[a-z]{2}")
@@ -86,5 +88,7 @@ def _may_follow(name: str, rest: str) -> bool:
         return False
     if not _HANGUL.match(name[-1]):
         return True
+    if _VERB_ENDING.match(ending):
+        return False
     # No list has all titles, so any two syllables count as one. A single syllable makes another name: 민지수님 is never 민지.
     return bool(_HANGUL.match(ending, 1)) and not _KNOWN_ENDING.fullmatch(ending, 1)

@@ -165,6 +165,8 @@ def forget(member_id: int) -> None:
     theirs.delete()
     Follow.objects.filter(member_id=member_id).delete()
     Broadcast.objects.filter(actor_id=member_id).exclude(kind=Kind.NOTICE).delete()
+    # A notice still has to reach everybody, and only once. No member has the id 0.
+    Broadcast.objects.filter(actor_id=member_id).update(actor_id=0)
     Staff.objects.filter(id=member_id).delete()
     Mute.objects.filter(member_id=member_id).delete()
     Block.objects.filter(Q(member_id=member_id) | Q(blocked_id=member_id)).delete()
