@@ -77,6 +77,7 @@ def test_one_link_admits_several_who_wait_for_approval(join: Join, guest: Visito
     assert "승인" in guest.post("/login", name="sora", password=PASSWORD).text
     assert "sora" not in member.get("/members?show=waiting").text and member.get("/u/sora").status == 404
     assert "Waiting for approval: 2" in staff.get("/mod").text and "sora" in staff.get("/members?q=spring").text
+    assert "Waiting for approval: </span>2" in staff.get("/").html
     approve = f"/members/{second.json()['id']}/approve"
     assert member.post(approve, "/members").status == 403
     assert staff.post(approve, "/members").status == 303 and send("/v1/tokens", "jun").status_code == 201
@@ -126,3 +127,20 @@ def test_only_members_are_linked_and_only_the_writer_is_warned(join: Join, guest
     assert "Too many mentions" in writer.get(f"/a/{post}").text
     page = Visitor("en").get(f"/a/{post}")
     assert "Too many mentions" not in page.text and links(page.html) == ["olga", *many]
+
+
+def test_another_spelling_logs_in_within_the_limit_of_its_account(guest: Visitor) -> None:
+    for name, typed in {"박 영희": "박영희", "Nguyễn Văn An": "Nguyen Van An", "j.kim": "JKIM"}.items():
+        account_create(name=name, password=PASSWORD)
+        assert send("/v1/tokens", typed).json()["name"] == name
+    account_create(name="j.klm", password=PASSWORD)
+    assert send("/v1/tokens", "JKIM").status_code == 401 and send("/v1/tokens", "J.KIM").json()["name"] == "j.kim"
+    for _ in range(limits.PER_NAME_AND_NETWORK):
+        assert send("/v1/tokens", "박영희", "wrong").status_code == 401
+    assert {send("/v1/tokens", typed).status_code for typed in ("박 영희", "박영 희")} == {429}
+
+
+def test_a_profile_keeps_its_lines_except_in_the_list(join: Join) -> None:
+    member = join("minji")
+    assert "one<br>&lt;two&gt;" in member.get(member.post("/settings/profile", about="one\r\n<two>").location).html
+    assert "one &lt;two&gt;" in member.get("/members").html and "<textarea" in member.get("/settings/profile").html

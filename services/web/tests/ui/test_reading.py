@@ -11,7 +11,7 @@ import pytest
 from board_rules.reading.lease import lease
 from board_rules.reading.routes import Rule, rule_of
 from board_services import BoardServices, Question, Refusal
-from board_web.accounts import keys, standing
+from board_web.accounts import admission, keys, standing
 from board_web.accounts.models import User
 from board_web.caching import guest_pages, hot_posts
 from board_web.live import badges, filtering
@@ -150,10 +150,14 @@ def test_staff_keep_the_site_for_members(
         reading.site = asked.body.get("site", reading.site)
         return {"site": reading.site, "site_is_fixed": False}
 
-    answer, staff = services.answer, join("olga", is_staff=True)
+    answer, staff = services.answer, join("olga", is_staff=True, language="en")
     monkeypatch.setattr(services, "answer", policy)
+    assert "Only members can read" not in staff.get("/mod/boards").text
     assert staff.post("/mod/reading", reading="staff").status == 422 and guest.get("/").status == 200
     assert staff.post("/mod/reading", reading="members").status == 303 and guest.get("/").status == 302
+    assert "Only members can read" in staff.get("/mod/boards").text and "anybody can" in staff.get("/mod/reading").text
+    admission.set_mode(admission.BY_INVITATION)
+    assert "anybody can" not in staff.get("/mod/reading").text
 
 
 def test_an_open_stream_follows_moves_and_suspensions(join: Join, reading: Reading, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,7 +14,7 @@ from servicekit.rest.problems import FieldConflict, FieldForbidden
 
 from board_web.accounts import admission, events, limits, selectors, standing
 from board_web.accounts.models import FirstStaff, Invitation, User
-from board_web.accounts.names import fold, is_reserved, parse_name, skeleton
+from board_web.accounts.names import SHAPE, TYPED_MAX, fold, is_reserved, parse_name, skeleton
 
 log = logging.getLogger(__name__)
 # Hashing takes time with the length.
@@ -137,14 +137,23 @@ def log_in(*, name: str, password: str, address: str) -> User:
     """
     owners = User.objects.filter(email__iexact=name.strip()) if "@" in name else User.objects.none()
     refusal: Exception = WrongPassword()
-    # Attempts count against the account's name, so its address gives no further guesses.
-    for one in owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL] or [name]:
+    # Attempts count against the account's name, so its address and other spellings give no further guesses.
+    for one in owners.order_by("id").values_list("name", flat=True)[:ACCOUNTS_PER_EMAIL] or [_account_name(name)]:
         try:
             if (user := _authenticate(one, password, address)) is not None:
                 return user
         except limits.TooMany as error:
             refusal = error
     raise refusal
+
+
+def _account_name(typed: str) -> str:
+    """Return the name of the only account that sign-up would confuse with `typed`. An exact match comes first."""
+    if not SHAPE.fullmatch(fold(typed)) or selectors.user_by_name(typed) is not None:
+        return typed
+    # A capital I may be an i, or stand for an l.
+    similar = User.objects.filter(skeleton__in=[skeleton(typed.strip()[:TYPED_MAX]), skeleton(fold(typed))])
+    return similar[0].name if len(similar) == 1 else typed
 
 
 def _authenticate(name: str, password: str, address: str) -> User | None:

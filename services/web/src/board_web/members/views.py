@@ -18,7 +18,7 @@ from board_web.members.portraits import portrait_of
 from board_web.pictures.receiving import require_whole
 from board_web.pictures.refusals import NotTaken
 from board_web.ui.errors import nobody
-from board_web.ui.forms import Form, LineField
+from board_web.ui.forms import Form, TextField
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff, signed_in
 
@@ -27,7 +27,13 @@ FILTERS = {"staff": Q(is_staff=True), "waiting": Q(is_waiting=True)}
 
 
 class ProfileForm(Form):
-    about = LineField(label=_("About you"), max_length=ABOUT_MAX, help_text=_("Everybody who can read this site sees it."))
+    about = TextField(
+        label=_("About you"),
+        max_length=ABOUT_MAX,
+        rows=4,
+        required=False,
+        help_text=_("Everybody who can read this site sees it."),
+    )
     picture = forms.FileField(label=_("Picture"), required=False, widget=forms.FileInput({"accept": "image/*"}))
     remove = forms.BooleanField(label=_("Remove my picture"), required=False)
 
@@ -76,7 +82,7 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
             picture = b"" if form.cleaned_data["remove"] else None
             if upload := form.cleaned_data["picture"]:
                 picture = portrait_of(user, upload.file)
-            profiles.change(user, about=form.cleaned_data["about"], picture=picture)
+            profiles.change(user, about=form.cleaned_data["about"].strip(), picture=picture)
             return see_other(reverse("pages:person", args=[user.name]))
         except NotTaken as refusal:
             form.add_error("picture", refusal.problem)

@@ -126,8 +126,8 @@ class WholeField(forms.CharField):
 class TextField(WholeField):
     """A text of several lines, kept as it was typed; spaces alone are none."""
 
-    def __init__(self, *, label: Any, max_length: int, rows: int) -> None:
-        super().__init__(label=label, max_length=max_length, strip=False, widget=forms.Textarea({"rows": rows}))
+    def __init__(self, *, label: Any, max_length: int, rows: int, **options: Any) -> None:
+        super().__init__(label=label, max_length=max_length, strip=False, widget=forms.Textarea({"rows": rows}), **options)
 
     def to_python(self, value: Any) -> str:
         """Browsers end lines with two characters, and count them as one."""

@@ -5,6 +5,7 @@ from typing import Any
 from django import template
 
 from board_web.accounts.models import User
+from board_web.markup.direction import one_line
 
 register = template.Library()
 
@@ -13,9 +14,15 @@ register = template.Library()
 def profile_card(person: User, reader: Any, with_name: bool = False) -> dict[str, Any]:
     """Only staff see the profile of a suspended account, which may be the spam that it was suspended for."""
     profile = getattr(person, "profile", None) if person.is_active or reader.is_staff else None
-    return {"person": person, "profile": profile, "reader": reader, "with_name": with_name}
+    lines = [one_line(line) for line in profile.about.splitlines() if line.strip()] if profile else []
+    return {"person": person, "lines": lines, "profile": profile, "reader": reader, "with_name": with_name}
 
 
 @register.inclusion_tag("members/_waiting.html")
 def waiting_notice() -> dict[str, int]:
-    return {"waiting": User.objects.filter(is_waiting=True).count()}
+    return {"waiting": waiting_count()}
+
+
+@register.simple_tag
+def waiting_count() -> int:
+    return User.objects.filter(is_waiting=True).count()

@@ -12,7 +12,7 @@ from django.views.decorators.http import require_http_methods, require_POST
 from servicekit.rest.problems import Unavailable
 
 from board_web.accounts.models import User
-from board_web.clients import board
+from board_web.clients import board, reader
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Board
 from board_web.ui.forms import Form, WholeField
@@ -85,7 +85,7 @@ def show_all(request: HttpRequest, user: User) -> HttpResponse:
             form.add_refusal(error)
         else:
             return see_other(SAVED)
-    return form_page(request, "moderation/boards.html", form, rows=_rows())
+    return form_page(request, "moderation/boards.html", form, rows=_rows(), is_for_members=reader.scope().policy.site == MEMBERS)
 
 
 def _rows() -> list[tuple[Board, int | None, int | None]]:

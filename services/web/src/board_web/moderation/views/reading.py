@@ -8,6 +8,7 @@ from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods
 from servicekit.rest.problems import Unavailable
 
+from board_web.accounts import admission
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused
@@ -33,4 +34,5 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
             form.add_refusal(error)
         else:
             return see_other(reverse("moderation:reading", query={"saved": 1}))
-    return form_page(request, "moderation/reading.html", form, is_fixed=policy["site_is_fixed"])
+    anybody_joins = admission.mode() == admission.OPEN and not admission.needs_approval()
+    return form_page(request, "moderation/reading.html", form, is_fixed=policy["site_is_fixed"], anybody_joins=anybody_joins)
