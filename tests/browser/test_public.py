@@ -25,7 +25,7 @@ WRONG_PASSWORDS_MAX = 10
 # What the services have for each other and for the operator.
 INTERNAL = re.compile(
     r"/v1/(outbox|comparison|replays|entries|articles/(states|access|cursors|slice|total|gone)|comments/states|comment-counts/new"
-    r"|reading(/articles)?)$"
+    r"|reading(/articles)?|internal/(mail|staff))$"
 )
 # What several services have is published behind their names.
 SHARED = ("/v1/decisions", "/v1/openapi")

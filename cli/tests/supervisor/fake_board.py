@@ -62,7 +62,7 @@ class FakeLayout(Layout):
 def main() -> int:
     prepare.make_keys = lambda *arguments: None
     prepare.migrate = lambda *arguments: None
-    prepare.create_topics = lambda *arguments: None
+    prepare.create_topics = lambda *arguments, **options: None
     prepare.spread_leaders = lambda *arguments: None
     feature_levels.raise_levels = lambda *arguments: None
     prepare.check_cluster = lambda layout: (layout.data / prepare.CLUSTER_FILE).touch()
