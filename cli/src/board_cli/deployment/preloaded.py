@@ -10,11 +10,13 @@ MODULES = (
     "django.core.management.commands.migrate",
     "django.core.wsgi",
     "django.db.backends.sqlite3.base",
+    "django.db.models.sql.compiler",
     "django.middleware.common",
     "django.test",  # for drf-spectacular
     "django.core.paginator",
     "rest_framework.serializers",
     "drf_spectacular.utils",
+    "billiard.pool",
     "celery.apps.worker",
     "celery.app.amqp",
     "celery.app.control",
@@ -29,6 +31,7 @@ MODULES = (
     "tinykraft_wire.client.offers",
     "tinykraft_wire.client.rights",
     "confluent_kafka.admin",
+    "encodings.idna",  # for every connection to a host name
     "http.server",
     "jsonschema",
     "jwt",
