@@ -1,0 +1,42 @@
+"""Brings a small index from shape 1 to shape 2 in place, so that search goes on right after an upgrade.
+
+The two shapes differ only in their terms, which are made again from the stored texts. This needs today's code, so it applies only
+while that has shape 2. In all other cases the worker builds the index from the log.
+"""
+
+from django.apps.registry import Apps
+from django.db import migrations
+from django.db.backends.base.schema import BaseDatabaseSchemaEditor
+
+from search.engines import run
+from search.entries import Entries, Entry
+from search.positions import IndexPositions
+from search.tables import LIVE, NEXT, SHAPE
+
+# More would hold up the start of the board for too long.
+ENTRIES_MAX, BATCH = 20_000, 200
+POSITION = "topic, number, topic_id, first_offset, next_offset, end_offset, current_ms"
+
+
+def reindex(apps: Apps, editor: BaseDatabaseSchemaEditor) -> None:
+    with LIVE.engine.writing():
+        ((count,),) = run("SELECT count(*) FROM live_entry")
+        if SHAPE != 2 or not 0 < count <= ENTRIES_MAX or IndexPositions(LIVE).has_current_shape():
+            return
+        NEXT.drop()
+        NEXT.create()
+        run("DELETE FROM next_position")
+        run(f"INSERT INTO next_position ({POSITION}) SELECT {POSITION} FROM live_position")  # noqa: S608 - fixed names
+        for offset in range(0, count, BATCH):
+            for row in run("SELECT * FROM live_entry ORDER BY article_id, comment_id LIMIT %s OFFSET %s", [BATCH, offset]):
+                entry = Entry(*row)
+                Entries(NEXT).replace(Entry(entry.article_id, entry.comment_id), entry)
+        LIVE.drop()
+        NEXT.rename(LIVE)
+
+
+class Migration(migrations.Migration):
+    # The engine takes its write lock before it opens the transaction.
+    atomic = False
+    dependencies = [("search", "0001_initial")]
+    operations = [migrations.RunPython(reindex, migrations.RunPython.noop)]
