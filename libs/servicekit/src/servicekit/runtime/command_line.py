@@ -7,8 +7,11 @@ import sys
 from importlib import import_module
 from importlib.util import find_spec
 
+from servicekit.runtime import heap
+
 # Python's default of 700 is made for small programs; Django creates some 200,000 objects before it does anything.
 ALLOCATIONS_BETWEEN_COLLECTIONS = 10_000
+LONG_RUNNING_COMMANDS = {"web", "worker", "jobs"}
 
 
 def _import_redis_without_opentelemetry() -> None:
@@ -30,6 +33,8 @@ def main(settings_module: str) -> None:
     gc.set_threshold(ALLOCATIONS_BETWEEN_COLLECTIONS)
     # Taking all modules apart at the exit would be a quarter of a short command's time.
     atexit.register(gc.freeze)
+    if LONG_RUNNING_COMMANDS.intersection(sys.argv[1:2]):
+        heap.trim_periodically()
     _import_redis_without_opentelemetry()
     from django.core.management import execute_from_command_line  # noqa: PLC0415 - with the new threshold
 
