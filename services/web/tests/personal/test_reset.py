@@ -197,6 +197,11 @@ def mailbox(configure: Callable[[str], None]) -> Iterator[Mailbox]:
         yield found
 
 
+def longer_ago_than(limit):
+    """`now()` has whole milliseconds, so it may return the same time again when the limit is checked."""
+    return now() - limit - timedelta(milliseconds=1)
+
+
 def ask(text: str, language: str = "ko") -> Page:
     visitor = Visitor(language)
     visitor.client.defaults["HTTP_HOST"] = "localhost"
@@ -313,7 +318,7 @@ def test_a_mail_ends_with_a_final_refusal_its_account_or_a_day(join: Join, mailb
     assert [pause is not None for pause in run_tasks()] == [False, True, True]
     mailbox.refusals.clear()
     leaving.account_delete(User.objects.get(name="leaver"), by=None)
-    ResetMail.objects.filter(id=ResetMail.objects.latest("id").id).update(created_at=now() - mail.RETRY_TIMEOUT)
+    ResetMail.objects.filter(id=ResetMail.objects.latest("id").id).update(created_at=longer_ago_than(mail.RETRY_TIMEOUT))
     assert run_tasks(again=True) == [None] * 3 and mailbox.take() == []
     retry_sweeper.RetrySweeper().sweep()
     assert not ResetMail.objects.exists()
@@ -323,8 +328,9 @@ def test_a_task_that_was_lost_is_replaced_and_does_nothing_if_it_comes(join: Joi
     give_address(join("minji"), "minji@example.org")
     ask("minji")
     tender, enqueued = retry_sweeper.RetrySweeper(), OutboxEvent.objects.filter(topic=tasks.QUEUE)
-    ResetMail.objects.update(created_at=now() - retry_sweeper.OVERDUE, due_at=now() - retry_sweeper.OVERDUE)
-    OutboxEvent.objects.update(created_at=now() - retry_sweeper.OVERDUE)
+    overdue = longer_ago_than(retry_sweeper.OVERDUE)
+    ResetMail.objects.update(created_at=overdue, due_at=overdue)
+    OutboxEvent.objects.update(created_at=overdue)
     tender.sweep()
     assert enqueued.count() == 1 and "1 reset mails are late" in str(tender.warning())
     # An event that Kafka refuses stays unsent.
