@@ -54,7 +54,7 @@ class IndexPositions:
     def adopt(self) -> None:
         """Empty an index of an older shape, so that the consumer fills it again. Raises NewerShape if its shape is newer.
 
-        The old index cannot be updated in place: it may lack columns, and SQLite removes a text only when it is given exactly
+        Events cannot be applied to the old index: it may lack columns, and SQLite removes a text only when it is given exactly
         the terms that the text was added with.
         """
         with guarded(), self._generation.engine.writing():
