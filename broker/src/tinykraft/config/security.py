@@ -106,6 +106,12 @@ SASL_SETTINGS = (
     Setting("sasl.server.max.receive.size", "int", 524288, "The largest request before a login.", low=0, per_listener=True),
     Setting("connection.failed.authentication.delay.ms", "int", 100, "How long a failed login waits for its answer.", low=0),
     _of_mechanism(
+        "sasl.scram.strict.enable",
+        "boolean",
+        False,
+        "Refuse the SCRAM logins that Kafka 4 refuses, instead of logging a warning; not in Apache Kafka.",
+    ),
+    _of_mechanism(
         "connections.max.reauth.ms", "long", 0, "After this long a client must log in again; 0: never.", low=0, when_negative=0
     ),
     _of_mechanism(
