@@ -32,6 +32,11 @@ def test_an_empty_directory_is_formatted(file: str, tmp_path: Path, capsys: pyte
     assert "node.id=7" in meta
 
 
+def test_an_unknown_setting_gives_a_warning(file: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["-t", CLUSTER, "-c", file, "--override", "num.partition=2"]) == 0
+    assert "did you mean num.partitions?" in capsys.readouterr().err
+
+
 def test_a_formatted_directory_is_left_alone(file: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     main(["-t", CLUSTER, "-c", file])
     before = (tmp_path / "data" / "meta.properties").read_text()
@@ -47,7 +52,7 @@ def test_a_formatted_directory_is_left_alone(file: str, tmp_path: Path, capsys: 
     [
         (("-c", "/nowhere/server.properties"), "cannot read /nowhere/server.properties: No such file"),
         (("--override", "log.dirs"), "--override log.dirs is not of the form key=value"),
-        (("--override", "no.such.key=1"), "no.such.key"),
+        (("--override", "authorizer.class=x"), "did you mean authorizer.class.name"),
     ],
 )
 def test_what_is_wrong_is_told(arguments: tuple[str, ...], words: str, capsys: pytest.CaptureFixture[str]) -> None:

@@ -53,7 +53,7 @@ def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
         load_config(str(tmp_path / "binary"), [])
 
 
-@pytest.mark.parametrize("override", ["node.id=x", "no.such.key=1", "nonsense"])
+@pytest.mark.parametrize("override", ["node.id=x", "authorizer.class=x", "nonsense"])
 def test_bad_settings_are_one_line(override: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--override", override]) == 1
     captured = capsys.readouterr()

@@ -128,7 +128,6 @@ def test_a_segment_rolls_after_hours(given: dict[str, str], expected: int) -> No
             r"^advertised\.listeners=OTHER://h:1 is not allowed: it takes the listeners PLAIN",
         ),
         ({"advertised_listeners": "PLAINTEXT://0.0.0.0:1"}, r"^advertised\.listeners=PLAINTEXT://0\.0\.0\.0:1 is not allowed"),
-        ({"no_such_thing": "1"}, r"^no\.such\.thing is not a setting of this broker.* \(given was no\.such\.thing=1\)"),
     ],
 )
 def test_what_a_node_does_not_start_with(settings: dict[str, str], said: str) -> None:

@@ -47,7 +47,7 @@ def test_the_listener_between_brokers(settings: dict[str, str], name: str) -> No
         ({"security.inter.broker.protocol": "SASL_SSL"}, "add a listener with SASL_SSL"),
         ({"inter.broker.listener.name": "CONTROLLER"}, "it takes one of OUTER, IN_SIDE"),
         ({"listener.name.outer.ssl.client.auth": "yes"}, "^listener.name.outer.ssl.client.auth=yes is not allowed"),
-        ({"listener.name.outer.num.partitions": "1"}, "is not a setting"),
+        ({"listener.name.outer.ssl.provider": "own"}, "is not supported yet"),
     ],
 )
 def test_what_is_refused(settings: dict[str, str], said: str) -> None:
@@ -80,10 +80,8 @@ def test_a_password_is_shown_nowhere() -> None:
     assert "s3cret" not in f"{entries} {vars(made)} {made.without_effect()} {made.value('ssl.keystore.password')}"
 
 
-@pytest.mark.parametrize(
-    "text", ["ssl.keystore.key=-----BEGIN PRIVATE KEY-----\ns3cret\n-----END PRIVATE KEY-----", '  user_alice="s3cret";']
-)
-def test_a_secret_whose_lines_are_not_continued_is_not_shown(text: str) -> None:
+def test_a_secret_whose_lines_are_not_continued_is_not_shown() -> None:
+    text = "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\ns3cret\n-----END PRIVATE KEY-----"
     with pytest.raises(ConfigError) as raised:
         config(combine(text, {}, []))
     assert "s3cret" not in str(raised.value)

@@ -68,9 +68,8 @@ def test_a_value_that_cannot_be_filled_in_is_refused(tmp_path: Path, lines: str,
 
 @pytest.mark.parametrize("prefix", ["", "listener.name.plaintext."])
 def test_a_secret_for_a_mistyped_name_is_not_shown(tmp_path: Path, prefix: str) -> None:
-    with pytest.raises(ConfigError, match=r"ssl\.key\.pass") as refusal:
-        load(tmp_path, prefix + "ssl.key.pass=${env:OWN_ZONE}")
-    assert "north" not in str(refusal.value)
+    (line,) = load(tmp_path, prefix + "ssl.key.pass=${env:OWN_ZONE}").without_effect()
+    assert ("ssl.key.pass is ignored" in line, "north" in line) == (True, False)
 
 
 def test_what_is_derived_from_a_setting_sees_the_provided_value(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -227,23 +227,23 @@ def test_a_variable_that_kafka_has_and_this_broker_has_not_is_refused_with_the_w
 @pytest.mark.parametrize("name", ["ssl.keystore.passwort", "sasl.jaas.konfig", "listener.name.x.sasl.jaas.konfig", "metrics.url"])
 def test_no_password_of_a_file_or_an_override_is_shown(name: str) -> None:
     value = "https://board:s3cret@host" if name == "metrics.url" else "s3cret"
-    for sources in ((f"node.id=1\n{name}={value}", []), (None, [f"{name}={value}"]), (None, [f"{name} {value}"])):
-        with pytest.raises(ConfigError) as raised:
-            BrokerConfig(combine(sources[0], {}, sources[1]))
-        assert "s3cret" not in str(raised.value)
-        assert "[hidden]" in str(raised.value)
+    for file, overrides in ((f"node.id=1\n{name}={value}", []), (None, [f"{name}={value}"])):
+        (line,) = BrokerConfig(combine(file, {}, overrides)).without_effect()
+        assert "s3cret" not in line
+    with pytest.raises(ConfigError, match=r"^--override \[hidden\] is not of the form key=value$"):
+        combine(None, {}, [f"{name} {value}"])
 
 
 def test_no_setting_is_both_there_and_to_come() -> None:
     assert not LATER & BY_NAME.keys()
-    # One is ours, and two are read by Kafka's authorizer, not by its broker.
-    others = {"unclean.recovery.timeout.ms", "super.users", "allow.everyone.if.no.acl.found"}
+    # Two are ours, and two are read by Kafka's authorizer, not by its broker.
+    others = {"unclean.recovery.timeout.ms", "sasl.scram.strict.enable", "super.users", "allow.everyone.if.no.acl.found"}
     assert len((LATER | BY_NAME.keys()) - others - set(THROTTLES)) == 359, "Apache Kafka 4.3 has so many, and broker.id"
 
 
 def test_a_line_of_jaas_that_has_lost_its_backslash_is_not_shown() -> None:
-    with pytest.raises(ConfigError, match=r"given was username=\[hidden\]"):
-        BrokerConfig(combine('node.id=1\n  username="admin" user_admin="s3cret";', {}, []))
+    (line,) = BrokerConfig(combine('node.id=1\n  username="admin" user_admin="s3cret";', {}, [])).without_effect()
+    assert (line.startswith("username is ignored"), "s3cret" in line) == (True, False)
 
 
 def test_time_outs_of_sasl_and_leftovers_of_kerberos_are_named_and_stop_nothing() -> None:

@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import os
 import sys
 
 from tinykraft_wire.protocol.errors import KafkaError
@@ -15,6 +16,7 @@ from tinykraft.cli.start import load_config
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.real import RealClock
 from tinykraft.config import ConfigError
+from tinykraft.config.sources import foreign
 from tinykraft.controller.scram import SCRAM_SINCE, record_of
 from tinykraft.log.log_manager import LogManager
 from tinykraft.log.properties import DirectoryError, MetaProperties
@@ -66,7 +68,7 @@ def main(argv: list[str]) -> int:
         # A script that formats before every start keeps working when the settings of its quorum change.
         is_skipped = options.ignore_formatted and storage.exists(f"{config.log_directory}/{MetaProperties.FILE}")
         voters = None if is_skipped else initial_voters(options, config, randomness.uuid4())
-        for line in config.doubtful_paths():
+        for line in [*foreign(os.environ), *config.without_effect(), *config.doubtful_paths()]:
             print(f"tinykraft format: warning: {line}", file=sys.stderr)
         logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)
         logs.claim()

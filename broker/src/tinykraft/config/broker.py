@@ -20,11 +20,19 @@ from tinykraft.config.definitions import (
     parse_topic,
 )
 from tinykraft.config.group_definitions import ASSIGNORS, check_sessions, known_assignors
-from tinykraft.config.later import DYNAMIC_TUNING, can_do_without, is_ignored_by_kafka, is_tuning
-from tinykraft.config.listeners import PROTOCOL_MAP, find_override, is_override_of, override_name, security_protocols
+from tinykraft.config.later import DYNAMIC_TUNING, can_do_without, is_tuning
+from tinykraft.config.listeners import (
+    LISTENER_PREFIX,
+    PROTOCOL_MAP,
+    find_override,
+    is_override_of,
+    override_name,
+    security_protocols,
+)
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
-from tinykraft.config.setting import ConfigError, Setting, shown
+from tinykraft.config.setting import ConfigError, Setting
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED, VOTERS
+from tinykraft.config.unknown import JWKS_URL, ignored_lines, is_unknown, misspelt_protection
 
 if TYPE_CHECKING:
     from tinykraft_wire.client.jaas import LoginModule
@@ -115,8 +123,10 @@ class BrokerConfig:
     def __init__(self, settings: Mapping[str, str]) -> None:
         """`settings`: names to texts. Raises ConfigError that names the first invalid one."""
         self._done_without = {name: text for name, text in settings.items() if can_do_without(name, text)}
-        # Without roles it is the file of a broker under ZooKeeper, which must not become a cluster of its own.
-        self._ignored = sorted(filter(is_ignored_by_kafka, settings)) if "process.roles" in settings else []
+        if "zookeeper.connect" in settings and "process.roles" not in settings:
+            # Kafka 4 refuses this too. Such a broker must not become a cluster of its own.
+            raise ConfigError("zookeeper.connect is not a setting of Kafka 4, which has no ZooKeeper: set process.roles")
+        self._ignored = sorted(filter(is_unknown, settings))
         self.given: dict[str, Any] = {}
         # Of the JAAS file, if the command line has read one.
         self.jaas_sections: Mapping[str, list[LoginModule]] = {}
@@ -126,7 +136,7 @@ class BrokerConfig:
         self.host_name = "localhost"
         for name, text in settings.items():
             if name not in self._done_without and name not in self._ignored:
-                setting = _find(name, text)
+                setting = _find(name)
                 self.given[setting.name] = setting.parse_given(text)
         values = self.given | {setting.name: self._value_of(setting) for setting in (*BROKER_SETTINGS, *TOPIC_ONLY)}
         if values["queued.max.request.bytes"] <= 0:
@@ -141,6 +151,8 @@ class BrokerConfig:
         values |= {name: known_assignors(name, values[name]) for name in ASSIGNORS}
         self._take(values)
         self._check()
+        for name in self._ignored:
+            self._check_unknown(name, settings[name])
         # Whether this node finds its quorum at the bootstrap servers. The command line clears it if their name resolves to here.
         self.joins_quorum = not self.voters and self._names_another_controller()
 
@@ -167,7 +179,7 @@ class BrokerConfig:
 
     def given_text(self, name: str) -> str | None:
         """The value that a setting was given at the start, also one that has no effect."""
-        return _find(name, "").render(self.given[name]) if name in self.given else self._done_without.get(name)
+        return _find(name).render(self.given[name]) if name in self.given else self._done_without.get(name)
 
     def _value_of(self, setting: Setting) -> Any:
         """The given value, in this unit or a larger one, or the default. A negative value means no limit, in any unit."""
@@ -181,7 +193,7 @@ class BrokerConfig:
         """Settings that were given but have no effect, with the reason; without those in Kafka's shipped files."""
         found = []
         for name, value in self.given.items():
-            setting = _find(name, "")
+            setting = _find(name)
             if name not in BY_NAME and not any(is_override_of(name, listener) for listener in self._protocols):
                 found.append(f"{name} has no effect: the listeners are {', '.join(self._protocols).lower()}")
             elif name in ASSIGNORS and len(value) != len(self.value(name)):
@@ -192,9 +204,7 @@ class BrokerConfig:
                 found.append(f"{name}={setting.render(value)} has no effect: {setting.without_effect}")
         if tuning := sorted(filter(is_tuning, self._done_without)):
             found.append(f"these settings have no effect, as only Apache Kafka has their features: {', '.join(tuning)}")
-        if self._ignored:
-            found.append(f"these settings are ignored, as by Apache Kafka 4: {', '.join(self._ignored)}")
-        return found
+        return found + ignored_lines(self._ignored)
 
     def doubtful_paths(self) -> list[str]:
         """Paths that are taken letter by letter, as by Kafka, but look as if they were written for a shell."""
@@ -246,6 +256,26 @@ class BrokerConfig:
         if self.is_broker:
             self._check_protocols()
             self.check_cordon(self.value(CORDONED_LOG_DIRS))
+
+    def _check_unknown(self, name: str, text: str) -> None:
+        meant = misspelt_protection(name, text)
+        if meant is not None and self._would_protect(meant):
+            raise ConfigError(
+                f"{name} is not a setting of a broker; did you mean {meant}? Ignoring it could leave the broker open: "
+                "correct or remove it, in the file, the KAFKA_* variables or the overrides"
+            )
+
+    def _would_protect(self, name: str) -> bool:
+        """Whether this security setting matters with the protocols and mechanisms that the listeners have."""
+        if name.startswith("sasl.oauthbearer."):
+            return any(
+                "OAUTHBEARER" in map(str.upper, self.listener_value(listener, "sasl.enabled.mechanisms"))
+                and not (name == JWKS_URL and self.listener_value(listener, name, "OAUTHBEARER"))
+                for listener in self.sasl_listener_names
+            )
+        if name.startswith(("sasl.", "connections.")):
+            return bool(self.sasl_listener_names)
+        return bool(self.tls_listener_names) or not name.startswith("ssl.")
 
     def check_cordon(self, paths: Sequence[str]) -> None:
         """Raises ConfigError if this value of `cordoned.log.dirs` names a directory that the node does not have."""
@@ -517,11 +547,11 @@ def _warn_once(problem: str) -> None:
     log.warning("a setting in the metadata has no effect on this broker: %s", problem)
 
 
-def _find(name: str, text: str) -> Setting:
-    try:
-        return find_override(name) or find(name)
-    except ConfigError as error:
-        raise ConfigError(f"{error} (given was {name}={shown(name, text)})") from None
+def _find(name: str) -> Setting:
+    setting = find_override(name)
+    if setting is None and name.startswith(LISTENER_PREFIX):
+        raise ConfigError(f"{name} is a setting of Apache Kafka that is not supported yet; leave it out to do without")
+    return setting or find(name)
 
 
 def _listed(values: Sequence[str]) -> str:

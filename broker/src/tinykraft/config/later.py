@@ -143,13 +143,19 @@ OF_CLIENTS = ("fetch.message.max.bytes", "max.partition.fetch.bytes", "max.reque
 
 
 def is_tuning(name: str) -> bool:
-    """Whether this is one of `TUNING`, for the broker or, with TLS and SASL, for one listener or mechanism."""
-    return re.sub(r"^listener\.name\..+\.(?=(ssl|sasl)\.)", "", name) in TUNING
+    """Whether this is one of `TUNING`, for the broker or for one listener or mechanism."""
+    return base_name(name) in TUNING
 
 
 def can_do_without(name: str, text: str) -> bool:
     """Whether this is a setting of Kafka's that this broker lacks, and that is accepted with this value."""
-    return is_tuning(name) or (name in LATER and "".join(text.split()).lower() == DEFAULTS.get(name, "").lower())
+    name = base_name(name)
+    return name in TUNING or (name in LATER and "".join(text.split()).lower() == DEFAULTS.get(name, "").lower())
+
+
+def base_name(name: str) -> str:
+    """Return the name without the prefix `listener.name.LISTENER.` or `listener.name.LISTENER.MECHANISM.`."""
+    return re.sub(r"^listener\.name\.(.+\.(?=(ssl|sasl)\.|connections\.max\.reauth)|[^.]*\.)", "", name)
 
 
 def is_ignored_by_kafka(name: str) -> bool:

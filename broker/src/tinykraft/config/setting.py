@@ -1,6 +1,5 @@
 """One setting: its type and bounds, how its value is read from a text, and what is said when that is not allowed."""
 
-import difflib
 import re
 import sys
 from dataclasses import dataclass, field
@@ -148,6 +147,13 @@ def shown(name: str, text: str) -> str:
     return HIDDEN if _SECRET.search(f"{name}={text}") else text
 
 
+def closest(name: str, known: list[str], similarity: float = 0.6) -> str | None:
+    """Return the most similar of the known names, or None if none reaches this similarity, which is from 0 to 1."""
+    import difflib  # noqa: PLC0415 - a start without unknown names does not need it
+
+    return next(iter(difflib.get_close_matches(name, known, n=1, cutoff=similarity)), None)
+
+
 def nearest(name: str, known: list[str]) -> str:
-    near = difflib.get_close_matches(name, known, n=1)
-    return f"; did you mean {near[0]}?" if near else ""
+    near = closest(name, known)
+    return f"; did you mean {near}?" if near else ""

@@ -13,9 +13,10 @@ from collections.abc import Callable, Iterable, Mapping
 from tinykraft_wire.client.properties import parse_properties
 
 from tinykraft.config.definitions import BY_NAME
-from tinykraft.config.later import LATER, can_do_without
-from tinykraft.config.listeners import LISTENER_PREFIX, find_override
-from tinykraft.config.setting import ConfigError, nearest, shown
+from tinykraft.config.later import can_do_without
+from tinykraft.config.listeners import find_override
+from tinykraft.config.setting import ConfigError, shown
+from tinykraft.config.unknown import is_unknown, misspelt_protection, suggestion
 
 # The values of Kafka's shipped server.properties that differ from the built-in defaults. The other internal topics
 # follow `__consumer_offsets`.
@@ -113,17 +114,12 @@ def cluster_id(environment: Mapping[str, str]) -> str | None:
     return next(filter(None, (environment.get(name, "").strip() for name in CLUSTER_IDS)), None)
 
 
-def _is_known(key: str) -> bool:
-    """Whether Apache Kafka has a broker setting of this name."""
-    return key in BY_NAME or key == OLD_NODE_ID or key in LATER or key.startswith((LISTENER_PREFIX, PROVIDERS))
-
-
 def foreign(environment: Mapping[str, str]) -> list[str]:
     """A line for every ignored KAFKA_* variable. It leaves out the value, which may be a password."""
     return [
-        f"{name} is ignored, as by Apache Kafka: {key} is not a setting of a broker{nearest(key, list(BY_NAME))}"
+        f"{name} is ignored, as by Apache Kafka: {key} is not a setting of a broker{suggestion(key)}"
         for name, key in _keys(environment).items()
-        if environment[name] != "" and not _is_known(key)
+        if environment[name] != "" and is_unknown(key)
     ]
 
 
@@ -133,7 +129,12 @@ def _meant(environment: Mapping[str, str]) -> dict[str, str]:
     for name, key in _keys(environment).items():
         text = environment[name]
         # Compose makes `${UNSET}` an empty variable, which is a value of texts and lists only.
-        if not _is_known(key) or (text == "" and not _may_be_empty(key)):
+        if text == "" and not _may_be_empty(key):
+            continue
+        if is_unknown(key):
+            # `BrokerConfig` knows the listeners, and so decides whether the misspelling stops the start.
+            if misspelt_protection(key, text):
+                found[key] = text
             continue
         is_served = key in BY_NAME or key == OLD_NODE_ID or key.startswith(PROVIDERS) or find_override(key)
         if not is_served and not can_do_without(key, text):
@@ -163,18 +164,13 @@ def combine(
     given = {} if file_text is None else parse_properties(file_text)
     given |= _meant(environment)
     given |= dict(parse_override(text) for text in overrides)
-    # The refusal of an unknown name shows its value, which must not be a provider's secret.
-    given = resolve(given) | {name: text for name, text in given.items() if _is_mistyped(name)}
+    given = resolve(given)
     defaults = {} if file_text is not None else _shipped(given)
     # -1 is Kafka's default: no id.
     if (old_id := given.pop(OLD_NODE_ID, "-1")) != "-1":
         given["node.id"] = _same_id(old_id, given.get("node.id"))
     # A template leaves the value of an unset variable empty.
     return {name: value for name, value in (defaults | given).items() if value != "" or _counts_when_empty(name)}
-
-
-def _is_mistyped(name: str) -> bool:
-    return find_override(name) is None if name.startswith(LISTENER_PREFIX) else not _is_known(name)
 
 
 def _counts_when_empty(name: str) -> bool:

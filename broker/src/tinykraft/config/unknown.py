@@ -1,0 +1,85 @@
+"""Decides what becomes of a name that is no broker setting of Apache Kafka 4.3.
+
+Kafka ignores such a name, and so does this broker, with a warning. The exception is a misspelt security setting without which
+the broker would be less protected than its operator believes. No message shows a value, since it may be a secret.
+"""
+
+import re
+import warnings
+from collections.abc import Iterable
+
+from tinykraft.config.definitions import BY_NAME
+from tinykraft.config.later import LATER, is_ignored_by_kafka
+from tinykraft.config.listeners import LISTENER_PREFIX, find_override
+from tinykraft.config.setting import HIDDEN, closest, nearest
+
+JWKS_URL = "sasl.oauthbearer.jwks.endpoint.url"
+# These restrict access only while they are set. Without a key store, a password or a super user, nobody gains access.
+_PROTECTIVE = re.compile(
+    r"authorizer\.|principal\.builder\.|.*\.policy\.class\.|connections\.max\.reauth\.ms"
+    r"|ssl\.(client\.auth|cipher\.suites|enabled\.protocols|principal\.|truststore\.(location|certificates))"
+    r"|sasl\.(enabled\.|server\.callback\.|oauthbearer\.(expected\.|jwks\.endpoint\.url|jwt\.validator\.|sub\.))"
+)
+# These protect the broker if their value names a secure protocol.
+_PROTOCOL_SETTINGS = ("listeners", "listener.security.protocol.map", "security.inter.broker.protocol")
+# The similarity, from 0 to 1, from which a name counts as a misspelling of another.
+_MISSPELT = 0.8
+_KNOWN = [*BY_NAME, *LATER]
+
+
+def is_unknown(name: str) -> bool:
+    """Whether neither this broker nor Apache Kafka reads a broker setting of this name."""
+    if name.startswith(LISTENER_PREFIX):
+        return find_override(name) is None and LATER.isdisjoint(_suffixes(name))
+    return name not in BY_NAME and name not in LATER and name != "broker.id" and not name.startswith("config.providers.")
+
+
+def misspelt_protection(name: str, text: str) -> str | None:
+    """Return the protective setting that an unknown name with this value was probably meant to be, or None."""
+    if is_ignored_by_kafka(name):
+        return None
+    dotted = re.sub(r"[_-]", ".", name.lower())
+    # The prefix `listener.name.` may be misspelt too.
+    has_prefix = closest(dotted.partition(".")[0], ["listener"], _MISSPELT)
+    for candidate in _suffixes(dotted) if has_prefix else [dotted]:
+        meant = closest(candidate, _KNOWN, _MISSPELT) or ""
+        if _PROTECTIVE.match(meant) or (meant in _PROTOCOL_SETTINGS and re.search("SSL|SASL", text.upper())):
+            return meant
+    return JWKS_URL if re.search("oauth|jwk|jwt", dotted) else None
+
+
+def ignored_lines(names: Iterable[str]) -> list[str]:
+    """Return the warnings about the unknown names among these, each with the nearest setting if there is one."""
+    unknown = sorted(filter(is_unknown, names))
+    lines = [
+        f"{_printable(name)} is ignored, as by Apache Kafka: it is not a setting of a broker{suggestion(name)}"
+        for name in unknown
+        if not is_ignored_by_kafka(name)
+    ]
+    if familiar := [name for name in unknown if is_ignored_by_kafka(name)]:
+        lines.append(f"these settings are ignored, as by Apache Kafka 4: {', '.join(familiar)}")
+    return lines
+
+
+def show_ignored(names: Iterable[str]) -> None:
+    """Show `ignored_lines` as Python warnings, which pytest lists in its summary.
+
+    They bypass the warning filters, because `-W error` would otherwise refuse settings that Kafka starts with.
+    """
+    for line in ignored_lines(names):
+        warnings.showwarning(UserWarning(line), UserWarning, "tinykraft", 0)
+
+
+def suggestion(name: str) -> str:
+    """Return "; did you mean NAME?" for an unknown name, or nothing if no setting is similar."""
+    return nearest(name.split(".", 3)[-1] if name.startswith(LISTENER_PREFIX) else name, _KNOWN)
+
+
+def _suffixes(name: str) -> list[str]:
+    words = name.split(".")
+    return [".".join(words[start:]) for start in range(len(words))]
+
+
+def _printable(name: str) -> str:
+    """In a file, a line of a PEM key is read as a name if the line before it lacks its backslash."""
+    return HIDDEN if re.fullmatch(r"[A-Za-z0-9+/]{20,}", name) else name

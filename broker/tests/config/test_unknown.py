@@ -1,0 +1,75 @@
+"""A name that Kafka ignores gives a warning, unless it is a misspelt setting that would have protected the broker."""
+
+import warnings
+
+import pytest
+from tinykraft.config import BrokerConfig, ConfigError
+from tinykraft.config.sources import SHIPPED, combine, foreign
+from tinykraft.config.unknown import show_ignored
+
+SECURED = SHIPPED | {
+    "listener.security.protocol.map": "PLAINTEXT:SASL_SSL,CONTROLLER:SSL",
+    "sasl.enabled.mechanisms": "OAUTHBEARER",
+}
+
+
+def start(source: str, name: str, text: str, base: dict[str, str] = SECURED) -> list[str]:
+    """Return the warnings of a broker that gets one more setting from this source."""
+    file = "\n".join(f"{key}={value}" for key, value in (base | ({name: text} if source == "file" else {})).items())
+    environment = {f"KAFKA_{name.upper().replace('.', '_')}": text} if source == "variable" else {}
+    config = BrokerConfig(combine(file, environment, [f"{name}={text}"] if source == "override" else []))
+    return [*foreign(environment), *config.without_effect()]
+
+
+@pytest.mark.parametrize("source", ["file", "variable", "override"])
+@pytest.mark.parametrize(
+    ("name", "advice"),
+    [
+        ("log.retenton.ms", "did you mean log.retention.ms?"),
+        ("log.cleaner.thread", "did you mean log.cleaner.threads?"),
+        ("listener.name.plaintext.ssl.key.pass", "did you mean ssl.key.password?"),
+        ("super.user", "did you mean super.users?"),
+        ("offsets.topic.min.isr", "ignored"),
+        ("zookeeper.ssl.truststore.location", "ignored"),
+        ("cruise.control.metrics.reporter.ssl.truststore.location", "ignored"),
+        ("security.protocol", "ignored"),
+        ("sasl.mechanism", "ignored"),
+    ],
+)
+def test_an_unknown_name_gives_a_warning_without_its_value(source: str, name: str, advice: str) -> None:
+    (line,) = start(source, name, "SSL-s3cret")
+    assert (name in line, advice in line, "s3cret" in line) == (True, True, False)
+
+
+@pytest.mark.parametrize("source", ["file", "variable", "override"])
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [
+        ("authorizer.class", "authorizer.class.name"),
+        ("listener", "listeners"),
+        ("listener.name.plaintext.ssl.client.aut", "ssl.client.auth"),
+        ("listner.name.plaintext.ssl.client.auth", "ssl.client.auth"),
+        ("sasl.oauthbearer.expected.audiences", "sasl.oauthbearer.expected.audience"),
+        ("oauth.jwks.uri", "sasl.oauthbearer.jwks.endpoint.url"),
+    ],
+)
+def test_a_misspelt_protection_stops_the_start(source: str, name: str, meant: str) -> None:
+    with pytest.raises(ConfigError, match=f"^{name} .*did you mean {meant}") as refusal:
+        start(source, name, "SSL-s3cret")
+    assert "s3cret" not in str(refusal.value)
+
+
+@pytest.mark.parametrize("name", ["ssl.truststore.locaton", "sasl.oauthbearer.config", "listener"])
+def test_a_misspelling_that_opens_nothing_gives_a_warning(name: str) -> None:
+    assert name in start("variable", name, "x", SHIPPED)[0]
+
+
+def test_a_stray_line_of_a_key_is_not_shown() -> None:
+    (line,) = start("file", "MIIEvQIBADANBgkqhkiG9w0BAQ", "=")
+    assert "MIIE" not in line
+
+
+def test_a_python_warning_is_shown_even_where_warnings_are_errors() -> None:
+    with warnings.catch_warnings(record=True, action="error") as shown:
+        show_ignored(["num.partition", "num.partitions", "broker.id"])
+    assert [str(one.message).rpartition("; ")[2] for one in shown] == ["did you mean num.partitions?"]
