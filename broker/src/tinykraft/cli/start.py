@@ -89,7 +89,11 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         action="store_true",
         help="while records or metadata change, answer an empty Fetch within 500 ms: clients can then afford long waits",
     )
+    parser.add_argument(
+        "--kafka-ready-lines", action="store_true", help="when ready, also print Kafka's log lines that Testcontainers waits for"
+    )
     options = parser.parse_args(argv)
+    on_ready = _say_ready_as_kafka if options.kafka_ready_lines else _say_ready
     try:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
@@ -103,7 +107,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
             raise ConfigError(
                 f"the port {metrics[1]} is that of a listener; metrics need one of their own (--metrics, {METRICS})"
             )
-        run(config, _cluster_id(config), _say_ready, world, metrics=metrics, short_waits=options.short_waits)
+        run(config, _cluster_id(config), on_ready, world, metrics=metrics, short_waits=options.short_waits)
     except (ConfigError, StartError) as error:
         print(f"tinykraft start: {_explain(error)}", file=sys.stderr)
         return 1
@@ -170,3 +174,12 @@ def _cluster_id(config: BrokerConfig) -> str | None:
 
 def _say_ready(broker: Broker) -> None:
     print(f"ready {broker.bootstrap_servers} node {broker.config.node_id} cluster {broker.cluster_id}", flush=True)
+
+
+def _say_ready_as_kafka(broker: Broker) -> None:
+    """They are printed, not logged, so that no log level hides them. The last one is that of Kafka in ZooKeeper mode."""
+    _say_ready(broker)
+    node_id = broker.config.node_id
+    print(f"[BrokerLifecycleManager id={node_id}] Transitioning from RECOVERY to RUNNING.")
+    print(f"[KafkaRaftServer nodeId={node_id}] Kafka Server started (kafka.server.KafkaRaftServer)")
+    print(f"[KafkaServer id={node_id}] started (kafka.server.KafkaServer)", flush=True)
