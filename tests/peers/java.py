@@ -60,6 +60,12 @@ def streams_jars() -> list[Path]:
     return sorted(_downloaded(_cache() / f"streams-{VERSION}", [("org.apache.kafka", "kafka-streams", VERSION)]).glob("*.jar"))
 
 
+def jars_of_testcontainers(artifact: str, version: str) -> list[Path]:
+    """Testcontainers' Kafka module, Kafka's client and what they need, downloaded on first use."""
+    wanted = [("org.testcontainers", artifact, version), ("org.apache.kafka", "kafka-clients", VERSION)]
+    return sorted(_downloaded(_cache() / f"testcontainers-{version}-{VERSION}", wanted).glob("*.jar"))
+
+
 def _downloaded(home: Path, wanted: Sequence[tuple[str, str, str]]) -> Path:
     if not (home / "complete").exists():
         home.mkdir(parents=True, exist_ok=True)
