@@ -7,12 +7,12 @@ import sys
 
 import pytest
 import tinykraft
-from tinykraft.cli.main import COMMANDS, main
+from tinykraft.cli.main import COMMANDS, main, module_of
 
 
 def test_every_command_has_a_module() -> None:
     for name in COMMANDS:
-        assert callable(importlib.import_module(f"tinykraft.cli.{name.replace('-', '_')}").main)
+        assert callable(importlib.import_module(module_of(name)).main)
 
 
 def test_usage_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:

@@ -7,6 +7,7 @@ from tinykraft import __version__
 
 COMMANDS = {
     "start": "run a broker",
+    "test-cluster": "run brokers for a test in any language, with an HTTP API that injects faults",
     "format": "write the identity of a log directory",
     "random-uuid": "print an id for a new cluster",
     "topics": "create, list, describe, alter and delete topics",
@@ -36,7 +37,8 @@ def main(argv: list[str] | None = None) -> int:
         try:
             return _run(sys.argv[1:] if argv is None else argv)
         finally:
-            sys.stdout.flush()  # Here, where what the operating system says to it can still be caught.
+            if sys.stdout is not None:
+                sys.stdout.flush()  # Here, where what the operating system says to it can still be caught.
     except BrokenPipeError:
         importlib.import_module("tinykraft.cli.options").hush_stdout()
         return 1
@@ -53,9 +55,13 @@ def _run(arguments: list[str]) -> int:
     if name not in COMMANDS:
         print(f"tinykraft: unknown command {name}\n{_usage()}", file=sys.stderr)
         return 1
-    module = importlib.import_module(f"tinykraft.cli.{name.replace('-', '_')}")
-    status: int = module.main(arguments[1:])
+    status: int = importlib.import_module(module_of(name)).main(arguments[1:])
     return status
+
+
+def module_of(command: str) -> str:
+    """Return the name of a command's module. `test-cluster` belongs to `testing`, which is a layer above this package."""
+    return "tinykraft.testing.command.main" if command == "test-cluster" else f"tinykraft.cli.{command.replace('-', '_')}"
 
 
 def _usage() -> str:

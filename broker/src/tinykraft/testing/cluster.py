@@ -25,14 +25,13 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.types import uuid_to_base64
 
+from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
-from tinykraft.testing import voters
 from tinykraft.testing.access import Access
 from tinykraft.testing.faults.control import Faults
-from tinykraft.testing.formatting import format_node
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.proxies import Proxies
@@ -98,6 +97,7 @@ class Cluster(Access):
         self._overrides = dict(overrides or {})
         self._replicas = min(3, brokers)
         self._proxies = Proxies() if partitionable else None
+        self._cuts: set[tuple[int, int]] = set()
         self._last_id = 0
         self._client_ports: dict[int, int] = {}
         self._controller_ports: dict[int, int] = {}
@@ -109,6 +109,9 @@ class Cluster(Access):
         for one in self.ids:
             self._make_process(one, {"broker.rack": racks[one - 1]} if racks and one <= brokers else {})
         if dynamic_quorum:
+            from tinykraft.testing import voters  # noqa: PLC0415 - it imports the whole broker
+            from tinykraft.testing.formatting import format_node  # noqa: PLC0415 - it imports the whole broker
+
             first, users = voters.first_voters(self._controller_ports), self.credentials.scram_users() if self.credentials else []
             for one in self.controller_ids:
                 format_node(self.brokers[one].settings, self._cluster_id, users, first)
@@ -214,7 +217,17 @@ class Cluster(Access):
     @property
     def bootstrap_servers(self) -> str:
         """The client listeners of all brokers, as a value for `bootstrap.servers`."""
-        return ",".join(f"{HOST}:{self._client_ports[one]}" for one in self.broker_ids)
+        return ",".join(f"{HOST}:{port}" for port in list(self._client_ports.values()))
+
+    @property
+    def healthiest_servers(self) -> str:
+        """`bootstrap_servers` with those last that are paused or cut off, and so would answer late or with stale metadata."""
+        ports, brokers, cuts = self._client_ports.copy(), self.brokers.copy(), self._cuts.copy()
+        order = sorted(ports.keys() & brokers, key=lambda one: (brokers[one].paused, sum(one in cut for cut in cuts), one))
+        return ",".join(f"{HOST}:{ports[one]}" for one in order)
+
+    def _connect(self, bootstrap_servers: str | None = None) -> Connections:
+        return super()._connect(bootstrap_servers or self.healthiest_servers)
 
     @property
     def bootstrap_controllers(self) -> str:
@@ -243,6 +256,8 @@ class Cluster(Access):
             self._forget(node_id)
             raise
         if CONTROLLER in roles:
+            from tinykraft.testing import voters  # noqa: PLC0415 - it imports the whole broker
+
             self._change_voters(voters.try_add, node_id, self._controller_ports[node_id])
             self._update_bootstrap_servers()
         if BROKER in roles:
@@ -265,6 +280,8 @@ class Cluster(Access):
         if is_broker:
             self._decommission(node_id)
         if node_id in self.controller_ids:
+            from tinykraft.testing import voters  # noqa: PLC0415 - it imports the whole broker
+
             self._change_voters(voters.try_remove, node_id)
         process.stop()
         self._forget(node_id)
@@ -275,7 +292,7 @@ class Cluster(Access):
     def _decommission(self, node_id: int) -> None:
         """The command empties a broker, and unregisters it if it is down."""
         command = [sys.executable, "-m", "tinykraft.cli.main", "decommission", str(node_id), "--stall-timeout=60"]
-        command += [f"--bootstrap-server={self.bootstrap_servers}", f"--command-config={self.client().properties_file}"]
+        command += [f"--bootstrap-server={self.healthiest_servers}", f"--command-config={self.client().properties_file}"]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
             raise RuntimeError(done.stderr.strip().rpartition("\n")[2])
@@ -337,12 +354,11 @@ class Cluster(Access):
 
     def pause(self, node_id: int) -> None:
         """Freeze a broker with SIGSTOP. It does nothing until `resume`, but its connections stay open."""
-        os.kill(self.brokers[node_id].pid, signal.SIGSTOP)
+        self.brokers[node_id].pause()
 
     def resume(self, node_id: int) -> None:
         """Continue a paused broker with SIGCONT. This is harmless if it is running or has ended."""
-        if self.brokers[node_id].running:
-            os.kill(self.brokers[node_id].pid, signal.SIGCONT)
+        self.brokers[node_id].resume()
 
     def fill_disk(self, node_id: int) -> None:
         """Simulate a full disk: the broker's writes fail with ENOSPC until `free_disk`."""
@@ -365,11 +381,18 @@ class Cluster(Access):
         """Silently block the connections that `source` opens to `target`, responses included. Needs `partitionable`."""
         assert self._proxies is not None, "this cluster is not partitionable"
         self._proxies.cut(source, target)
+        self._cuts.add((source, target))
+
+    @property
+    def is_cut(self) -> bool:
+        """Whether a `cut` or a `partition` is in effect."""
+        return bool(self._cuts)
 
     def heal(self) -> None:
         """Undo every `cut` and `partition`. Needs `partitionable`."""
         assert self._proxies is not None, "this cluster is not partitionable"
         self._proxies.heal()
+        self._cuts.clear()
 
     def mend(self) -> None:
         """Undo all cuts, full disks and pauses, start the brokers that are down, and wait until all replicas are in sync."""
@@ -435,7 +458,7 @@ class Cluster(Access):
 
         def check() -> bool:
             nonlocal found
-            found = self.controller_seen_by(self.bootstrap_servers)
+            found = self.controller_seen_by(self.healthiest_servers)
             return found >= 0
 
         self._wait(check, "no controller is active")

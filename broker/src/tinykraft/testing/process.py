@@ -7,13 +7,16 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 
 from tinykraft.testing.access import Access
 from tinykraft.testing.disk import throw_switch
 from tinykraft.testing.faults.control import Faults
+from tinykraft.testing.faults.table import FaultTable
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.security import Credentials, Security
 from tinykraft.testing.settings import HOST, SETTINGS_VARIABLE, test_settings
@@ -22,6 +25,8 @@ from tinykraft.testing.settings import HOST, SETTINGS_VARIABLE, test_settings
 MEANT_FOR_OTHERS = ("KAFKA_", "CLUSTER_ID", "TINYKRAFT_METRICS")
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 30.0
+PAUSE_TIMEOUT_S = 2.0
+PAUSE_POLL_S = 0.001
 LOG_LINES_SHOWN = 40
 
 
@@ -61,6 +66,8 @@ class BrokerProcess(Access):
         self._overrides = overrides
         self._cluster_id = cluster_id
         self._process: subprocess.Popen[str] | None = None
+        self._paused: subprocess.Popen[str] | None = None
+        self._pausing = threading.Lock()
         self.port = port or free_ports(1)[0]
 
     def __enter__(self) -> "BrokerProcess":
@@ -85,7 +92,12 @@ class BrokerProcess(Access):
     @property
     def running(self) -> bool:
         """Whether the process was started and has not ended."""
-        return self._process is not None and self._process.poll() is None
+        return (process := self._process) is not None and process.poll() is None
+
+    @property
+    def paused(self) -> bool:
+        """Whether the process is frozen by `pause`. It still counts as `running`."""
+        return (process := self._paused) is not None and process.poll() is None
 
     @property
     def pid(self) -> int:
@@ -109,8 +121,8 @@ class BrokerProcess(Access):
         if self._cluster_id is not None:
             environment["CLUSTER_ID"] = self._cluster_id
         with self.log_path.open("a", encoding="utf-8") as output:
-            self._process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=output, env=environment, text=True)
-        self.port = self._ready_port()
+            self._process = process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=output, env=environment, text=True)
+        self.port = self._ready_port(process)
         try:
             self._grant_first_rights()
         except BaseException:
@@ -118,18 +130,17 @@ class BrokerProcess(Access):
             raise
         return self
 
-    def _ready_port(self) -> int:
+    def _ready_port(self, process: subprocess.Popen[str]) -> int:
         """Wait for the line that says the broker is ready, and return the port in it."""
-        assert self._process is not None
-        assert self._process.stdout is not None
-        timer = threading.Timer(START_TIMEOUT_S, self._process.kill)
+        assert process.stdout is not None
+        timer = threading.Timer(START_TIMEOUT_S, process.kill)
         timer.start()
-        line = self._process.stdout.readline()
+        line = process.stdout.readline()
         timer.cancel()
         if not line.startswith("ready "):
-            self._process.kill()
-            self._process.wait()
-            self._process.stdout.close()
+            process.kill()
+            process.wait()
+            process.stdout.close()
             raise RuntimeError(f"the broker did not start; the end of its log:\n{self.log_tail()}")
         return int(line.split()[1].split(",")[0].rpartition(":")[2])
 
@@ -145,6 +156,25 @@ class BrokerProcess(Access):
         """Kill the broker with SIGKILL, so that it closes nothing, and wait until it is gone."""
         self._end(signal.SIGKILL)
 
+    def pause(self) -> None:
+        """Freeze the broker with SIGSTOP. It does nothing until `resume`, but its connections stay open."""
+        # A broker that froze with the lock of the fault table would block all others, so hold that lock until it has stopped.
+        with self._pausing, FaultTable(self._faults_directory).rules():
+            process, was_paused, deadline = self._process, self.paused, time.monotonic() + PAUSE_TIMEOUT_S
+            assert process is not None, "the broker is not running"
+            process.send_signal(signal.SIGSTOP)
+            self._paused = process
+            with suppress(ChildProcessError):
+                while not (was_paused or os.waitpid(process.pid, os.WUNTRACED | os.WNOHANG)[0] or time.monotonic() > deadline):
+                    time.sleep(PAUSE_POLL_S)
+
+    def resume(self) -> None:
+        """Continue a paused broker with SIGCONT. This is harmless if it is running or has ended."""
+        with self._pausing:
+            if (process := self._process) is not None:
+                process.send_signal(signal.SIGCONT)
+            self._paused = None
+
     def faults(self) -> Faults:
         """Return a context manager in which the test can make the broker fail, delay or drop client requests."""
         return Faults(self._faults_directory)
@@ -158,16 +188,17 @@ class BrokerProcess(Access):
         throw_switch(self._disk_switch, full=False)
 
     def mend(self) -> None:
-        """Undo what a test has broken: free the disk, and start the broker if it has ended."""
+        """Undo what a test has broken: free the disk, resume the broker, and start it if it has ended."""
+        self.resume()
         self.free_disk()
         if not self.running:
             self.start()
 
     def _end(self, number: signal.Signals) -> None:
-        process, self._process = self._process, None
-        if process is None:
+        if (process := self._process) is None:
             return
         process.send_signal(number)
+        self.resume()
         try:
             process.wait(STOP_TIMEOUT_S)
         except subprocess.TimeoutExpired:
@@ -177,5 +208,8 @@ class BrokerProcess(Access):
                 f"the broker did not stop within {STOP_TIMEOUT_S} s; the end of its log:\n{self.log_tail()}"
             ) from None
         finally:
+            # The process is forgotten only now, so that another thread can kill a broker that is slow to stop.
+            if self._process is process:
+                self._process = None
             assert process.stdout is not None
             process.stdout.close()

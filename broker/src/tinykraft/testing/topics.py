@@ -43,10 +43,24 @@ def replace_topic(
 ) -> None:
     """Like `create_topic`, but with exactly this name. An existing topic, which a client may have auto-created, is deleted."""
     with Connections(bootstrap_servers, CLIENT_ID, security=security) as connections:
-        for tries_left in reversed(range(TRIES)):
+        create_named(connections, name, partitions, settings, replace=True)
+
+
+def create_named(
+    connections: Connections,
+    name: str,
+    partitions: int,
+    settings: Mapping[str, object],
+    *,
+    replicas: int = BY_DEFAULT,
+    replace: bool = False,
+) -> None:
+    """Create a topic with exactly this name. Raises KafkaError if it exists, unless `replace` allows deleting it."""
+    for tries_left in reversed(range(TRIES if replace else 1)):
+        if replace:
             _delete(connections, name)
-            if _create(connections, name, partitions, settings, may_exist=tries_left > 0):
-                return
+        if _create(connections, name, partitions, settings, replicas=replicas, may_exist=tries_left > 0):
+            return
 
 
 def delete_topic(bootstrap_servers: str, name: str, security: ClientSecurity = PLAINTEXT) -> None:
@@ -56,10 +70,16 @@ def delete_topic(bootstrap_servers: str, name: str, security: ClientSecurity = P
 
 
 def _create(
-    connections: Connections, name: str, partitions: int, settings: Mapping[str, object], *, may_exist: bool = False
+    connections: Connections,
+    name: str,
+    partitions: int,
+    settings: Mapping[str, object],
+    *,
+    replicas: int = BY_DEFAULT,
+    may_exist: bool = False,
 ) -> bool:
     configs = [CreatableTopicConfig(name=key.replace("_", "."), value=str(value)) for key, value in settings.items()]
-    topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=BY_DEFAULT, configs=configs)
+    topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=replicas, configs=configs)
     result = connections.any().ask(CreateTopicsRequest(topics=[topic], timeout_ms=TIMEOUT_MS), CreateTopicsResponse).topics[0]
     if may_exist and result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS:
         return False

@@ -9,8 +9,8 @@ from types import TracebackType
 from typing import Literal, Self
 
 from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.message import Request
 
-from tinykraft.server.api_table import BROKER, served_on
 from tinykraft.testing.faults.table import (
     DELAY,
     DISCONNECT_AFTER,
@@ -47,13 +47,23 @@ class Fault:
             self._rule = next((rule for rule in rules if rule.id == self._rule.id), self._rule)
         return self._rule.hits
 
+    def clear(self) -> None:
+        """End this fault and release its delayed responses. Its `hits` can still be read."""
+        with self._table.rules() as rules:
+            self._rule = next((rule for rule in rules if rule.id == self._rule.id), self._rule)
+            self._rule.is_cleared = True
+            # The brokers read all rules for each request, so one that has ended should not stay.
+            rules[:] = [rule for rule in rules if rule is not self._rule]
+
     def wait(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         """Wait until the fault has hit `times` requests, or one if `times` is None.
 
-        Raises TimeoutError, which describes the requests that arrived instead, after `timeout_s`.
+        Raises TimeoutError, which describes the requests that arrived instead, after `timeout_s` or when the fault is cleared.
         """
         deadline, wanted = time.monotonic() + timeout_s, self._rule.times or 1
         while (hits := self.hits) < wanted:
+            if self._rule.is_cleared and self._rule.hits < wanted:
+                raise TimeoutError(f"the fault was cleared after {hits} of {wanted} hits; wait for it before clearing it")
             if time.monotonic() > deadline:
                 others = [one for one in self._table.requests() if one.api == self._rule.api]
                 seen = sorted({f"client_id={one.client_id!r} topics={one.topics} groups={one.groups}" for one in others})
@@ -162,6 +172,10 @@ class Faults:
         selector = Selector(None if api is None else _api(api), topic, client_id, group)
         return [request for request in self._table.requests() if selector.selects(request)]
 
+    def forget_requests(self) -> None:
+        """Empty the list of recorded requests. The recording goes on."""
+        self._table.forget_requests()
+
     def _add(self, rule: Rule) -> Fault:
         if not self._is_open:
             raise RuntimeError("faults last for a block: use `with broker.faults() as faults:`, or the fixture kafka_faults")
@@ -179,14 +193,20 @@ class Faults:
 
 def _check_named(rule: Rule) -> None:
     """Reject a filter that the API's requests cannot match, since the test would then pass without its fault."""
-    fields = {field.name for api in served_on(BROKER) if api.title == rule.api for field in api.request.FIELDS}
+    fields = {field.name for field in _client_apis()[str(rule.api)].FIELDS}
     for name, places in (("topic", TOPIC_ARRAYS), ("group", GROUP_FIELDS)):
         if getattr(rule, name) is not None and fields.isdisjoint(places):
             raise ValueError(f"a {rule.api} request names no {name}; leave {name}= out, or choose the client with client_id=")
 
 
+def _client_apis() -> dict[str, type[Request]]:
+    from tinykraft.server.api_table import BROKER, served_on  # noqa: PLC0415 - it would delay the start of a test broker
+
+    return {api.title: api.request for api in served_on(BROKER) if api.title not in LOGIN_APIS}
+
+
 def _api(name: str) -> str:
-    return _spelled(name, [api.title for api in served_on(BROKER) if api.title not in LOGIN_APIS], "API of clients")
+    return _spelled(name, _client_apis(), "API of clients")
 
 
 def _error(error: str | int) -> int:

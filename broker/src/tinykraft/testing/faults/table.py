@@ -143,6 +143,13 @@ class FaultTable:
                     file.write(json.dumps(asdict(request)).encode() + b"\n")
         return rule
 
+    def forget_requests(self) -> None:
+        with self.rules() as rules:
+            if self._kept is None:
+                self._requests_path.write_bytes(b"")
+            else:
+                self._kept = (rules, b"")
+
     def requests(self) -> list[SeenRequest]:
         """Return the recorded requests in order of arrival. Raises OverflowError if the recording has reached its limit."""
         with self.rules():

@@ -1,0 +1,173 @@
+"""The calls of the control API about topics, leaders and users, and the reset between two tests."""
+
+import secrets
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TypeVar
+
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.metadata import MetadataResponse
+
+from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.failures import Unavailable
+from tinykraft.testing import topics
+from tinykraft.testing.clients import ClientSettings
+from tinykraft.testing.cluster import WAIT_TIMEOUT_S, Cluster
+from tinykraft.testing.command.fault_calls import FaultCalls
+from tinykraft.testing.command.node_calls import NodeCalls
+from tinykraft.testing.command.routing import Routes, Settings, as_texts, explain
+from tinykraft.testing.settings import CLIENT_ID
+
+POLL_S = 0.02
+# A broker may be paused while it is being asked; the next try then goes to another.
+LOOKUP_TIMEOUT_S = 3.0
+# The replication factor has 16 bits in the protocol, and a broker creates fewer partitions than this at once.
+COUNT_MAX = 32767
+BAD_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_PARTITIONS)
+T = TypeVar("T")
+
+
+def client_fields(client: ClientSettings) -> dict[str, object]:
+    """Return how a user connects: for Java, for librdkafka, and as plain values for all other clients."""
+    return {
+        "bootstrap_servers": client.bootstrap_servers,
+        "client_properties": client.java,
+        "properties_file": client.properties_file,
+        "librdkafka_properties": client.confluent_kafka,
+        "security_protocol": client.protocol,
+        "sasl_mechanism": client.mechanism,
+        "username": client.user,
+        "password": client.password,
+        "ca_file": client.authority_path,
+        "certificate_file": client.certificate and client.certificate.certificate_path,
+        "key_file": client.certificate and client.certificate.key_path,
+    }
+
+
+class ClusterCalls:
+    """These calls hold no lock, so one that waits blocks no other."""
+
+    def __init__(self, cluster: Cluster, nodes: NodeCalls, faults: FaultCalls) -> None:
+        self._cluster, self._nodes, self._faults = cluster, nodes, faults
+        self._security = cluster.client().for_tinykraft
+
+    def routes(self) -> Routes:
+        return {
+            "POST /reset": self._reset,
+            "POST /topics": self.create_topic,
+            "DELETE /topics/{name}": self._delete_topic,
+            "GET /topics/{name}/partitions/{index}": self._partition,
+            "GET /controller": lambda: {"node_id": self._cluster.controller_id()},
+            "GET /transaction-coordinator": self._transaction_coordinator,
+            "POST /wait-until-in-sync": self.wait_until_in_sync,
+            "GET /users/{name}": self._user,
+            "POST /users/{name}/grant": self._grant,
+            "POST /users/{name}/revoke": self._revoke,
+        }
+
+    def create_topic(
+        self,
+        *,
+        name: str | None = None,
+        partitions: int = 1,
+        replicas: int | None = None,
+        configs: Settings | None = None,
+        replace: bool = False,
+    ) -> dict[str, object]:
+        """Create a topic, and wait until every broker that can hear of it knows its leaders."""
+        for field, count in (("partitions", partitions), ("replicas", replicas)):
+            if count is not None and not 1 <= count <= COUNT_MAX:
+                raise ValueError(f"a topic has 1 to {COUNT_MAX} {field}, not {count}")
+        chosen = f"topic-{secrets.token_hex(topics.SUFFIX_BYTES)}" if name is None else name
+        try:
+            with Connections(self._cluster.healthiest_servers, CLIENT_ID, security=self._security) as connections:
+                topics.create_named(
+                    connections, chosen, partitions, as_texts(configs), replicas=replicas or topics.BY_DEFAULT, replace=replace
+                )
+        except KafkaError as error:
+            if error.code in BAD_TOPIC:
+                raise ValueError(explain(error)) from None
+            raise
+
+        def is_known() -> bool:
+            views = (
+                [self._metadata(self._cluster.healthiest_servers, [chosen])] if self._cluster.is_cut else self._views([chosen])
+            )
+            return all(sum(one.leader_id >= 0 for one in view.topics[0].partitions) >= partitions for view in views)
+
+        _wait(is_known, f"topic {chosen!r} was created, but not every broker knows its leaders", WAIT_TIMEOUT_S)
+        return {"name": chosen}
+
+    def wait_until_in_sync(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
+        """Ask every broker, because one that was just resumed or reconnected still has its old metadata."""
+
+        def check() -> bool:
+            views, live = self._views(None), set(self._nodes.responsive_brokers())
+            states = [state for view in views for topic in view.topics for state in topic.partitions]
+            return (
+                bool(views)
+                and all(live <= {one.node_id for one in view.brokers} for view in views)
+                and all(one.leader_id in live and live.intersection(one.isr_nodes) == set(one.replica_nodes) for one in states)
+            )
+
+        _wait(check, "a broker is fenced, or replicas are out of sync", timeout_s)
+
+    def _reset(self) -> None:
+        self._faults.forget_faults()
+        self._nodes.mend()
+        self.wait_until_in_sync()
+        if self._cluster.credentials is not None:
+            first, present = set(self._cluster.credentials.security.acls), self._cluster.acls()
+            self._cluster.change_acls(add=first - present, remove=present - first)
+        self._faults.forget_requests()
+
+    def _delete_topic(self, name: str) -> None:
+        topics.delete_topic(self._cluster.healthiest_servers, name, self._security)
+
+    def _partition(self, name: str, index: int, timeout_s: float = WAIT_TIMEOUT_S) -> dict[str, object]:
+        def find() -> dict[str, object]:
+            states = self._metadata(self._cluster.healthiest_servers, [name]).topics[0].partitions
+            if (state := next((one for one in states if one.partition_index == index), None)) is None:
+                # A client may have created it through another broker a moment ago.
+                if time.monotonic() - began < min(timeout_s, LOOKUP_TIMEOUT_S):
+                    return {}
+                raise LookupError(f"partition {index} of topic {name!r} does not exist; create it with --topic or POST /topics")
+            # For a while after a kill or a pause, the metadata still names the old leader.
+            if state.leader_id not in self._nodes.responsive_brokers():
+                return {}
+            return {"leader": state.leader_id, "isr": sorted(state.isr_nodes), "replicas": list(state.replica_nodes)}
+
+        began = time.monotonic()
+        return _wait(find, f"{name}-{index} has no running leader", timeout_s)
+
+    def _transaction_coordinator(self, transactional_id: str) -> dict[str, object]:
+        return {"node_id": self._cluster.transaction_coordinator_of(transactional_id)}
+
+    def _user(self, name: str, password: str | None = None) -> dict[str, object]:
+        return client_fields(self._cluster.client(name, password=password))
+
+    def _grant(self, name: str, rights: str) -> None:
+        self._cluster.grant(name, rights)
+
+    def _revoke(self, name: str, rights: str | None = None) -> None:
+        self._cluster.revoke(name, *([] if rights is None else [rights]))
+
+    def _views(self, names: list[str] | None) -> list[MetadataResponse]:
+        return [self._metadata(node.bootstrap_servers, names) for node in self._nodes.responsive_brokers().values()]
+
+    def _metadata(self, servers: str, names: list[str] | None) -> MetadataResponse:
+        with Connections(servers, CLIENT_ID, LOOKUP_TIMEOUT_S, security=self._security) as connections:
+            return connections.metadata(names)
+
+
+def _wait(find: Callable[[], T], what: str, timeout_s: float) -> T:
+    deadline = time.monotonic() + timeout_s
+    while True:
+        is_last = time.monotonic() >= deadline
+        with suppress(Unavailable):
+            if found := find():
+                return found
+        if is_last:
+            raise TimeoutError(f"after {timeout_s} s: {what}; see GET /nodes, or undo all failures with POST /reset")
+        time.sleep(POLL_S)

@@ -1,0 +1,111 @@
+"""The calls of the control API that inject faults and list requests. They give each `Fault` an id."""
+
+import itertools
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from tinykraft.testing.command.routing import Routes
+from tinykraft.testing.faults.control import WAIT_TIMEOUT_S, Fault, Faults
+
+FAULTS_MAX = 1000
+Filter = str | None
+
+
+class FaultCalls:
+    """`faults` is open for as long as the command runs."""
+
+    def __init__(self, faults: Faults) -> None:
+        self._faults = faults
+        self._by_id: dict[int, Fault] = {}
+        self._ids = itertools.count(1)
+        self._lock = threading.RLock()
+
+    def routes(self) -> Routes:
+        return {
+            "POST /faults/fail": self._fail,
+            "POST /faults/delay": self._delay,
+            "POST /faults/disconnect": self._disconnect,
+            "POST /faults/rebalance": self._rebalance,
+            "GET /faults/{fault_id}": self._describe,
+            "POST /faults/{fault_id}/wait": self._wait,
+            "DELETE /faults/{fault_id}": self._clear,
+            "DELETE /faults": self._clear_all,
+            "GET /requests": self._requests,
+            "DELETE /requests": self.forget_requests,
+        }
+
+    def forget_faults(self) -> None:
+        with self._lock:
+            self._clear_all()
+            self._by_id.clear()
+
+    def forget_requests(self) -> None:
+        self._faults.forget_requests()
+
+    def _fail(
+        self,
+        *,
+        api: str,
+        error: str | int,
+        times: int | None = 1,
+        topic: Filter = None,
+        group: Filter = None,
+        client_id: Filter = None,
+    ) -> dict[str, int]:
+        return self._add(self._faults.fail, api, error, times, topic=topic, group=group, client_id=client_id)
+
+    def _delay(
+        self,
+        *,
+        api: str,
+        seconds: float,
+        times: int | None = 1,
+        topic: Filter = None,
+        group: Filter = None,
+        client_id: Filter = None,
+    ) -> dict[str, int]:
+        return self._add(self._faults.delay, api, seconds, times, topic=topic, group=group, client_id=client_id)
+
+    def _disconnect(
+        self, *, api: str, when: str, times: int | None = 1, topic: Filter = None, group: Filter = None, client_id: Filter = None
+    ) -> dict[str, int]:
+        return self._add(self._faults.disconnect, api, when, times, topic=topic, group=group, client_id=client_id)
+
+    def _rebalance(self, group: str) -> dict[str, int]:
+        return self._add(self._faults.rebalance, group)
+
+    def _add(self, inject: Callable[..., Fault], *arguments: Any, **filters: Filter) -> dict[str, int]:
+        with self._lock:
+            if len(self._by_id) >= FAULTS_MAX:
+                raise RuntimeError(f"{FAULTS_MAX} faults have been injected; POST /reset forgets them")
+            fault, fault_id = inject(*arguments, **filters), next(self._ids)
+            self._by_id[fault_id] = fault
+            return self._describe(fault_id)
+
+    def _find(self, fault_id: int) -> Fault:
+        if (fault := self._by_id.get(fault_id)) is None:
+            raise LookupError(f"there is no fault {fault_id}; use an id that was returned since the last reset")
+        return fault
+
+    def _describe(self, fault_id: int) -> dict[str, int]:
+        return {"id": fault_id, "hits": self._find(fault_id).hits}
+
+    def _wait(self, fault_id: int, timeout_s: float = WAIT_TIMEOUT_S) -> dict[str, int]:
+        self._find(fault_id).wait(timeout_s)
+        return self._describe(fault_id)
+
+    def _clear(self, fault_id: int) -> dict[str, int]:
+        self._find(fault_id).clear()
+        return self._describe(fault_id)
+
+    def _clear_all(self) -> None:
+        with self._lock:
+            for fault in self._by_id.values():
+                fault.clear()
+
+    def _requests(
+        self, api: Filter = None, topic: Filter = None, group: Filter = None, client_id: Filter = None
+    ) -> dict[str, object]:
+        found = self._faults.requests(api, topic=topic, group=group, client_id=client_id)
+        return {"count": len(found), "requests": [vars(one) for one in found]}

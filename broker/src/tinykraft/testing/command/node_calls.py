@@ -1,0 +1,186 @@
+"""The calls of the control API that break, add and remove nodes, and cut the network between them.
+
+Starting and stopping take a lock of that one node, since a start waits for the other controllers to be started. Killing, pausing
+and resuming take none, so that they can end such a wait.
+"""
+
+import re
+import threading
+from collections.abc import Callable, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+
+from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS
+from tinykraft.testing.cluster import BROKER, Cluster
+from tinykraft.testing.command.routing import Routes, Settings, as_texts
+from tinykraft.testing.command.supervisor import say
+from tinykraft.testing.process import BrokerProcess
+
+NODES_MAX = 32
+# With other values, the command could not reach its nodes or remove their data.
+OWN_SETTINGS = {
+    *("node.id", "broker.id", "process.roles", "listeners", "advertised.listeners", VOTERS, BOOTSTRAP_SERVERS),
+    *("log.dir", "log.dirs", "metadata.log.dir"),
+}
+WARNING = re.compile(r"\] WARNING (.*) \(tinykraft\.(?:config|sasl)\)$", re.MULTILINE)
+
+
+def check_nodes(count: int, settings: Mapping[str, object]) -> None:
+    """Raise ValueError unless the command can run so many nodes, with these settings."""
+    if count > NODES_MAX:
+        raise ValueError(f"a test cluster has at most {NODES_MAX} nodes, not {count}")
+    if own := OWN_SETTINGS.intersection(settings):
+        raise ValueError(f"the command chooses {min(own)} for each node; leave that setting out")
+
+
+def show_warnings(nodes: Iterable[BrokerProcess]) -> None:
+    """Copy the warnings about settings from the nodes' logs to standard error, each once."""
+    for text in dict.fromkeys(text for node in nodes for text in WARNING.findall(node.log_path.read_text("utf-8", "replace"))):
+        say(f"warning: {text}")
+
+
+class NodeCalls:
+    """`cluster` has been started."""
+
+    def __init__(self, cluster: Cluster, *, partitionable: bool) -> None:
+        self._cluster = cluster
+        self._is_partitionable = partitionable
+        # A node that is still being added is not in here, so no other call touches it.
+        self._nodes = {node_id: (node, threading.RLock()) for node_id, node in cluster.brokers.items()}
+        self._membership = threading.Lock()
+
+    def routes(self) -> Routes:
+        actions: dict[str, Callable[[int], None]] = {
+            "kill": lambda node_id: self._node(node_id).kill(),
+            "stop": self._stop,
+            "start": self._start,
+            "restart": self._restart,
+            "pause": self._pause,
+            "resume": self._cluster.resume,
+            "fill-disk": self._cluster.fill_disk,
+            "free-disk": self._cluster.free_disk,
+        }
+        return {
+            "GET /nodes": self._describe_all,
+            "POST /nodes": self._add,
+            "DELETE /nodes/{node_id}": self._remove,
+            **{f"POST /nodes/{{ids}}/{name}": partial(self._each, action) for name, action in actions.items()},
+            "POST /network/partition": self._partition,
+            "POST /network/cut": self._cut,
+            "POST /network/heal": self._heal,
+        }
+
+    def responsive_brokers(self) -> dict[int, BrokerProcess]:
+        """Return the brokers that are neither down nor paused."""
+        nodes, ids = self._cluster.brokers.copy(), self._cluster.broker_ids
+        return {one: node for one, node in nodes.items() if one in ids and node.running and not node.paused}
+
+    def mend(self) -> None:
+        """Do what `Cluster.mend` does to the nodes, under their locks."""
+        if self._is_partitionable:
+            self._heal()
+        for action in (self._cluster.free_disk, self._cluster.resume, self._start):
+            self._in_parallel(action, list(self._nodes))
+
+    def _node(self, node_id: int) -> BrokerProcess:
+        if node_id not in self._nodes:
+            raise LookupError(f"there is no node {node_id}; the nodes are {list(self._nodes)}")
+        return self._nodes[node_id][0]
+
+    def _each(self, action: Callable[[int], None], ids: str) -> None:
+        if not re.fullmatch("[0-9]+(,[0-9]+)*", ids):
+            raise ValueError(f"{ids!r} is not a node id, or several as in 1,2,3")
+        self._in_parallel(action, sorted(set(map(int, ids.split(",")))))
+
+    def _in_parallel(self, action: Callable[[int], None], node_ids: list[int]) -> None:
+        for node_id in node_ids:
+            self._node(node_id)
+        with ThreadPoolExecutor(len(node_ids)) as pool:
+            for done in [pool.submit(action, one) for one in node_ids]:
+                done.result()
+
+    def _start(self, node_id: int) -> None:
+        with self._nodes[node_id][1]:
+            if (node := self._node(node_id)).paused:
+                raise RuntimeError(f"node {node_id} is paused; resume it instead")
+            if not node.running:
+                node.start()
+
+    def _stop(self, node_id: int) -> None:
+        with self._nodes[node_id][1]:
+            self._node(node_id).stop()
+
+    def _restart(self, node_id: int) -> None:
+        with self._nodes[node_id][1]:
+            self._stop(node_id)
+            self._start(node_id)
+
+    def _pause(self, node_id: int) -> None:
+        try:
+            self._node(node_id).pause()
+        except AssertionError:
+            raise RuntimeError(f"node {node_id} is down; start it first") from None
+
+    def _describe_all(self) -> dict[str, object]:
+        nodes = [self._describe(node_id, node) for node_id, (node, _) in self._nodes.copy().items()]
+        return {"bootstrap_servers": self._cluster.bootstrap_servers, "nodes": nodes}
+
+    def _describe(self, node_id: int, node: BrokerProcess) -> dict[str, object]:
+        pid = None
+        # Another call may kill the node at any moment.
+        with suppress(AssertionError):
+            pid = node.pid if node.running else None
+        state = "down" if pid is None else "paused" if node.paused else "running"
+        roles = node.settings["process.roles"]
+        return {"node_id": node_id, "roles": roles, "address": node.bootstrap_servers, "pid": pid, "state": state}
+
+    def _add(self, roles: str = BROKER, rack: str | None = None, settings: Settings | None = None) -> dict[str, object]:
+        with self._membership:
+            check_nodes(len(self._nodes) + 1, settings or {})
+            try:
+                node_id = self._cluster.add_node(roles, rack=rack, settings=as_texts(settings))
+            finally:
+                self._follow_membership()
+            if settings:
+                show_warnings([self._node(node_id)])
+            return self._describe(node_id, self._node(node_id))
+
+    def _remove(self, node_id: int) -> None:
+        # The node's lock is not taken: if it is down and has the only replica of a partition, the removal waits for its start.
+        with self._membership:
+            node, lock = self._node(node_id), self._nodes[node_id][1]
+            try:
+                self._cluster.remove_node(node_id)
+            finally:
+                self._follow_membership()
+                if node_id not in self._nodes:
+                    # Another call may have started it again meanwhile.
+                    with lock:
+                        node.kill()
+
+    def _follow_membership(self) -> None:
+        """A change that fails half way may have added or removed its node all the same."""
+        self._nodes = {one: self._nodes.get(one, (node, threading.RLock())) for one, node in self._cluster.brokers.items()}
+
+    def _partition(self, groups: list[list[int]]) -> None:
+        self._check_network([one for group in groups for one in group])
+        if len(groups) < 2 or not all(groups):
+            raise ValueError(f"groups takes two or more lists of node ids, as in [[1],[2,3]]; not {groups}")
+        self._cluster.partition(*groups)
+
+    def _cut(self, source: int, target: int) -> None:
+        self._check_network([source, target])
+        self._cluster.cut(source, target)
+
+    def _heal(self) -> None:
+        self._check_network([])
+        self._cluster.heal()
+
+    def _check_network(self, node_ids: list[int]) -> None:
+        if not self._is_partitionable:
+            raise RuntimeError("the network of this cluster cannot be cut; start the command with --partitionable")
+        for node_id in node_ids:
+            self._node(node_id)
+        if len(set(node_ids)) < len(node_ids):
+            raise ValueError("a node cannot be cut off from itself; name each node once")

@@ -1,0 +1,141 @@
+"""Finds the function for a call of the control API, checks the call's fields against its signature, and explains its errors."""
+
+import inspect
+import json
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from http import HTTPStatus
+from types import UnionType
+from typing import Any, get_args, get_origin
+from urllib.parse import parse_qsl, unquote
+
+from tinykraft_wire.protocol.errors import KafkaError
+
+from tinykraft.cli.failures import Failure, meaning
+
+# A key is a method and a path, as in "GET /faults/{fault_id}". The function's parameters are the fields of the call.
+Routes = dict[str, Callable[..., Mapping[str, object] | None]]
+Settings = dict[str, str | bool | int | float]
+TIMEOUT_MAX_S = 3600
+# The status for each error of `tinykraft.testing`. The first match applies.
+STATUSES: dict[type[Exception], HTTPStatus] = {
+    TimeoutError: HTTPStatus.GATEWAY_TIMEOUT,
+    ValueError: HTTPStatus.BAD_REQUEST,
+    LookupError: HTTPStatus.NOT_FOUND,
+    RuntimeError: HTTPStatus.CONFLICT,
+    KafkaError: HTTPStatus.CONFLICT,
+    Failure: HTTPStatus.CONFLICT,
+    OverflowError: HTTPStatus.CONFLICT,
+    OSError: HTTPStatus.INTERNAL_SERVER_ERROR,
+}
+EXPECTED = tuple(STATUSES)
+# The fixes that those errors suggest to a Python test, and what they are for a user of the command.
+FIXES = {
+    "Cluster(dynamic_quorum=True)": "--dynamic-quorum",
+    "security=Security(), or the fixture kafka_secure_broker": "--security",
+    "Security(users=...)": "--user",
+    "use faults() for a shorter time": "forget them with DELETE /requests",
+    "or None for": "or null for",
+    "is it running, and is --bootstrap-server correct?": "start or resume a broker",
+}
+JSON_TYPES = {str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null", list: "array", dict: "object"}
+
+
+class HttpError(Exception):
+    """A request that is refused before it reaches a function."""
+
+    def __init__(self, status: HTTPStatus, text: str) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+class Router:
+    """Calls the function of a route. `GET /` lists the routes with their fields."""
+
+    def __init__(self, routes: Routes) -> None:
+        self._routes: Routes = {"GET /": self._describe, **routes}
+
+    def call(self, method: str, target: str, body: bytes) -> Mapping[str, object]:
+        path, _, query = target.partition("?")
+        allowed = []
+        for route, function in self._routes.items():
+            verb, template = route.split()
+            if found := re.fullmatch(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", template), path):
+                if verb == method:
+                    texts = [(name, unquote(text)) for name, text in found.groupdict().items()]
+                    return function(**_arguments(function, texts + parse_qsl(query, keep_blank_values=True), body)) or {}
+                allowed.append(verb)
+        if allowed:
+            raise HttpError(HTTPStatus.METHOD_NOT_ALLOWED, f"{path} takes {' or '.join(allowed)}, not {method}")
+        raise LookupError(f"there is no call {method} {path}; GET / lists the calls")
+
+    def _describe(self) -> dict[str, object]:
+        return {
+            route: [name for name in inspect.signature(function).parameters if f"{{{name}}}" not in route]
+            for route, function in self._routes.items()
+        }
+
+
+def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], body: bytes) -> dict[str, Any]:
+    """Join the fields of the URL, which are `texts`, with those of the body. Raises ValueError unless they suit the function."""
+    parameters = inspect.signature(function).parameters
+    try:
+        fields = json.loads(body.strip() or b"{}")
+    except (ValueError, RecursionError) as error:
+        raise ValueError(f"the body is not JSON ({error}); send an object, or nothing") from None
+    # Go encodes a nil map as null.
+    if not isinstance(fields := {} if fields is None else fields, dict):
+        raise ValueError('the body must be a JSON object, as in {"name": "orders"}')
+    for name, text in texts:
+        if name in fields:
+            raise ValueError(f"the field {name!r} is given twice; give it once")
+        fields[name] = text
+        if name in parameters and parameters[name].annotation not in (str, str | None):
+            with suppress(ValueError, RecursionError):
+                fields[name] = json.loads(text)
+    if unknown := fields.keys() - parameters.keys():
+        raise ValueError(f"there is no field {min(unknown)!r}; this call takes {', '.join(parameters) or 'none'}")
+    for name, parameter in parameters.items():
+        if name not in fields and parameter.default is parameter.empty:
+            raise ValueError(f"the field {name!r} is missing; its type is {_name_of(parameter.annotation)}")
+        if name in fields and not _fits(fields[name], parameter.annotation):
+            raise ValueError(
+                f"the field {name!r} cannot be {to_json(fields[name])}; its type is {_name_of(parameter.annotation)}"
+            )
+    if not 0 <= fields.get("timeout_s", 0) <= TIMEOUT_MAX_S:
+        raise ValueError(f"timeout_s is 0 to {TIMEOUT_MAX_S}, not {fields['timeout_s']}")
+    return fields
+
+
+def _fits(value: Any, kind: Any) -> bool:
+    if isinstance(kind, UnionType):
+        return any(_fits(value, one) for one in get_args(kind))
+    if container := get_origin(kind):
+        elements = value.values() if isinstance(value, dict) else value
+        return isinstance(value, container) and all(_fits(one, get_args(kind)[-1]) for one in elements)
+    return type(value) is kind or (kind is float and type(value) is int)
+
+
+def _name_of(kind: Any) -> str:
+    if isinstance(kind, UnionType):
+        return " or ".join(map(_name_of, get_args(kind)))
+    return f"{JSON_TYPES[get_origin(kind)]}<{_name_of(get_args(kind)[-1])}>" if get_origin(kind) else JSON_TYPES[kind]
+
+
+def to_json(value: object) -> str:
+    """Encode without spaces, so that a regular expression finds a field. Java's standard library has no JSON parser."""
+    return json.dumps(value, separators=(",", ":"), default=str)
+
+
+def as_texts(settings: Settings | None) -> dict[str, str]:
+    """Return settings with their numbers and booleans written as in a properties file."""
+    return {name: value if isinstance(value, str) else to_json(value) for name, value in (settings or {}).items()}
+
+
+def explain(error: Exception) -> str:
+    """Return the cause and the fix of an error, in the terms of the command."""
+    text = meaning(error.code, error.message) if isinstance(error, KafkaError) else str(error)
+    for in_python, here in FIXES.items():
+        text = text.replace(in_python, here)
+    return text

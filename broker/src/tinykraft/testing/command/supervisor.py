@@ -1,0 +1,155 @@
+"""Makes sure that no process and no file outlives the command, however it ends (docs/adr/0104).
+
+The command's own process only watches standard input and signals. It forks a supervisor, which forks the worker that runs the
+cluster. When the socket to either of them closes, the supervisor kills the worker's process group and removes the directory.
+That needs no cooperation from the worker, which may be in the middle of anything.
+"""
+
+import os
+import select
+import shutil
+import signal
+import socket
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+PROGRAM = "tinykraft test-cluster"
+SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
+STDIN, STDERR = 0, 2
+READ_BYTES = 65536
+POLL_S = 0.1
+REMOVAL_TRIES = 50
+PR_SET_CHILD_SUBREAPER = 36
+# Starts threads and processes that use the given directory, and returns whether that has succeeded.
+Start = Callable[[Path], bool]
+
+
+def say(text: str) -> None:
+    """Write a line to standard error, unless its reader has gone."""
+    with suppress(OSError):
+        os.write(STDERR, f"{PROGRAM}: {text}\n".encode(errors="replace"))
+
+
+def supervise(start: Start, *, watch_stdin: bool) -> int:
+    """Call `start` in the worker, wait for the end, and return the exit status. This forks, so no thread may be running."""
+    # A socket must not get the number of a standard stream that is closed.
+    while (descriptor := os.open(os.devnull, os.O_RDWR)) <= STDERR:
+        os.set_inheritable(descriptor, True)
+    os.close(descriptor)
+    # A background job that reads its terminal then gets an error, instead of being stopped.
+    signal.signal(signal.SIGTTIN, signal.SIG_IGN)
+    # Without any input the start is still completed, so that the exit status tells whether it works.
+    only_start = watch_stdin and bool(select.select([STDIN], [], [], 0)[0]) and _stdin_has_ended()
+    signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
+    pid, supervisor = _fork(lambda command: _run_supervisor(command, start, only_start))
+    reasons = []
+
+    def end(reason: str) -> None:
+        reasons.append(reason)
+        with suppress(OSError):
+            supervisor.shutdown(socket.SHUT_WR)
+
+    for number in SIGNALS:
+        signal.signal(number, lambda number, _: end(f"it got {signal.Signals(number).name}"))
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
+    with supervisor:
+        while watch_stdin and not (only_start or reasons) and select.select([STDIN, supervisor.fileno()], [], [])[0] == [STDIN]:
+            if _stdin_has_ended():
+                end("its standard input was closed")
+        if os.waitpid(pid, 0)[1]:
+            return 1
+    reasons.append("its standard input is empty; give it a pipe that stays open, or use --ignore-stdin")
+    say(f"ended, because {reasons[0]}")
+    return 0
+
+
+def _stdin_has_ended() -> bool:
+    try:
+        return not os.read(STDIN, READ_BYTES)
+    except BlockingIOError:
+        return False
+    except OSError:
+        time.sleep(POLL_S)
+        return not os.isatty(STDIN)
+
+
+def _fork(run: Callable[[socket.socket], bool]) -> tuple[int, socket.socket]:
+    """Call `run` in a child that leads a new session. Each side gets a socket that becomes readable when the other has ended."""
+    ours, theirs = socket.socketpair()
+    if pid := os.fork():
+        theirs.close()
+        return pid, ours
+    has_succeeded = False
+    try:
+        ours.close()
+        os.setsid()
+        has_succeeded = run(theirs)
+    except Exception:  # noqa: BLE001 - a child must not return into its parent's code
+        say(traceback.format_exc())
+    finally:
+        os._exit(0 if has_succeeded else 1)
+
+
+def _run_supervisor(command: socket.socket, start: Start, only_start: bool) -> bool:
+    """The signals stay blocked here, so that one which is sent to all processes does not interrupt the cleanup."""
+    directory = Path(tempfile.mkdtemp(prefix="tinykraft-test-cluster-")).absolute()
+
+    def run_worker(supervisor: socket.socket) -> bool:
+        command.close()
+        os.dup2(os.open(os.devnull, os.O_RDONLY), STDIN)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
+        has_started = start(directory)
+        if has_started and not only_start:
+            supervisor.recv(1)
+            # The supervisor itself was killed.
+            os.killpg(0, signal.SIGKILL)
+        return has_started
+
+    try:
+        pid, worker = _fork(run_worker)
+        _adopt_orphans()
+        with worker:
+            is_asked = command in select.select([command, worker], [], [])[0]
+            status = _kill_group(pid)
+    finally:
+        _remove(directory)
+    if status < 0 and not is_asked:
+        say(f"the process that ran the cluster was killed by signal {-status}")
+    return status == 0 or (status < 0 and is_asked)
+
+
+def _adopt_orphans() -> None:
+    """Become the parent of the nodes when the worker dies, to wait for them. A container's init process may reap no zombies."""
+    if sys.platform == "linux":
+        with suppress(ImportError):
+            import ctypes  # noqa: PLC0415 - only this process needs it, and Python can be built without it
+
+            ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+
+
+def _kill_group(leader: int) -> int:
+    """Kill a child and its process group, which it may not have created yet. Return its exit code."""
+    for target in (leader, -leader):
+        # macOS raises PermissionError for a group of zombies.
+        with suppress(ProcessLookupError, PermissionError):
+            os.kill(target, signal.SIGKILL)
+    status = os.waitstatus_to_exitcode(os.waitpid(leader, 0)[1])
+    with suppress(ChildProcessError):
+        while True:
+            os.wait()
+    return status
+
+
+def _remove(directory: Path) -> None:
+    # Where orphans cannot be waited for, a dying node may still create a file.
+    for _ in range(REMOVAL_TRIES):
+        shutil.rmtree(directory, ignore_errors=True)
+        if not directory.exists():
+            return
+        time.sleep(POLL_S)
+    shutil.rmtree(directory)

@@ -1,0 +1,74 @@
+"""Starts the cluster and the control API that the options ask for, and prints the line of JSON. `supervisor` ends them."""
+
+import argparse
+import importlib
+import threading
+from pathlib import Path
+
+from tinykraft.cli.options import key_values
+from tinykraft.testing.cluster import Cluster
+from tinykraft.testing.command.cluster_calls import ClusterCalls, client_fields
+from tinykraft.testing.command.fault_calls import FaultCalls
+from tinykraft.testing.command.node_calls import NodeCalls, check_nodes, show_warnings
+from tinykraft.testing.command.routing import EXPECTED, Router, explain, to_json
+from tinykraft.testing.command.supervisor import say
+from tinykraft.testing.security import Security
+
+DEFAULT_SETTINGS = {"sasl.scram.strict.enable": "true"}
+
+
+def start(options: argparse.Namespace, directory: Path) -> bool:
+    """Return whether the cluster serves. If it does not, standard error has the reason."""
+    try:
+        print(to_json(_start(options, directory)), flush=True)  # noqa: T201 - the command's output
+    except BrokenPipeError:
+        say("ended, because its standard output was closed; read one line from it")
+    except (*EXPECTED, ImportError) as error:
+        say(explain(error))
+    else:
+        return True
+    return False
+
+
+def _start(options: argparse.Namespace, directory: Path) -> dict[str, object]:
+    settings = DEFAULT_SETTINGS | key_values(options.setting, "--setting")
+    check_nodes(options.brokers + options.controllers, settings)
+    cluster = Cluster(
+        options.brokers,
+        settings,
+        directory,
+        partitionable=options.partitionable,
+        security=_security(options),
+        controllers=options.controllers,
+        dynamic_quorum=options.dynamic_quorum,
+        racks=options.racks,
+    )
+    faults = FaultCalls(cluster.faults().__enter__())
+    # This slow import runs while the nodes start.
+    threading.Thread(target=importlib.import_module, args=("http.server",)).start()
+    cluster.__enter__()
+    from tinykraft.testing.command.server import ControlServer  # noqa: PLC0415 - it needs http.server
+
+    show_warnings(cluster.brokers.values())
+    nodes = NodeCalls(cluster, partitionable=options.partitionable)
+    calls = ClusterCalls(cluster, nodes, faults)
+    calls.wait_until_in_sync()
+    for topic in options.topic:
+        calls.create_topic(**topic)
+    server = ControlServer(Router(nodes.routes() | calls.routes() | faults.routes()))
+    threading.Thread(target=server.serve_forever, name="control").start()
+    return client_fields(cluster.client()) | {"control_url": server.url, "token": server.token, "directory": directory}
+
+
+def _security(options: argparse.Namespace) -> Security | None:
+    if options.security is None:
+        if options.mechanism or options.user or options.password:
+            raise ValueError("--mechanism, --user and --password need --security, such as --security SASL_PLAINTEXT")
+        return None
+    users: dict[str, list[str]] = {}
+    for text in options.user:
+        name, _, rights = text.partition("=")
+        users.setdefault(name, []).append(rights)
+    return Security(
+        options.security, options.mechanism, users=users or None, passwords=key_values(options.password, "--password")
+    )
