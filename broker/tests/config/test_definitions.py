@@ -211,6 +211,7 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     tables = [
         SOURCES / "config" / name for name in ("definitions.py", "group_definitions.py", "groups.py", "later.py", "security.py")
     ]
+    tables += [SOURCES / "config" / name for name in ("dynamic.py", "entries.py", "unknown.py")]
     wire = Path(tinykraft_wire.__file__).parent
     tables.append(wire / "client/client_file.py")  # librdkafka has settings of the same names
     tables.append(SOURCES / "cli/throttles.py")  # it sets them, also on Apache Kafka

@@ -164,17 +164,23 @@ def test_settings_of_one_broker_and_of_all(cluster: Cluster) -> None:
     [
         (("node.id", SET, "5"), "INVALID_REQUEST", "Cannot update these configs dynamically: [node.id]"),
         (("log.retention.ms", SET, "x"), "INVALID_REQUEST", "log.retention.ms=x is not allowed"),
-        (("no.such", SET, "5"), "INVALID_CONFIG", "no.such is not a setting of this broker"),
+        (("no.such", SET, "é" * 2**14), "INVALID_CONFIG", "longer than 32767 bytes"),
+        (("two\nlines", SET, "5"), "INVALID_REQUEST", "1 to 255 printable characters"),
+        (("super.users", SET, "User:a"), "INVALID_REQUEST", "Cannot update these configs dynamically"),
         (("leader.replication.throttled.rate", SET, "-5"), "INVALID_REQUEST", "it takes a whole number from 0"),
-        (("max.connection.creation.rate", SET, "5"), "INVALID_CONFIG", "Apache Kafka that is not supported yet; leave it"),
     ],
 )
 def test_settings_of_brokers_that_are_refused(cluster: Cluster, change: Change, code: str, message: str) -> None:
-    """Kafka takes one that it does not know; here nothing is silently ignored."""
     found = alter(cluster, change, name="1", kind=BROKER_RESOURCE)
     assert found[0] == code
     assert message in (found[1] or "")
     assert settings(cluster, "1", BROKER_RESOURCE) == {}
+
+
+def test_the_number_of_stored_names_is_bounded(cluster: Cluster) -> None:
+    changes = [(f"own.{number}", SET, "1") for number in range(400)]
+    assert alter(cluster, *changes, name="1", kind=BROKER_RESOURCE) == ("NONE", None)
+    assert alter(cluster, ("one.more", SET, "1"), name="1", kind=BROKER_RESOURCE)[0] == "INVALID_CONFIG"
 
 
 def test_who_may_lead_can_be_loosened_for_one_topic_and_for_all(cluster: Cluster) -> None:

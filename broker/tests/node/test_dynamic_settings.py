@@ -2,6 +2,7 @@
 
 import pytest
 from tinykraft.client import ClientConnection
+from tinykraft.config.broker import _warn_once
 from tinykraft.config.entries import ConfigSource
 from tinykraft.log.cleaner import LogCleaner
 from tinykraft.log.log_manager import LogManager
@@ -78,6 +79,20 @@ def test_the_expiration_of_producers(machines: Machines, monkeypatch: pytest.Mon
     assert ages == [1234]
 
 
+def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("DEBUG")
+    _warn_once.cache_clear()
+    shown = {"sasl.kerberos.min.time.before.relogin": "58000", "ssl.provider": "own", "ssl.client.auth": "required"}
+    secret = dict.fromkeys(["sasl.jaas.config", "listener.name.other.ssl.key.password", "log.retenton.ms"], "s3cret")
+    assert alter(machines, "2", {**shown, **secret}) is ErrorCode.NONE
+    machines[2].stop()
+    machines.start(2)
+    assert {name: described(machines, 2, name)[0] for name in shown} == shown
+    assert [name for name in shown | secret if f"has no effect on this broker: {name}" not in caplog.text] == []
+    assert ("did you mean log.retention.ms?" in caplog.text, "s3cret" in caplog.text) == (True, False)
+    assert machines[2].broker.config.changed_by(shown).value("ssl.client.auth") == "none"
+
+
 @pytest.mark.full
 @pytest.mark.parametrize(
     ("settings", "code"),
@@ -86,8 +101,7 @@ def test_the_expiration_of_producers(machines: Machines, monkeypatch: pytest.Mon
         ({"compression.type": "zstd", "compression.zstd.level": "9", "log.roll.jitter.ms": "5"}, "NONE"),
         ({"log.cleaner.threads": "many"}, "INVALID_REQUEST"),
         ({"log.cleaner.enable": "false"}, "INVALID_REQUEST"),
-        ({"log.preallocate": "true"}, "INVALID_REQUEST"),
-        ({"max.connection.creation.rate": "5"}, "INVALID_CONFIG"),
+        ({"log.preallocate": "true", "max.connection.creation.rate": "5"}, "NONE"),
         ({"log.cleaner.min.compaction.lag.ms": "9", "log.cleaner.max.compaction.lag.ms": "8"}, "INVALID_CONFIG"),
     ],
 )

@@ -270,7 +270,7 @@ def test_stores_are_changed_as_kafka_configs_does_it(cluster: Secured, caplog: p
         "ssl.key.password is wrong": cluster.alter(change | {f"{PREFIX}ssl.key.password": "s3cret?"}),
         "broker id must be specified": cluster.alter(change, broker=""),
         "using the listener prefix": cluster.alter({KEY_STORE: "/new.pem"}),
-        "Cannot update these configs dynamically": cluster.alter({f"{PREFIX}ssl.client.auth": "none"}),
+        "Cannot update these configs dynamically": cluster.alter({"ssl.allow.dn.changes": "true"}),
         "trust store cannot be removed": cluster.alter({f"{PREFIX}ssl.truststore.certificates": ""}),
     }
     for said, response in refusals.items():

@@ -20,7 +20,7 @@ from tinykraft.config.definitions import (
     parse_topic,
 )
 from tinykraft.config.group_definitions import ASSIGNORS, check_sessions, known_assignors
-from tinykraft.config.later import DYNAMIC_TUNING, can_do_without, is_tuning
+from tinykraft.config.later import base_name, can_do_without, is_tuning, later_setting
 from tinykraft.config.listeners import (
     LISTENER_PREFIX,
     PROTOCOL_MAP,
@@ -30,9 +30,9 @@ from tinykraft.config.listeners import (
     security_protocols,
 )
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
-from tinykraft.config.setting import ConfigError, Setting
+from tinykraft.config.setting import HIDDEN, ConfigError, Setting
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, SHIPPED, VOTERS
-from tinykraft.config.unknown import JWKS_URL, ignored_lines, is_unknown, misspelt_protection
+from tinykraft.config.unknown import JWKS_URL, ignored_lines, is_unknown, misspelt_protection, suggestion
 
 if TYPE_CHECKING:
     from tinykraft_wire.client.jaas import LoginModule
@@ -40,6 +40,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("tinykraft.config")
 WARNINGS_MAX = 1000
+# A suggestion takes milliseconds on the event loop, so there are none if more settings than this are stored.
+SUGGESTIONS_MAX = 20
 PLAINTEXT = SecurityProtocol.PLAINTEXT
 INTER_BROKER_PROTOCOL = "security.inter.broker.protocol"
 PATHS = ("log.dirs", "log.dir", "metadata.log.dir")
@@ -166,19 +168,32 @@ class BrokerConfig:
         """A copy with the values that were set at run time."""
         values = dict(self._values)
         for name, text in dynamic.items():
-            setting = BY_NAME.get(name) or DYNAMIC_TUNING.get(name) or find_override(name)
-            if setting is None or not setting.dynamic:
-                _warn_once(f"{name} cannot be changed at run time")
+            setting = BY_NAME.get(name) or find_override(name) or later_setting(base_name(name))
+            if setting is None:
+                _warn_once(f"{name} is not a setting of a broker{suggestion(name) if len(dynamic) <= SUGGESTIONS_MAX else ''}")
             elif setting.without_effect:
                 _warn_once(f"{name}: {setting.without_effect}")
+            elif not setting.dynamic:
+                _warn_once(f"{name} is not applied, even after a restart: give it in the broker's file or variables")
+            elif name not in BY_NAME and not any(is_override_of(setting.name, listener) for listener in self._protocols):
+                _warn_once(f"{name}: the listeners are {', '.join(self._protocols).lower()}")
             elif (value := _read(setting.parse_change, text, None)) is not None:
                 values[setting.name] = value
         changed = copy.copy(self)
         changed._take(values)
         return changed
 
+    @property
+    def given_names(self) -> list[str]:
+        """The names of all settings that were given at the start, also of unknown ones."""
+        return [*self.given, *self._done_without, *self._ignored]
+
     def given_text(self, name: str) -> str | None:
-        """The value that a setting was given at the start, also one that has no effect."""
+        """The value that a setting was given at the start, also one that has no effect. That of an unknown one is hidden."""
+        if name == "broker.id":
+            return str(self.node_id)
+        if name in self._ignored:
+            return HIDDEN
         return _find(name).render(self.given[name]) if name in self.given else self._done_without.get(name)
 
     def _value_of(self, setting: Setting) -> Any:

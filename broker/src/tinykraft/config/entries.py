@@ -5,10 +5,10 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
 from tinykraft.config.broker import BrokerConfig
-from tinykraft.config.definitions import BROKER_SETTINGS, BY_NAME, TOPIC_SETTINGS
+from tinykraft.config.definitions import BY_NAME, TOPIC_SETTINGS
+from tinykraft.config.dynamic import definition, is_dynamic
 from tinykraft.config.groups import GROUP_SETTINGS
-from tinykraft.config.later import DYNAMIC_TUNING, THROTTLES
-from tinykraft.config.listeners import find_override
+from tinykraft.config.later import LATER, THROTTLES, base_name
 from tinykraft.config.setting import Setting
 
 
@@ -23,7 +23,26 @@ class ConfigSource(IntEnum):
     GROUP = 8
 
 
-TYPE_NUMBERS = {"boolean": 1, "string": 2, "int": 3, "long": 5, "double": 6, "list": 7, "password": 9}
+TYPE_NUMBERS = {"boolean": 1, "string": 2, "int": 3, "short": 4, "long": 5, "double": 6, "list": 7, "class": 8, "password": 9}
+# Kafka's types, where this broker parses the value as another.
+_KAFKA_TYPES = {
+    "listener.security.protocol.map": "string",
+    "log.dir": "list",
+    "offsets.topic.replication.factor": "short",
+    "sasl.login.callback.handler.class": "class",
+    "sasl.server.callback.handler.class": "class",
+    "share.coordinator.state.topic.min.isr": "short",
+    "share.coordinator.state.topic.replication.factor": "short",
+    "transaction.state.log.replication.factor": "short",
+}
+# An empty default is null in Kafka if it is a string, and empty if it is a list. These are the exceptions.
+_KAFKA_DEFAULTS = {
+    "advertised.listeners": None,
+    "authorizer.class.name": "",
+    "listener.security.protocol.map": "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
+    "log.dirs": None,
+    "max.connections.per.ip.overrides": "",
+}
 
 
 @dataclass(frozen=True)
@@ -46,7 +65,7 @@ class ConfigEntry:
     doc: str
     read_only: bool = False
     synonyms: list[Synonym] = field(default_factory=list)
-    # A password: its value is None, and so are those of its synonyms.
+    # A password or an unknown setting: its value is None, and so are those of its synonyms.
     sensitive: bool = False
 
 
@@ -80,20 +99,29 @@ def group_entries(broker: BrokerConfig, overrides: Mapping[str, str], dynamic: D
 
 
 def broker_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[ConfigEntry]:
-    """Every setting of a broker, and those that are set for single listeners, by name."""
-    found = []
-    overrides = filter(None, map(find_override, {*broker.given, *dynamic.own, *dynamic.cluster}))
-    for setting in sorted((*BROKER_SETTINGS, *DYNAMIC_TUNING.values(), *overrides), key=lambda setting: setting.name):
-        value = None if setting.default is None else setting.render(setting.default)
-        synonyms = _broker_synonyms(broker, setting, dynamic)
-        found.append(_entry(setting.name, setting, value, synonyms, read_only=not setting.dynamic))
-    return [entry for entry in found if entry.name not in THROTTLES or entry.source is not ConfigSource.DEFAULT]
+    """Every setting of a Kafka broker, and all others that are given or stored, by name."""
+    usual = {name for name in (*BY_NAME, *LATER, "broker.id") if name not in THROTTLES and definition(name).type != "internal"}
+    names = usual.union(broker.given_names, dynamic.own, dynamic.cluster)
+    return [_broker_entry(broker, name, dynamic) for name in sorted(names)]
 
 
 def cluster_entries(broker: BrokerConfig, dynamic: DynamicSettings) -> list[ConfigEntry]:
     """Settings changed at run time for all brokers, without those in the file of a single one."""
-    shown = [entry for entry in broker_entries(broker, DynamicSettings(cluster=dynamic.cluster)) if entry.name in dynamic.cluster]
+    shown = [_broker_entry(broker, name, DynamicSettings(cluster=dynamic.cluster)) for name in sorted(dynamic.cluster)]
     return [replace(entry, synonyms=entry.synonyms[:1]) for entry in shown]
+
+
+def _broker_entry(broker: BrokerConfig, name: str, dynamic: DynamicSettings) -> ConfigEntry:
+    setting, base = definition(name), base_name(name)
+    if base == name:
+        synonyms = _broker_synonyms(broker, setting, dynamic)
+    else:
+        # The setting for all listeners stands behind the one for this listener.
+        synonyms = _broker_synonyms(broker, replace(setting, default=None, coarser=""), dynamic)
+        synonyms += _broker_synonyms(broker, definition(base), dynamic)
+    if base in BY_NAME and is_dynamic(base) and not setting.dynamic:
+        setting = replace(setting, doc=f"{setting.doc} A value that is set at run time is stored, but has no effect.")
+    return _entry(name, setting, None, synonyms, read_only=not is_dynamic(name))
 
 
 def _broker_synonyms(broker: BrokerConfig, setting: Setting, dynamic: DynamicSettings) -> list[Synonym]:
@@ -114,15 +142,21 @@ def _static_synonyms(broker: BrokerConfig, setting: Setting) -> list[Synonym]:
     found = []
     if (given := broker.given_text(setting.name)) is not None:
         found.append(Synonym(setting.name, given, ConfigSource.STATIC_BROKER))
-    if setting.default is not None and setting.type != "password":
-        found.append(Synonym(setting.name, setting.render(setting.default), ConfigSource.DEFAULT))
+    if (default := _default_text(setting)) is not None:
+        found.append(Synonym(setting.name, default, ConfigSource.DEFAULT))
     return found
+
+
+def _default_text(setting: Setting) -> str | None:
+    is_null = setting.default in (None, "") or setting.type == "password" or setting.name in THROTTLES
+    return _KAFKA_DEFAULTS.get(setting.name, None if is_null else setting.render(setting.default))
 
 
 def _entry(name: str, setting: Setting, default: str | None, synonyms: list[Synonym], *, read_only: bool = False) -> ConfigEntry:
     """`default`: the value without any synonym."""
     value, source = (synonyms[0].value, synonyms[0].source) if synonyms else (default, ConfigSource.DEFAULT)
-    sensitive = setting.type == "password"
+    sensitive = setting.type in ("password", "unknown")
     if sensitive:
         value, synonyms = None, [replace(synonym, value=None) for synonym in synonyms]
-    return ConfigEntry(name, value, source, TYPE_NUMBERS[setting.type], setting.doc, read_only, synonyms, sensitive)
+    kind = TYPE_NUMBERS.get(_KAFKA_TYPES.get(name, setting.type), 0)
+    return ConfigEntry(name, value, source, kind, setting.doc, read_only, synonyms, sensitive)

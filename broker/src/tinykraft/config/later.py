@@ -1,4 +1,4 @@
-"""The names of Apache Kafka 4.3's broker settings (``KafkaConfig``) that this broker does not support yet.
+"""Apache Kafka 4.3's broker settings (``KafkaConfig``) that this broker does not support yet.
 
 Most of them tune features that it lacks: they are accepted and logged, so that a node can start with the file that it had under
 Apache Kafka. The others are refused: users who set one rely on it, unless they give its default.
@@ -6,101 +6,87 @@ Apache Kafka. The others are refused: users who set one rely on it, unless they 
 
 import re
 import sys
+from dataclasses import replace
+from functools import cache
 
 from tinykraft.config.setting import Setting
 
-_NAMES = """
-alter.config.policy.class.name
-alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
-background.threads client.quota.callback.class
-config.providers
-controller.performance.always.log.threshold.ms controller.performance.sample.period.ms
-controller.quorum.fetch.max.bytes controller.quorum.fetch.snapshot.max.bytes controller.quota.window.num
-controller.quota.window.size.seconds controller.socket.timeout.ms create.topic.policy.class.name
-delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.max.lifetime.ms
-delegation.token.secret.key delete.records.purgatory.purge.interval.requests early.start.listeners
-fetch.purgatory.purge.interval.requests follower.fetch.last.tiered.offset.enable
-group.coordinator.append.linger.ms group.coordinator.background.threads group.coordinator.cached.buffer.max.bytes
-group.coordinator.threads group.share.persister.class.name
-group.streams.assignment.interval.ms group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms
-group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
-group.streams.max.size group.streams.max.standby.replicas group.streams.min.assignment.interval.ms
-group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms group.streams.num.standby.replicas
-group.streams.session.timeout.ms internal.metadata.delete.delay.millis internal.metadata.log.segment.bytes
-internal.metadata.max.batch.size.in.bytes kafka.metrics.polling.interval.secs kafka.metrics.reporters
-log.cleaner.dedupe.buffer.size log.cleaner.enable
-log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.io.max.bytes.per.second log.cleaner.threads
-log.dir.failure.timeout.ms log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms
-max.connection.creation.rate
-max.connections.per.ip.overrides metric.reporters metrics.num.samples metrics.recording.level
-metrics.sample.window.ms num.replica.alter.log.dirs.threads num.replica.fetchers
-offsets.topic.compression.codec principal.builder.class producer.id.expiration.check.interval.ms
-producer.purgatory.purge.interval.requests remote.fetch.max.wait.ms
-remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes remote.log.index.file.cache.ttl.ms
-remote.log.manager.copier.thread.pool.size remote.log.manager.copy.max.bytes.per.second
-remote.log.manager.copy.quota.window.num remote.log.manager.copy.quota.window.size.seconds
-remote.log.manager.expiration.thread.pool.size remote.log.manager.fetch.max.bytes.per.second
-remote.log.manager.fetch.quota.window.num remote.log.manager.fetch.quota.window.size.seconds
-remote.log.manager.follower.thread.pool.size remote.log.manager.task.interval.ms
-remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms remote.log.manager.task.retry.jitter
-remote.log.manager.thread.pool.size remote.log.metadata.custom.metadata.max.bytes remote.log.metadata.manager.class.name
-remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix remote.log.metadata.manager.listener.name
-remote.log.reader.max.pending.tasks remote.log.reader.threads remote.log.storage.manager.class.name
-remote.log.storage.manager.class.path remote.log.storage.manager.impl.prefix remote.log.storage.system.enable
-replica.socket.receive.buffer.bytes replica.socket.timeout.ms replication.quota.window.num
-replication.quota.window.size.seconds request.timeout.ms sasl.client.callback.handler.class sasl.kerberos.kinit.cmd
-sasl.kerberos.min.time.before.relogin sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
-sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor sasl.login.class sasl.login.connect.timeout.ms
-sasl.login.read.timeout.ms sasl.login.refresh.buffer.seconds sasl.login.refresh.min.period.seconds
-sasl.login.refresh.window.factor sasl.login.refresh.window.jitter sasl.login.retry.backoff.max.ms sasl.login.retry.backoff.ms
-sasl.oauthbearer.assertion.algorithm sasl.oauthbearer.assertion.claim.aud sasl.oauthbearer.assertion.claim.exp.seconds
-sasl.oauthbearer.assertion.claim.iss sasl.oauthbearer.assertion.claim.jti.include
-sasl.oauthbearer.assertion.claim.nbf.seconds sasl.oauthbearer.assertion.claim.sub sasl.oauthbearer.assertion.file
-sasl.oauthbearer.assertion.private.key.file sasl.oauthbearer.assertion.private.key.passphrase
-sasl.oauthbearer.assertion.template.file sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms
-sasl.oauthbearer.jwks.endpoint.retry.backoff.ms sasl.oauthbearer.jwt.retriever.class sasl.oauthbearer.jwt.validator.class
-security.providers server.max.startup.time.ms
-share.coordinator.append.linger.ms share.coordinator.cached.buffer.max.bytes share.coordinator.load.buffer.size
-share.coordinator.state.topic.compression.codec share.coordinator.threads
-share.fetch.purgatory.purge.interval.requests socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms
-socket.listen.backlog.size ssl.engine.factory.class ssl.keymanager.algorithm ssl.provider
-ssl.secure.random.implementation ssl.trustmanager.algorithm
-telemetry.max.bytes transaction.two.phase.commit.enable unstable.api.versions.enable
-unstable.feature.versions.enable
-"""
-# Refused: they restrict access, protect records, say where data is stored, or load the user's own classes.
-_RELIED_ON = """
-alter.config.policy.class.name client.quota.callback.class config.providers
-create.topic.policy.class.name delegation.token.secret.key
-max.connection.creation.rate max.connections.per.ip.overrides
-principal.builder.class remote.log.storage.system.enable security.providers ssl.engine.factory.class ssl.provider
-"""
-LATER = frozenset(_NAMES.split())
-# These are supported. Kafka has them only at run time, so DescribeConfigs shows them only where they are set.
-THROTTLES = (
-    "follower.replication.throttled.rate",
-    "leader.replication.throttled.rate",
-    "replica.alter.log.dirs.io.max.bytes.per.second",
-)
-# Of SASL, only time-outs and retries are tuning, and the settings of Kerberos, which no listener can have.
-_SASL_TUNING = (
-    *("sasl.kerberos.", "sasl.login.connect.", "sasl.login.read.", "sasl.login.refresh.", "sasl.login.retry."),
-    "sasl.oauthbearer.jwks.endpoint.retry.",
-)
-TUNING = frozenset(name for name in LATER if not name.startswith("sasl.") or name.startswith(_SASL_TUNING))
-TUNING -= frozenset(_RELIED_ON.split())
-# Kafka's defaults of the refused settings, where they are not empty.
-_DEFAULTS = """
-max.connection.creation.rate=2147483647
+# By type, as `name=default`, or the name alone if the default is null. Kafka does not describe its internal settings.
+_BY_TYPE = {
+    "boolean": """
+log.cleaner.enable=true remote.log.storage.system.enable=false sasl.oauthbearer.assertion.claim.jti.include=false
+transaction.two.phase.commit.enable=false
+""",
+    "class": """
+alter.config.policy.class.name client.quota.callback.class create.topic.policy.class.name
 principal.builder.class=org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder
-remote.log.storage.system.enable=false sasl.oauthbearer.assertion.algorithm=RS256
-sasl.oauthbearer.assertion.claim.exp.seconds=300 sasl.oauthbearer.assertion.claim.jti.include=false
-sasl.oauthbearer.assertion.claim.nbf.seconds=60
+sasl.client.callback.handler.class sasl.login.class
 sasl.oauthbearer.jwt.retriever.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever
-sasl.oauthbearer.jwt.validator.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator
-"""
-DEFAULTS = dict(pair.split("=") for pair in _DEFAULTS.split())
-# Those of TUNING that Kafka changes at run time: name, type, default, lowest value.
+sasl.oauthbearer.jwt.validator.class=org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator ssl.engine.factory.class
+""",
+    "double": """
+sasl.kerberos.ticket.renew.jitter=0.05 sasl.kerberos.ticket.renew.window.factor=0.8 sasl.login.refresh.window.factor=0.8
+sasl.login.refresh.window.jitter=0.05
+""",
+    "int": """
+alter.log.dirs.replication.quota.window.num=11 alter.log.dirs.replication.quota.window.size.seconds=1
+controller.quorum.fetch.max.bytes=1048576 controller.quorum.fetch.snapshot.max.bytes=1048576 controller.quota.window.num=11
+controller.quota.window.size.seconds=1 controller.socket.timeout.ms=30000 delete.records.purgatory.purge.interval.requests=1
+fetch.purgatory.purge.interval.requests=1000 group.coordinator.append.linger.ms=-1 group.coordinator.background.threads=2
+group.coordinator.threads=4 group.streams.heartbeat.interval.ms=5000 group.streams.initial.rebalance.delay.ms=3000
+group.streams.max.assignment.interval.ms=15000 group.streams.max.heartbeat.interval.ms=15000
+group.streams.max.session.timeout.ms=60000 group.streams.max.size=2147483647 group.streams.max.standby.replicas=2
+group.streams.min.assignment.interval.ms=0 group.streams.min.heartbeat.interval.ms=5000 group.streams.min.session.timeout.ms=45000
+group.streams.num.standby.replicas=0 group.streams.session.timeout.ms=45000 kafka.metrics.polling.interval.secs=10
+log.flush.start.offset.checkpoint.interval.ms=60000 max.connection.creation.rate=2147483647 metrics.num.samples=2
+num.replica.alter.log.dirs.threads offsets.topic.compression.codec=0 producer.purgatory.purge.interval.requests=1000
+remote.log.manager.copy.quota.window.num=11 remote.log.manager.copy.quota.window.size.seconds=1
+remote.log.manager.fetch.quota.window.num=11 remote.log.manager.fetch.quota.window.size.seconds=1
+remote.log.manager.thread.pool.size=2 remote.log.metadata.custom.metadata.max.bytes=128 remote.log.reader.max.pending.tasks=100
+replica.socket.receive.buffer.bytes=65536 replica.socket.timeout.ms=30000 replication.quota.window.num=11
+replication.quota.window.size.seconds=1 request.timeout.ms=30000 sasl.login.connect.timeout.ms sasl.login.read.timeout.ms
+sasl.oauthbearer.assertion.claim.exp.seconds=300 sasl.oauthbearer.assertion.claim.nbf.seconds=60
+share.coordinator.append.linger.ms=-1 share.coordinator.load.buffer.size=5242880 share.coordinator.state.topic.compression.codec=0
+share.coordinator.threads=1 share.fetch.purgatory.purge.interval.requests=1000 socket.listen.backlog.size=50
+telemetry.max.bytes=1048576
+""",
+    "internal": """
+controller.performance.always.log.threshold.ms controller.performance.sample.period.ms group.share.persister.class.name
+internal.metadata.delete.delay.millis internal.metadata.log.segment.bytes internal.metadata.max.batch.size.in.bytes
+log.initial.task.delay.ms producer.id.expiration.check.interval.ms remote.log.index.file.cache.ttl.ms
+remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms remote.log.manager.task.retry.jitter
+server.max.startup.time.ms unstable.api.versions.enable unstable.feature.versions.enable
+""",
+    "list": """
+config.providers= early.start.listeners kafka.metrics.reporters= sasl.kerberos.principal.to.local.rules=DEFAULT
+""",
+    "long": """
+delegation.token.expiry.check.interval.ms=3600000 delegation.token.expiry.time.ms=86400000
+delegation.token.max.lifetime.ms=604800000 log.dir.failure.timeout.ms=30000 metrics.sample.window.ms=30000
+remote.log.manager.task.interval.ms=30000 sasl.kerberos.min.time.before.relogin=60000 sasl.login.retry.backoff.max.ms=10000
+sasl.login.retry.backoff.ms=100 sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=10000
+sasl.oauthbearer.jwks.endpoint.retry.backoff.ms=100 socket.connection.setup.timeout.max.ms=30000
+socket.connection.setup.timeout.ms=10000
+""",
+    "password": """
+delegation.token.secret.key sasl.oauthbearer.assertion.private.key.passphrase
+""",
+    "short": """
+sasl.login.refresh.buffer.seconds=300 sasl.login.refresh.min.period.seconds=60
+""",
+    "string": """
+max.connections.per.ip.overrides= metrics.recording.level=INFO
+remote.log.metadata.manager.class.name=org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager
+remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix=rlmm.config.
+remote.log.metadata.manager.listener.name remote.log.storage.manager.class.name remote.log.storage.manager.class.path
+remote.log.storage.manager.impl.prefix=rsm.config. sasl.kerberos.kinit.cmd=/usr/bin/kinit sasl.kerberos.service.name
+sasl.oauthbearer.assertion.algorithm=RS256 sasl.oauthbearer.assertion.claim.aud sasl.oauthbearer.assertion.claim.iss
+sasl.oauthbearer.assertion.claim.sub sasl.oauthbearer.assertion.file sasl.oauthbearer.assertion.private.key.file
+sasl.oauthbearer.assertion.template.file security.providers ssl.keymanager.algorithm=SunX509 ssl.provider
+ssl.secure.random.implementation ssl.trustmanager.algorithm=PKIX
+""",
+}
+# Further ones, which Kafka changes at run time for all brokers: name, type, default, lowest value.
 _DYNAMIC = (
     ("background.threads", "int", 10, 1),
     ("follower.fetch.last.tiered.offset.enable", "boolean", False, None),
@@ -129,6 +115,30 @@ DYNAMIC_TUNING = {
     name: Setting(name, kind, default, f"Without effect: {NO_FEATURE}.", low=low, dynamic=True, without_effect=NO_FEATURE)
     for name, kind, default, low in _DYNAMIC
 }
+# Refused: they restrict access, protect records, say where data is stored, or load the user's own classes.
+_RELIED_ON = """
+alter.config.policy.class.name client.quota.callback.class config.providers
+create.topic.policy.class.name delegation.token.secret.key
+max.connection.creation.rate max.connections.per.ip.overrides
+principal.builder.class remote.log.storage.system.enable security.providers ssl.engine.factory.class ssl.provider
+"""
+_ROWS = {row.partition("=")[0]: (kind, row) for kind, rows in _BY_TYPE.items() for row in rows.split()}
+LATER = frozenset({*_ROWS, *DYNAMIC_TUNING})
+# These are supported. Kafka has them only at run time, so DescribeConfigs shows them only where they are set.
+THROTTLES = (
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+)
+# Of SASL, only time-outs and retries are tuning, and the settings of Kerberos, which no listener can have.
+_SASL_TUNING = (
+    *("sasl.kerberos.", "sasl.login.connect.", "sasl.login.read.", "sasl.login.refresh.", "sasl.login.retry."),
+    "sasl.oauthbearer.jwks.endpoint.retry.",
+)
+TUNING = frozenset(name for name in LATER if not name.startswith("sasl.") or name.startswith(_SASL_TUNING))
+TUNING -= frozenset(_RELIED_ON.split())
+# Kafka's defaults of the refused settings, where they are not empty.
+DEFAULTS = {name: text for name in LATER - TUNING if (text := _ROWS[name][1].partition("=")[2])}
 # Files of earlier releases have these, and Kafka 4.3 ignores them.
 _REMOVED = """
 auto.include.jmx.reporter broker.id.generation.enable control.plane.listener.name controlled.shutdown.max.retries
@@ -140,6 +150,18 @@ advertised.host.name advertised.port group.coordinator.new.enable group.share.en
 REMOVED = frozenset(_REMOVED.split())
 # Bitnami's file and many guides put these next to message.max.bytes.
 OF_CLIENTS = ("fetch.message.max.bytes", "max.partition.fetch.bytes", "max.request.size")
+
+
+def later_setting(name: str) -> Setting | None:
+    """Return the type and the default that one of `LATER` has in Kafka, or None for any other name."""
+    return _from_row(name) if name in _ROWS else DYNAMIC_TUNING.get(name)
+
+
+@cache
+def _from_row(name: str) -> Setting:
+    kind, row = _ROWS[name]
+    setting = Setting(name, kind, None, f"Without effect: {NO_FEATURE}.", without_effect=NO_FEATURE)
+    return replace(setting, default=setting.parse(row.partition("=")[2])) if "=" in row else setting
 
 
 def is_tuning(name: str) -> bool:

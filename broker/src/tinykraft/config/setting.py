@@ -10,6 +10,7 @@ _SECRET = re.compile(
     r"passw|passphrase|secret|jaas|token|credential|certificate|keystore\.key|\buser_|PRIVATE KEY|@", re.IGNORECASE
 )
 HIDDEN = "[hidden]"
+_BITS = {"short": 15, "int": 31, "long": 63}
 
 
 class ConfigError(Exception):
@@ -31,7 +32,7 @@ class Password:
 
 @dataclass(frozen=True)
 class Setting:
-    """One setting. `type` is Kafka's: boolean, int, long, double, string, list, password. `topic`: its name for a topic."""
+    """One setting. `type` is Kafka's, such as boolean, int, string, list or password. `topic`: its name for a topic."""
 
     name: str
     type: str
@@ -48,7 +49,7 @@ class Setting:
     unit_ms: int = 1
     # Why this broker does not use it: it is accepted because Kafka's shipped files and images have it, and README.md lists it.
     without_effect: str = ""
-    # Why no value but the default can be set for a topic or at run time.
+    # Why no value but the default can be set for a topic.
     unsupported: str = ""
     # Whether its choices may be written in capitals as well.
     any_case: bool = False
@@ -69,7 +70,7 @@ class Setting:
             if text.lower() not in ("true", "false"):
                 raise self._refusal(text, "true or false")
             return text.lower() == "true"
-        if self.type in ("int", "long"):
+        if self.type in _BITS:
             return self._number(text)
         if self.type == "double":
             return self._fraction(text)
@@ -108,7 +109,7 @@ class Setting:
         return Password(text)
 
     def _number(self, text: str) -> int:
-        bits = 31 if self.type == "int" else 63
+        bits = _BITS[self.type]
         low = self.low if self.low is not None else -(2**bits)
         high = self.high if self.high is not None else 2**bits - 1
         try:
@@ -138,7 +139,9 @@ class Setting:
         if isinstance(value, bool):
             return str(value).lower()
         if isinstance(value, float):
-            return str(value).replace("e+", "E")
+            # Java writes an exponent from ten million on, with as few digits as identify the number.
+            forms = (f"{value:.{digits}E}" for digits in range(1, 17))
+            return str(value) if value < 1e7 else re.sub(r"\+0?", "", next(form for form in forms if float(form) == value))
         return ",".join(value) if isinstance(value, tuple) else str(value)
 
 

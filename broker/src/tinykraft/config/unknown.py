@@ -7,6 +7,7 @@ the broker would be less protected than its operator believes. No message shows 
 import re
 import warnings
 from collections.abc import Iterable
+from functools import lru_cache
 
 from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.later import LATER, is_ignored_by_kafka
@@ -70,6 +71,7 @@ def show_ignored(names: Iterable[str]) -> None:
         warnings.showwarning(UserWarning(line), UserWarning, "tinykraft", 0)
 
 
+@lru_cache(maxsize=128)
 def suggestion(name: str) -> str:
     """Return "; did you mean NAME?" for an unknown name, or nothing if no setting is similar."""
     return nearest(name.split(".", 3)[-1] if name.startswith(LISTENER_PREFIX) else name, _KNOWN)

@@ -21,12 +21,10 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_wire.protocol.messages.metadata_records import ClearElrRecord, ConfigRecord
 
 from tinykraft.config import ConfigError, TopicConfig
-from tinykraft.config.definitions import CORDONED_LOG_DIRS, find, find_topic, parse_topic
+from tinykraft.config.definitions import BY_NAME, CORDONED_LOG_DIRS, find_topic, parse_topic
+from tinykraft.config.dynamic import check_name, definition, stored_text
 from tinykraft.config.groups import check_group, find_group, parse_group
-from tinykraft.config.later import DYNAMIC_TUNING, TUNING
-from tinykraft.config.listeners import find_override
-from tinykraft.config.security import STORE_SETTINGS
-from tinykraft.config.setting import Password, Setting
+from tinykraft.config.setting import Setting
 from tinykraft.controller.context import DecisionContext
 from tinykraft.core import Result
 from tinykraft.metadata.features import has_elr, metadata_version
@@ -35,6 +33,11 @@ from tinykraft.metadata.records import CORDON_RECORDS_SINCE, ELR_RECORDS_SINCE
 
 MIN_INSYNC_REPLICAS = "min.insync.replicas"
 PARSERS = {TOPIC_RESOURCE: parse_topic, GROUP_RESOURCE: parse_group}
+# Bounds of what is stored for one broker or for all, since any name is accepted there.
+BROKER_SETTINGS_MAX = 400
+NAME_LENGTH_MAX = 255
+# The longest string that the older versions of DescribeConfigs can return.
+VALUE_BYTES_MAX = 32767
 
 
 class Operation(IntEnum):
@@ -128,7 +131,7 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
     _check_names(resource.configs)
     _check_resource(kind, name, context)
     if kind == BROKER_RESOURCE:
-        _check_stores(name, [item.name for item in resource.configs if item.config_operation != Operation.DELETE])
+        _check_broker_names(name, [item.name for item in resource.configs if item.config_operation != Operation.DELETE])
     current = dict(context.image.config(kind, name))
     after: dict[str, str | None] = {**current}
     changed: list[Record] = []
@@ -147,18 +150,25 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
         except ConfigError as error:
             raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
     else:
-        _check_cordon(name, settings, context)
+        _check_size(current, settings)
+        _check_cordon(settings, context)
         _check_defaults({**context.dynamic, **settings} if name else settings, context)
     return changed
 
 
-def _check_cordon(broker: str, settings: Mapping[str, str], context: DecisionContext) -> None:
-    """Allow log directories to be cordoned only for one broker at a time, and only if the metadata can record it."""
+def _check_size(before: Mapping[str, str], after: Mapping[str, str]) -> None:
+    if len(after) > max(len(before), BROKER_SETTINGS_MAX):
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"At most {BROKER_SETTINGS_MAX} broker settings are stored; delete some.")
+    for name, text in after.items():
+        # A trust store in PEM may be longer, and a password is never returned.
+        if text != before.get(name) and len(text.encode()) > VALUE_BYTES_MAX and definition(name).type != "password":
+            raise KafkaError(ErrorCode.INVALID_CONFIG, f"The value of {name} is longer than {VALUE_BYTES_MAX} bytes.")
+
+
+def _check_cordon(settings: Mapping[str, str], context: DecisionContext) -> None:
+    """Allow log directories to be cordoned only if the metadata can record it."""
     if not settings.get(CORDONED_LOG_DIRS):
         return
-    if not broker:
-        problem = f"Cannot update these configs at default cluster level, broker id must be specified: [{CORDONED_LOG_DIRS}]"
-        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
     if metadata_version(context.image) < CORDON_RECORDS_SINCE:
         problem = f"{CORDONED_LOG_DIRS} needs metadata.version 4.3-IV0; raise it with `tinykraft features upgrade`."
         raise KafkaError(ErrorCode.INVALID_CONFIG, problem)
@@ -189,15 +199,14 @@ def _check_minimum(kind: int, resource: str, name: str, value: str | None) -> No
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"Cluster-level {name} cannot be removed while ELR is enabled.")
 
 
-def _check_stores(broker: str, names: Sequence[str]) -> None:
-    """Allow a key or trust store to change only for one listener of one broker (``DynamicBrokerConfig.validateConfigs``)."""
-    stores = tuple(setting.name for setting in STORE_SETTINGS)
-    if bare := ", ".join(name for name in names if name in stores):
-        problem = f"These security configs can be dynamically updated only per-listener using the listener prefix: [{bare}]"
-        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
-    if not broker and (shared := ", ".join(name for name in names if name.endswith(stores))):
-        problem = f"Cannot update these configs at default cluster level, broker id must be specified: [{shared}]"
-        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
+def _check_broker_names(broker: str, names: Sequence[str]) -> None:
+    for name in names:
+        if not 0 < len(name) <= NAME_LENGTH_MAX or not name.isprintable():
+            raise KafkaError(ErrorCode.INVALID_REQUEST, f"The name of a setting has 1 to {NAME_LENGTH_MAX} printable characters.")
+        try:
+            check_name(name, for_all_brokers=not broker)
+        except ConfigError as error:
+            raise KafkaError(ErrorCode.INVALID_REQUEST, str(error)) from error
 
 
 def _check_names(items: Sequence[AlterableConfig]) -> None:
@@ -231,18 +240,15 @@ def _check_resource(kind: int, name: str, context: DecisionContext) -> None:
 
 
 def _setting(kind: int, name: str) -> Setting:
-    """Return a setting's definition. Raises KafkaError if it is unknown, or cannot be changed at run time."""
+    """Return a setting's definition. Raises KafkaError if topics or groups have no such setting."""
     try:
         if kind == TOPIC_RESOURCE:
             return find_topic(name)
         if kind == GROUP_RESOURCE:
             return find_group(name)
-        setting = DYNAMIC_TUNING.get(name) if name in TUNING else find_override(name) or find(name)
     except ConfigError as error:
         raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
-    if setting is None or not setting.dynamic:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"Cannot update these configs dynamically: [{name}]")
-    return setting
+    return definition(name)
 
 
 def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], context: DecisionContext) -> str | None:
@@ -257,12 +263,11 @@ def _new_value(kind: int, item: AlterableConfig, current: dict[str, str], contex
     if operation is not Operation.SET:
         text = _listed(setting, item, current, context, append=operation is Operation.APPEND)
     try:
-        value = PARSERS[kind](item.name, text) if kind in PARSERS else setting.parse_change(text)
+        return setting.render(PARSERS[kind](item.name, text)) if kind in PARSERS else stored_text(item.name, text)
     except ConfigError as error:
         # Kafka uses one error code for topic and group settings, and another for broker settings.
         code = ErrorCode.INVALID_CONFIG if kind in PARSERS else ErrorCode.INVALID_REQUEST
         raise KafkaError(code, str(error)) from error
-    return value.value if isinstance(value, Password) else setting.render(value)
 
 
 def _listed(setting: Setting, item: AlterableConfig, current: dict[str, str], context: DecisionContext, *, append: bool) -> str:
@@ -272,7 +277,7 @@ def _listed(setting: Setting, item: AlterableConfig, current: dict[str, str], co
         raise KafkaError(ErrorCode.INVALID_CONFIG, f"Can't {what} to key {item.name} because its type is not LIST.")
     before = current.get(item.name)
     if before is None:
-        before = setting.render(context.config.value(setting.name))
+        before = setting.render(context.config.value(setting.name) if setting.name in BY_NAME else setting.default or ())
     parts = [part for part in before.split(",") if part]
     given = [part.strip() for part in (item.value or "").split(",") if part.strip()]
     if append:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from tinykraft.config.definitions import BROKER_SETTINGS, TOPIC_SETTINGS
-from tinykraft.config.later import DYNAMIC_TUNING, THROTTLES
+from tinykraft.config.later import LATER, THROTTLES, later_setting
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
@@ -49,7 +49,8 @@ def test_a_topic_shows_every_setting(node: Node) -> None:
 def test_a_broker_shows_every_setting(node: Node) -> None:
     found = entries(described(node, BROKER, "1"))
     # As in Kafka, a throttle is shown only where it is set.
-    assert set(found) == {setting.name for setting in BROKER_SETTINGS} - set(THROTTLES) | DYNAMIC_TUNING.keys()
+    described_by_kafka = {name for name in LATER if later_setting(name).type != "internal"}
+    assert set(found) == {setting.name for setting in BROKER_SETTINGS} - set(THROTTLES) | described_by_kafka | {"broker.id"}
     assert (found["log.dirs"].value, found["log.dirs"].config_source, found["log.dirs"].read_only) == ("/data", STATIC, True)
     assert found["num.partitions"].value == "1"
 

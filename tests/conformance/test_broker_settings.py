@@ -1,0 +1,153 @@
+"""Every broker setting is described, stored and validated as by Apache Kafka."""
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+from confluent_kafka import KafkaError
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
+from tinykraft.config.entries import TYPE_NUMBERS, ConfigSource
+from tinykraft.controller.configs import Operation
+from tinykraft.metadata.image import BROKER_RESOURCE
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from waiting import wait_until
+
+from .conftest import Target
+from .raw import Raw
+
+ROWS = [line.split() for line in (Path(__file__).parent / "testdata/broker-settings.txt").read_text().splitlines()[1:]]
+ONE, ALL = "1", ""
+RELOGIN = "sasl.kerberos.min.time.before.relogin"
+STORES = ("ssl.key.", "ssl.keystore.", "ssl.truststore.")
+# For settings whose described value cannot be set.
+VALUES = {
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+    "ssl.engine.factory.class": "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory",
+}
+
+
+def describe(raw: Raw, broker: str) -> dict[str, Any]:
+    resource = DescribeConfigsResource(resource_type=BROKER_RESOURCE, resource_name=broker, configuration_keys=None)
+    (result,) = raw.ask(DescribeConfigsRequest(resources=[resource], include_synonyms=True)).results
+    return {entry.name: entry for entry in result.configs}
+
+
+def stored(raw: Raw, broker: str) -> dict[str, str | None]:
+    """Leaves out min.insync.replicas, which a cluster with eligible leader replicas always has."""
+    source = ConfigSource.DYNAMIC_BROKER if broker else ConfigSource.DYNAMIC_DEFAULT_BROKER
+    entries = describe(raw, broker).values()
+    return {one.name: one.value for one in entries if one.config_source == source and one.name != "min.insync.replicas"}
+
+
+def alter(raw: Raw, broker: str, values: Mapping[str, str | None], operation: int = Operation.SET, **options: bool) -> str:
+    changes = [AlterableConfig(name=name, config_operation=operation, value=value) for name, value in values.items()]
+    resource = AlterConfigsResource(resource_type=BROKER_RESOURCE, resource_name=broker, configs=changes)
+    return ErrorCode(raw.ask(IncrementalAlterConfigsRequest(resources=[resource], **options)).responses[0].error_code).name
+
+
+def delete_all(raw: Raw) -> None:
+    for broker in (ONE, ALL):
+        assert alter(raw, broker, stored(raw, broker), Operation.DELETE) == "NONE"
+    wait_until(lambda: stored(raw, ONE) == stored(raw, ALL) == {}, "the settings to be deleted")
+
+
+@pytest.fixture
+def raw(target: Target) -> Iterator[Raw]:
+    with Raw(target) as connection:
+        delete_all(connection)
+        yield connection
+        delete_all(connection)
+
+
+def test_every_setting_has_kafkas_type_and_null(raw: Raw) -> None:
+    entries = describe(raw, ONE)
+    assert (entries["broker.id"].value, entries["broker.rack"].value) == ("1", None)
+    for name, kind, mode, *null in ROWS:
+        entry = entries[name]
+        expected = (TYPE_NUMBERS[kind], mode == "read-only", kind == "password")
+        assert (entry.config_type, entry.read_only, entry.is_sensitive) == expected, name
+        if entry.config_source == ConfigSource.DEFAULT:
+            assert (entry.value is None) == (entry.synonyms == []) == bool(null), name
+
+
+@pytest.mark.parametrize("broker", [ONE, ALL], ids=["one broker", "all brokers"])
+def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, broker: str) -> None:
+    current, values, shown = describe(raw, ONE), {}, {}
+    for base, kind, mode, *_ in ROWS:
+        name = f"listener.name.other.{base}" if base.startswith(STORES) else base
+        # The current values change nothing for the other tests that use this broker.
+        value = VALUES.get(base, str(10**14) if current[base].value is None else current[base].value)
+        if mode == "read-only" or (mode == "per-broker" and broker == ALL):
+            assert alter(raw, broker, {name: value}) == "INVALID_REQUEST", name
+        elif name != "min.insync.replicas":
+            values[name], shown[name] = value, None if kind == "password" else value
+            if kind not in ("string", "list", "password"):
+                assert alter(raw, broker, {name: "nonsense"}) == "INVALID_REQUEST", name
+    assert alter(raw, broker, values, validate_only=True) == "NONE"
+    assert stored(raw, broker) == {}
+    assert alter(raw, broker, values) == "NONE"
+    wait_until(lambda: stored(raw, broker) == shown, "the settings to be described")
+
+
+@pytest.mark.parametrize(
+    ("broker", "name", "value"),
+    [
+        (ONE, "num.io.threads", "17"),
+        (ALL, "background.threads", "4"),
+        (ONE, "listeners", "nonsense"),
+        (ONE, "listener.security.protocol.map", "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"),
+        (ONE, "ssl.keystore.password", "without a listener"),
+        (ONE, "listener.name.other.ssl.client.auth", "perhaps"),
+        (ONE, "sasl.login.refresh.buffer.seconds", "32768"),
+        (ALL, "max.connections.per.ip.overrides", "127.0.0.1"),
+        (ALL, "max.connection.creation.rate", "0"),
+        (ALL, "log.retention.ms", "0"),
+        (ALL, "log.local.retention.ms", "-1"),
+        (ALL, "log.cleaner.dedupe.buffer.size", "1000"),
+        (ALL, "group.consumer.assignment.interval.ms", "100000"),
+    ],
+)
+def test_a_bad_value_is_refused(raw: Raw, broker: str, name: str, value: str) -> None:
+    assert alter(raw, broker, {name: value}) == "INVALID_REQUEST"
+
+
+@pytest.mark.parametrize("name", ["no.such.setting", "listener.name.other.plain.sasl.jaas.config"])
+def test_what_may_be_a_secret_is_stored_and_not_shown(raw: Raw, name: str) -> None:
+    assert alter(raw, ONE, {name: "s3cret"}) == "NONE"
+    wait_until(lambda: name in stored(raw, ONE), "the setting to be described")
+    entry = describe(raw, ONE)[name]
+    assert (entry.value, entry.is_sensitive, [one.value for one in entry.synonyms]) == (None, True, [None])
+
+
+def test_a_list_without_effect_is_changed_from_its_default(raw: Raw) -> None:
+    assert alter(raw, ONE, {"metric.reporters": "none"}, Operation.SUBTRACT) == "NONE"
+    expected = {"metric.reporters": "org.apache.kafka.common.metrics.JmxReporter"}
+    wait_until(lambda: stored(raw, ONE) == expected, "the setting to be described")
+
+
+@pytest.mark.filterwarnings("ignore:alter_configs has been deprecated")
+@pytest.mark.parametrize("call", ["alter_configs", "incremental_alter_configs"])
+def test_a_topic_a_broker_and_a_missing_topic_in_one_call(raw: Raw, target: Target, make_topic: Any, call: str) -> None:
+    """Test 0081 of librdkafka sends these requests."""
+    resources = []
+    for kind, name, values in (
+        ("topic", make_topic(), {"compression.type": "gzip", "flush.ms": "12345678"}),
+        ("broker", ONE, {RELOGIN: "58000"}),
+        ("topic", target.fresh("missing"), {"compression.type": "lz4"}),
+    ):
+        changes = [ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET) for key, value in values.items()]
+        resources.append(ConfigResource(kind, name, set_config=values, incremental_configs=changes))
+    admin = AdminClient({"bootstrap.servers": target.bootstrap_servers})
+    expected = [None, None, KafkaError.UNKNOWN_TOPIC_OR_PART]
+    for send in (getattr(admin, call), admin.describe_configs):
+        futures = send(resources)
+        errors = [futures[resource].exception(30) for resource in resources]
+        assert [error and error.args[0].code() for error in errors] == expected
+    wait_until(lambda: stored(raw, ONE) == {RELOGIN: "58000"}, "the setting to be described")
