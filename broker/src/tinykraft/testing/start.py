@@ -13,14 +13,17 @@ import threading
 import time
 from pathlib import Path
 
-from tinykraft.cli import start
-from tinykraft.clock.randomness import Randomness
-from tinykraft.clock.real import RealClock
-from tinykraft.network.real import RealNetwork
-from tinykraft.node.broker import World
-from tinykraft.testing.disk import FillableStorage, Switch
-from tinykraft.testing.faults.interceptor import Interceptor
-from tinykraft.testing.settings import SETTINGS_VARIABLE
+from tinykraft.cli.fast_imports import fast_imports
+
+with fast_imports():
+    from tinykraft.cli import start
+    from tinykraft.clock.randomness import Randomness
+    from tinykraft.clock.real import RealClock
+    from tinykraft.network.real import RealNetwork
+    from tinykraft.node.broker import World
+    from tinykraft.testing.disk import FillableStorage, Switch
+    from tinykraft.testing.faults.interceptor import Interceptor
+    from tinykraft.testing.settings import SETTINGS_VARIABLE
 
 PARENT_POLL_S = 0.2
 log = logging.getLogger("tinykraft.testing")
