@@ -1,0 +1,71 @@
+"""What keeps the start of a broker short. `./board bench --only start` measures it."""
+
+import dataclasses
+import gc
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from tinykraft.cli.fast_imports import fast_imports
+
+SLOW_MODULES = {"importlib.metadata", "email", "zipfile", "http", "urllib.request", "decimal", "multiprocessing", "cryptography"}
+# Each costs about half a millisecond. Measure the start before you raise this.
+OWN_MODULES_MAX = 290
+# Without `fast_imports` there are about a hundred on Python 3.11.
+COLLECTIONS_MAX = 40
+START = """
+import gc, sys
+from tinykraft.cli.main import main
+
+main(sys.argv[1:])
+print(sum(generation["collections"] for generation in gc.get_stats()), *sys.modules)
+"""
+
+
+@pytest.fixture(autouse=True)
+def unfreeze() -> Iterator[None]:
+    yield
+    gc.unfreeze()
+
+
+@pytest.mark.parametrize("slots", [False, True])
+def test_dataclasses_behave_as_usual(slots: bool) -> None:
+    with fast_imports():
+
+        @dataclasses.dataclass(frozen=True, order=True, slots=slots)
+        class User:
+            name: str
+            password: str = dataclasses.field(default="", repr=False, compare=False)
+
+    user = User("a", "secret")
+    assert repr(user).endswith("User(name='a')")
+    assert user == User("a") < dataclasses.replace(user, name="b")
+    assert len({user, User("a"), User("b")}) == 2
+    with pytest.raises(dataclasses.FrozenInstanceError):
+        user.name = "b"
+    with pytest.raises(dataclasses.FrozenInstanceError):
+        del user.name
+
+
+def test_the_interpreter_is_restored_after_a_failed_import() -> None:
+    before = dict(vars(dataclasses))
+    with pytest.raises(ImportError), fast_imports():
+        raise ImportError
+    assert gc.isenabled()
+    assert vars(dataclasses) == before
+
+
+@pytest.mark.full
+def test_a_plain_start_imports_nothing_slow_and_rarely_collects(tmp_path: Path) -> None:
+    settings = [f"log.dirs={tmp_path}", "listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"]
+    command = [sys.executable, "-c", START, "start", *(f"--override={setting}" for setting in settings)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as broker:
+        first_line = broker.stdout.readline()
+        broker.terminate()
+        collections, *modules = broker.stdout.read().split()
+    assert first_line.startswith("ready ")
+    assert SLOW_MODULES.intersection(modules) == set()
+    assert sum(name.startswith("tinykraft") for name in modules) <= OWN_MODULES_MAX
+    assert int(collections) <= COLLECTIONS_MAX
