@@ -3,6 +3,7 @@
 One broker each, or three with replication factor 3, acks=all and min.insync.replicas=2.
 """
 
+import atexit
 import os
 import shutil
 import signal
@@ -11,10 +12,12 @@ import sys
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol, Self
 
+import wheels
 from peers.apache_kafka import HOST, ApacheKafka
 from tinykraft.testing import Cluster, Security
 from tinykraft.testing.ports import free_ports
@@ -49,12 +52,13 @@ class Broker(Protocol):
 
 
 class OurBroker:
-    """`tinykraft start` with its defaults, as a separate process."""
+    """`tinykraft start` with its defaults, as a separate process, from the environment of `python`."""
 
     name = "ours"
     replication_factor = 1
 
-    def __init__(self) -> None:
+    def __init__(self, python: Path | str = sys.executable) -> None:
+        self.program = Path(python).with_name("tinykraft")
         self.directory = Path(tempfile.mkdtemp(prefix="board-bench-"))
         self.port, self.controller_port = free_ports(2)
         self.process: subprocess.Popen[bytes] | None = None
@@ -78,7 +82,7 @@ class OurBroker:
             "log.dirs": str(self.directory / "data"),
         }
         arguments = [argument for key, value in overrides.items() for argument in ("--override", f"{key}={value}")]
-        command = [str(Path(sys.executable).with_name("tinykraft")), "start", *arguments]
+        command = [str(self.program), "start", *arguments]
         self.started_at = time.monotonic()
         with (self.directory / "log").open("wb") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -93,6 +97,14 @@ class OurBroker:
             self.process.kill()
             self.process.wait()
         shutil.rmtree(self.directory, ignore_errors=True)
+
+
+@cache
+def installed_wheel() -> Path:
+    """The interpreter of a new environment that has only the broker's wheel, compiled to bytecode as pip does by default."""
+    directory = Path(tempfile.mkdtemp(prefix="board-bench-wheel-"))
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    return wheels.install(directory, "--compile", *wheels.build(directory, "broker"))
 
 
 class Breakable(Broker, Protocol):

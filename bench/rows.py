@@ -22,7 +22,7 @@ import readers
 import secure
 import share_consumers
 import transactions
-from brokers import Breakable, Broker, OurBroker, OurCluster, Secured, Shaped, TheirBroker, TheirCluster
+from brokers import Breakable, Broker, OurBroker, OurCluster, Secured, Shaped, TheirBroker, TheirCluster, installed_wheel
 from memory import settle_disk
 from table import OURS, SHAPES, Figures
 
@@ -105,6 +105,15 @@ class Side:
 def start(side: Side, number: int) -> Figures:
     with side.fresh() as broker:
         return measure.first_record(broker) | measure.idle_memory(broker)
+
+
+def start_wheel(side: Side, number: int) -> Figures:
+    side.end()
+    broker = OurBroker(installed_wheel()) if side.name == OURS else side.fresh()
+    # Otherwise the broker's first fsync would wait for the files of the installation.
+    settle_disk()
+    with broker:
+        return {f"installed wheel, {name}": value for name, value in measure.first_record(broker).items()}
 
 
 def throughput(side: Side, number: int) -> Figures:
@@ -305,6 +314,7 @@ class Measurement:
 # In the order in which they run.
 MEASUREMENTS = {
     "start": Measurement(start),
+    "start-wheel": Measurement(start_wheel, brokers=(1,)),
     "throughput": Measurement(throughput),
     "small-records": Measurement(small_records),
     "single-records": Measurement(single_records),

@@ -17,6 +17,8 @@ Bounds = dict[str, tuple[str, float, bool]]
 # Figure, its bound or aim, and whether more is better. A bound with `aim` is a goal, not a promise.
 BOUNDS: dict[int, Bounds] = {
     1: {
+        "start to first acknowledged record, s": ("must", 0.1, False),
+        "installed wheel, start to first acknowledged record, s": ("must", 0.1, False),
         "produce 1 kB, MB/s": ("must", 1.5, True),
         "produce 1 kB, CPU-s per GB": ("must", 0.5, False),
         "consume 1 kB, MB/s": ("must", 1.0, True),
@@ -72,7 +74,6 @@ SHAPES = {"1 controller and 3 brokers": (1, 3), "3 controllers and 4 brokers": (
 # Figures with absolute bounds, not relative to Apache Kafka's.
 ABSOLUTE = {
     1: {
-        "start to first acknowledged record, s": 0.4,
         "memory idle, MB": 60.0,
         "memory after load, MB": 120.0,
         "join to 100 members, members that keep their partitions and pause": 0.0,
