@@ -7,8 +7,10 @@ from collections.abc import Callable
 
 import pytest
 from tinykraft.log.checkpoints import encode_offsets
+from tinykraft.log.failure import NameCollision, is_of_directory
 from tinykraft.log.log_manager import CLEAN_SHUTDOWN, HIGH_WATERMARKS, LOG_STARTS, METADATA_TOPIC, RECOVERY_POINTS
 from tinykraft.log.properties import DirectoryError
+from tinykraft.storage import simulated
 from tinykraft_wire.protocol.errors import KafkaError
 
 from .directory import META, ONE, ROOT, TWO, Node, create
@@ -482,3 +484,27 @@ def test_a_full_disk_is_told_of_now_and_then(caplog: pytest.LogCaptureFixture) -
     node.settle(10_000)
     assert refused() == 2
     assert node.failures == []
+
+
+def test_topics_may_differ_only_in_case() -> None:
+    node = Node()
+    logs = node.start()
+    create(logs, "t")
+    create(logs, "T", topic_id=TWO)
+    assert node.partitions() == ["T-0", "t-0"]
+
+
+def test_where_file_names_ignore_case_a_topic_leaves_its_namesake_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+    split = simulated._split
+    monkeypatch.setattr(simulated, "_split", lambda path: split(path.lower()))
+    node = Node()
+    logs = node.start()
+    append(create(logs, "orders"), 3)
+    with pytest.raises(NameCollision, match="differs only in case") as refusal:
+        create(logs, "Orders", topic_id=TWO)
+    assert not is_of_directory(refusal.value)
+    logs.delete("Orders", 0, 0)
+    node.settle()
+    assert (node.partitions(), node.failures) == (["orders-0"], [])
+    node.crash()
+    assert create(node.start(), "orders").log_end_offset == 3

@@ -1,12 +1,15 @@
 """The real implementation under faults of the operating system: partial writes, full disks, failed fsyncs, other processes."""
 
 import errno
+import fcntl
 import os
+import resource
 import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from queue import SimpleQueue
 
@@ -391,3 +394,44 @@ def test_many_are_fsynced_at_once(storage: RealStorage, tmp_path: Path) -> None:
     storage.fsync_all([*paths, str(tmp_path)])
     with pytest.raises(FileNotFoundError, match="absent"):
         storage.fsync_all([*paths, str(tmp_path / "absent")])
+
+
+@pytest.mark.parametrize(("number", "expected"), [(0, ["full"]), (errno.ENOTSUP, ["full", "plain"]), (errno.EIO, ["full"])])
+def test_f_fullfsync_falls_back_to_fsync_only_where_it_is_unsupported(
+    storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, expected: list[str]
+) -> None:
+    made = []
+
+    def full_fsync(descriptor: int, command: int) -> None:
+        assert command == fcntl.F_FULLFSYNC
+        made.append("full")
+        if number:
+            raise OSError(number, "refused")
+
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", 51, raising=False)
+    monkeypatch.setattr(fcntl, "fcntl", full_fsync)
+    monkeypatch.setattr(os, "fsync", lambda descriptor: made.append("plain"))
+    with pytest.raises(FsyncError) if number == errno.EIO else nullcontext():
+        storage.fsync_directory(str(tmp_path))
+    assert made == expected
+
+
+def test_the_worker_reads_without_preadv(
+    storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr(os, "preadv")
+    file = storage.open(str(tmp_path / "log"))
+    file.append([bytes(real.READ_BYTES + 1)])
+    responses: list[OSError | None] = []
+    storage.read_soon(file, 2 * real.READ_BYTES, 0, responses.append)
+    calls.get(timeout=TIMEOUT_S)()
+    assert responses == [None]
+    file.close()
+
+
+@pytest.mark.parametrize(("soft", "raised"), [(256, real.MACOS_LIMIT), (50_000, 50_000)])
+def test_an_unlimited_hard_limit_is_not_taken_literally(monkeypatch: pytest.MonkeyPatch, soft: int, raised: int) -> None:
+    limits = {resource.RLIMIT_NOFILE: (soft, resource.RLIM_INFINITY)}
+    monkeypatch.setattr(resource, "getrlimit", limits.get)
+    monkeypatch.setattr(resource, "setrlimit", limits.__setitem__)
+    assert real.raise_descriptor_limit() == raised

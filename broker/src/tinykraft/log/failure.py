@@ -3,8 +3,8 @@
 After a failed fsync the kernel may have dropped the dirty pages, so nothing can be promised about the directory. The node is told
 once, and stops: a second fsync could succeed although the data is lost. A failed write is treated the same way.
 
-Two kinds of errors change nothing and concern only the caller: a lack of space or of file descriptors, which may pass, and bytes
-that cannot be read (docs/adr/0017). An fsync that fails for lack of space still fails the directory.
+Three kinds of errors change nothing and concern only the caller: a lack of space or of file descriptors, which may pass, bytes
+that cannot be read (docs/adr/0017), and a `NameCollision`. An fsync that fails for lack of space still fails the directory.
 """
 
 import errno
@@ -15,9 +15,13 @@ from tinykraft.storage.port import FsyncError, ReadError
 LACKING = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EMFILE, errno.ENFILE})
 
 
+class NameCollision(OSError):
+    """A partition cannot have a directory, because the file system takes its name for that of another partition."""
+
+
 def is_of_directory(error: OSError) -> bool:
     """Return whether the error means that the whole log directory has failed, rather than one operation."""
-    return isinstance(error, FsyncError) or (error.errno not in LACKING and not isinstance(error, ReadError))
+    return isinstance(error, FsyncError) or (error.errno not in LACKING and not isinstance(error, ReadError | NameCollision))
 
 
 class LogDirFailure(OSError):

@@ -21,7 +21,7 @@ from tinykraft.clock.port import Clock
 from tinykraft.clock.slices import Slices
 from tinykraft.log.cached_reads import CachedReads
 from tinykraft.log.checkpoints import CheckpointWriter, Offsets, encode_offsets, read_offsets
-from tinykraft.log.failure import LogDirFailure, is_of_directory
+from tinykraft.log.failure import LogDirFailure, NameCollision, is_of_directory
 from tinykraft.log.file_names import (
     DELETE_DIRECTORY,
     LOG,
@@ -309,6 +309,11 @@ class LogManager:
         found = self._topic_id(directory)
         if found == topic_id:
             return True
+        if self._collides_by_case(key):
+            raise NameCollision(
+                f"{directory} belongs to a topic whose name differs only in case, which this file system ignores; "
+                "delete one of the two topics, or move log.dirs to a case-sensitive volume"
+            )
         if found is not None or (key[0] != METADATA_TOPIC and self._has_records(directory)):
             self._set_aside(key)
         if not self._storage.exists(directory):
@@ -318,6 +323,12 @@ class LogManager:
         content = f"version: 0\ntopic_id: {uuid_to_base64(topic_id)}".encode()
         self._storage.write_atomically(path, content, durable=False)
         return False
+
+    def _collides_by_case(self, key: Key) -> bool:
+        """Return whether a partition's path leads to another's directory, as `Orders-0` leads to `orders-0` on macOS."""
+        name = f"{key[0]}-{key[1]}"
+        may_collide = self._storage.exists(self._path(name)) and self._storage.exists(self._path(name.swapcase()))
+        return may_collide and name not in self._storage.list_directory(self.directory)
 
     def _has_records(self, directory: str) -> bool:
         if not self._storage.exists(directory):
@@ -406,7 +417,7 @@ class LogManager:
             closed.close(clean=False)
             # The setter frees the old state in time slices.
             closed.producers = ProducerState()
-        elif not self._storage.exists(directory):
+        elif not self._storage.exists(directory) or self._collides_by_case(key):
             return
         target = self._unused_path(key, topic_id, DELETE_DIRECTORY)
 

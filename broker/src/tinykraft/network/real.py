@@ -6,6 +6,7 @@ import errno
 import os
 import resource
 import socket
+import sys
 import threading
 from collections.abc import Callable
 
@@ -19,6 +20,9 @@ CONNECTIONS_SHARE = 1 / 3
 CONNECTIONS_MAX = 1_000_000
 # The connect time-out of an address; the system's would be minutes. Long enough to resend two lost packets.
 CONNECT_SECONDS = 5.0
+# The sendfile(2) of other systems reports partial sends and closed connections differently. There the bytes are copied.
+USES_SENDFILE = sys.platform == "linux"
+COPY_BYTES = 128 * 1024
 
 
 class RealListener:
@@ -67,7 +71,7 @@ def _raise_again(task: "asyncio.Task[None]") -> None:
 
 
 class RealFileSender:
-    """sendfile(2) on the socket of a transport."""
+    """Sends parts of files on the socket of a transport: with sendfile(2) on Linux, and by copying elsewhere."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, transport: asyncio.Transport) -> None:
         self._loop = loop
@@ -77,7 +81,10 @@ class RealFileSender:
 
     def send(self, file: SentFile, length: int, position: int) -> int:
         try:
-            count = os.sendfile(self._socket, file.fileno(), position, length)
+            if USES_SENDFILE:
+                count = os.sendfile(self._socket, file.fileno(), position, length)
+            else:
+                count = os.write(self._socket, file.pread(min(length, COPY_BYTES), position))
         except BlockingIOError:
             return 0
         if not count:

@@ -29,10 +29,12 @@ from tinykraft.storage.worker import Worker
 WRITE_BUFFERS_MAX = 1024
 # Not on macOS before 11.
 HAS_PWRITEV = hasattr(os, "pwritev")
+# How a file system says that it has no F_FULLFSYNC, as network shares do.
+_NO_FULL_FSYNC = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
 # The share of the process's descriptors that log files may take, and how many are enough for any broker.
 OPEN_FILES_SHARE = 4
 OPEN_FILES_MIN, OPEN_FILES_MAX = 8, 16_384
-# The most that macOS grants when it reports "unlimited" and refuses that.
+# macOS reports "unlimited" as the hard limit, but has a limit of its own (kern.maxfilesperproc), by default at least this.
 MACOS_LIMIT = 10_240
 FSYNCS_AT_ONCE = 16
 # How many reads wait for the disk at a time, and the size of the pieces they read.
@@ -46,7 +48,7 @@ def raise_descriptor_limit() -> int:
     """Raise the soft limit on open files to the hard one, as a JVM does; returns the new limit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     for wanted in (hard, MACOS_LIMIT):
-        if soft != resource.RLIM_INFINITY and (wanted == resource.RLIM_INFINITY or wanted > soft):
+        if resource.RLIM_INFINITY not in (soft, wanted) and wanted > soft:
             with contextlib.suppress(ValueError, OSError):
                 resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
                 break
@@ -262,7 +264,7 @@ class RealStorage:
             while rest:
                 rest = rest[os.write(descriptor, rest) :]
             if durable:
-                os.fsync(descriptor)
+                _full_fsync(descriptor)
         except OSError:
             os.unlink(temporary)
             raise
@@ -366,9 +368,22 @@ class RealStorage:
             lane.worker.close(finish=finish)
 
 
+def _full_fsync(descriptor: int) -> None:
+    """Make a file durable. On macOS, fsync(2) leaves the data in the drive's cache, and only F_FULLFSYNC flushes that."""
+    if hasattr(fcntl, "F_FULLFSYNC"):
+        try:
+            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+        except OSError as error:
+            if error.errno not in _NO_FULL_FSYNC:
+                raise
+        else:
+            return
+    os.fsync(descriptor)
+
+
 def _fsync(descriptor: int, path: str) -> None:
     try:
-        os.fsync(descriptor)
+        _full_fsync(descriptor)
     except OSError as error:
         raise FsyncError(error.errno, error.strerror, path) from error
 
@@ -377,12 +392,19 @@ def _read_and_close(descriptor: int, length: int, position: int, path: str) -> N
     """Bring these bytes into the page cache; the result is not used."""
     try:
         end, piece = position + length, bytearray(min(length, READ_BYTES))
-        while position < end and (count := os.preadv(descriptor, [memoryview(piece)[: end - position]], position)):
+        while position < end and (count := _read_piece(descriptor, memoryview(piece)[: end - position], position)):
             position += count
     except OSError as error:
         raise ReadError(error.errno, error.strerror, path) from error
     finally:
         os.close(descriptor)
+
+
+def _read_piece(descriptor: int, scratch: memoryview, position: int) -> int:
+    """Read as many bytes as fit into `scratch`, and return their count. A Python for macOS before 11 has no preadv."""
+    if hasattr(os, "preadv"):
+        return os.preadv(descriptor, [scratch], position)
+    return len(os.pread(descriptor, len(scratch), position))
 
 
 def _close_all(descriptors: Sequence[tuple[int, str]]) -> None:
