@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from tinykraft.cli.cluster import Cluster as Connections
-from tinykraft.testing import start
+from tinykraft.testing import BrokerThread, Cluster, start
 from tinykraft.testing.disk import BLOCK_BYTES
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.topics import create_topic
@@ -95,3 +95,10 @@ def test_its_program_takes_the_directory_of_the_faults_or_none(given, passed_on,
     monkeypatch.setattr(start, "_end_with", lambda parent: None)
     monkeypatch.setattr(start.start, "main", lambda arguments, world: arguments)
     assert start.main([str(tmp_path / "switch"), "1", *given]) == passed_on
+
+
+@pytest.mark.parametrize("kind", [BrokerThread, BrokerProcess, Cluster])
+def test_a_misspelt_setting_gives_one_warning(kind: type, tmp_path: Path) -> None:
+    with pytest.warns(UserWarning, match=r"did you mean num\.partitions") as shown:
+        kind(overrides={"num.partition": "2"}, directory=tmp_path)
+    assert len(shown) == 1

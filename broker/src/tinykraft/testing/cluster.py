@@ -29,6 +29,7 @@ from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS
+from tinykraft.config.unknown import show_ignored
 from tinykraft.metadata.topic_names import CLUSTER_METADATA
 from tinykraft.testing.access import Access
 from tinykraft.testing.faults.control import Faults
@@ -86,6 +87,7 @@ class Cluster(Access):
             raise ValueError(f"racks takes a list with one name for each of the {brokers} brokers; not {racks!r}")
         if partitionable and dynamic_quorum:
             raise ValueError("a dynamic quorum is not partitionable: each voter has one address for all other nodes")
+        show_ignored(overrides or ())
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-cluster-")
@@ -248,6 +250,7 @@ class Cluster(Access):
             raise ValueError("a partitionable cluster cannot grow: each broker has a listener for every other node")
         if CONTROLLER in roles and not self._is_dynamic:
             raise ValueError("the voters of this cluster are static; use Cluster(dynamic_quorum=True) to add a controller")
+        show_ignored(settings or ())
         node_id = self._reserve(roles)
         self._make_process(node_id, ({"broker.rack": rack} if rack else {}) | dict(settings or {}))
         try:

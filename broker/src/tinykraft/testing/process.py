@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 
+from tinykraft.config.unknown import show_ignored
 from tinykraft.testing.access import Access
 from tinykraft.testing.disk import throw_switch
 from tinykraft.testing.faults.control import Faults
@@ -53,6 +54,8 @@ class BrokerProcess(Access):
         faults_directory: Path | None = None,
         security: Security | Credentials | None = None,
     ) -> None:
+        if faults_directory is None:  # A cluster warns once for all its nodes.
+            show_ignored(overrides or ())
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-")

@@ -10,6 +10,7 @@ from types import TracebackType
 
 from tinykraft.config import BrokerConfig
 from tinykraft.config.sources import SHIPPED
+from tinykraft.config.unknown import show_ignored
 from tinykraft.node.broker import Broker, World
 from tinykraft.node.runtime import real_world, run_loop, serve
 from tinykraft.testing.access import Access
@@ -37,6 +38,7 @@ class BrokerThread(Access):
     def __init__(
         self, overrides: Mapping[str, str] | None = None, directory: Path | str | None = None, *, security: Security | None = None
     ) -> None:
+        show_ignored(overrides or ())
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         if directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="broker-")

@@ -32,7 +32,7 @@ class ControlServer(socketserver.ThreadingTCPServer):
         super().__init__((HOST, 0), _Handler)
         self.router = router
         self.token = secrets.token_hex(24)
-        self.url = f"http://{HOST}:{self.server_address[1]}"
+        self.url = f"http://{self.server_address[0]!s}:{self.server_address[1]}"
 
     def verify_request(self, request: object, client_address: object) -> bool:
         return active_count() < THREADS_MAX

@@ -3,6 +3,7 @@
 import argparse
 import importlib
 import threading
+import warnings
 from pathlib import Path
 
 from tinykraft.cli.options import key_values
@@ -19,6 +20,8 @@ DEFAULT_SETTINGS = {"sasl.scram.strict.enable": "true"}
 
 def start(options: argparse.Namespace, directory: Path) -> bool:
     """Return whether the cluster serves. If it does not, standard error has the reason."""
+    # `show_warnings` reports the same as Python's warnings from `Cluster`, and more.
+    warnings.showwarning = lambda *_, **__: None
     try:
         print(to_json(_start(options, directory)), flush=True)  # noqa: T201 - the command's output
     except BrokenPipeError:
