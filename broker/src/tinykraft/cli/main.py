@@ -2,8 +2,10 @@
 
 import importlib
 import sys
+from contextlib import nullcontext
 
 from tinykraft import __version__
+from tinykraft.cli.fast_imports import fast_imports
 
 COMMANDS = {
     "start": "run a broker",
@@ -55,7 +57,9 @@ def _run(arguments: list[str]) -> int:
     if name not in COMMANDS:
         print(f"tinykraft: unknown command {name}\n{_usage()}", file=sys.stderr)
         return 1
-    status: int = importlib.import_module(module_of(name)).main(arguments[1:])
+    with fast_imports() if name in ("start", "test-cluster") else nullcontext():
+        module = importlib.import_module(module_of(name))
+    status: int = module.main(arguments[1:])
     return status
 
 
