@@ -35,7 +35,8 @@ def built(cls: type[Struct], values: Values, version: int) -> Any:
 def requests(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]:
     """Only DeleteTopics and Metadata depend on the `version`: they name a topic in one way or the other."""
     groups = _of_groups(topic_id) | _of_share_groups(topic_id)
-    return _of_records(topic_id, version) | groups | _of_transactions() | _of_admins(topic_id, version) | _of_nodes()
+    admins = _of_admins(topic_id, version) | _of_missing_features()
+    return _of_records(topic_id, version) | groups | _of_transactions() | admins | _of_nodes()
 
 
 def _topics(field: str = "name", **values: Any) -> list[Values]:
@@ -180,6 +181,23 @@ def _of_admins(topic_id: uuid.UUID, version: int) -> dict[ApiKey, list[Values]]:
         ApiKey.ALTER_CLIENT_QUOTAS: [{"entries": [quota]}],
         ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: [{"users": [{"name": "u"}]}],
         ApiKey.ALTER_USER_SCRAM_CREDENTIALS: [{"deletions": [{"name": "u", "mechanism": 1}]}],
+    }
+
+
+def _of_missing_features() -> dict[ApiKey, list[Values]]:
+    return {
+        ApiKey.CREATE_DELEGATION_TOKEN: [
+            {},
+            {"owner_principal_type": "User", "owner_principal_name": "alice"},
+            {"renewers": [{"principal_type": "Group", "principal_name": "staff"}]},
+        ],
+        ApiKey.RENEW_DELEGATION_TOKEN: [{"hmac": b"token"}],
+        ApiKey.EXPIRE_DELEGATION_TOKEN: [{"hmac": b"token"}],
+        ApiKey.DESCRIBE_DELEGATION_TOKEN: [{"owners": None}],
+        ApiKey.STREAMS_GROUP_DESCRIBE: [{"group_ids": ["forbidden"]}],
+        ApiKey.GET_TELEMETRY_SUBSCRIPTIONS: [{}],
+        # Kafka throttles a client instance that pushes twice.
+        ApiKey.PUSH_TELEMETRY: [{}, {"client_instance_id": uuid.uuid4()}],
     }
 
 

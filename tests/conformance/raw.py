@@ -4,6 +4,7 @@ What real clients would not send (wrong generations, fenced members, versions of
 """
 
 import socket
+import ssl
 from types import TracebackType
 from typing import Any
 
@@ -32,9 +33,11 @@ def response_class(request: Request) -> type[Response]:
 class Raw:
     """One connection."""
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: Target, tls: ssl.SSLContext | None = None) -> None:
         host, _, port = target.bootstrap_servers.rpartition(":")
         self._socket = socket.create_connection((host, int(port)), TIMEOUT_SECONDS)
+        if tls is not None:
+            self._socket = tls.wrap_socket(self._socket, server_hostname=host)
         self._correlation_id = 0
         self._asked: list[tuple[int, type[Response], int]] = []
 

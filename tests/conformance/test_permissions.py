@@ -36,6 +36,7 @@ RIGHTS = (
     allow("member", "ALL", "GROUP", GROUP),
     allow("member", "WRITE", "TRANSACTIONAL_ID", TRANSACTION),
     allow("transactor", "WRITE", "TRANSACTIONAL_ID", TRANSACTION),
+    allow("creator", "CREATE_TOKENS", "USER", "User:alice"),
     allow("creator", "CREATE", "TOPIC", "t-"),
 )
 # What each user sends; with more, their rights would let them change something.
@@ -52,14 +53,14 @@ SENT = {
         "DESCRIBE_GROUPS",
     },
     "transactor": {"PRODUCE", "ADD_PARTITIONS_TO_TXN", "ADD_OFFSETS_TO_TXN", "TXN_OFFSET_COMMIT", "LIST_TRANSACTIONS"},
-    "creator": {"CREATE_TOPICS", "METADATA", "CREATE_PARTITIONS"},
+    "creator": {"CREATE_TOPICS", "METADATA", "CREATE_PARTITIONS", "CREATE_DELEGATION_TOKEN"},
 }
 SENT["member"] |= {"SHARE_GROUP_HEARTBEAT", "SHARE_FETCH", "SHARE_ACKNOWLEDGE", "DESCRIBE_SHARE_GROUP_OFFSETS"}
-# Its controllers advertise this API, and answer everybody with UNKNOWN_SERVER_ERROR.
-BROKEN_IN_KAFKA = (ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, "controller")
+# Its controllers advertise these APIs, and answer everybody with UNKNOWN_SERVER_ERROR.
+BROKEN_IN_KAFKA = {(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, "controller"), (ApiKey.DESCRIBE_DELEGATION_TOKEN, "controller")}
 # Wording, addresses and features: no permission decides on them.
 NOT_COMPARED = {"error_message", "brokers", "cluster_id", "api_keys", "supported_features", "finalized_features", "mechanisms"}
-NOT_COMPARED |= {"finalized_features_epoch", "port", "zk_migration_ready"}
+NOT_COMPARED |= {"finalized_features_epoch", "port", "zk_migration_ready", "subscription_id"}
 # Whoever may see the state of the broker sees times, sizes and ids that differ. Of their answers only these count.
 VERDICTS = ("error_code", "name", "topic", "group_id", "transactional_id", "authorized_operations", "principal")
 
@@ -132,7 +133,7 @@ def test_every_row_of_the_table_has_a_request() -> None:
 def test_the_answers_are_kafkas(broker: tuple[Guarded, uuid.UUID], user: str) -> None:
     running, topic_id = broker
     rows = sorted((api for api in TABLE if api.key.name in SENT[user]), key=lambda api: api.title)
-    asked = [(api, listener) for api in rows for listener in sorted(api.listeners) if (api.key, listener) != BROKEN_IN_KAFKA]
+    asked = [(api, listener) for api in rows for listener in sorted(api.listeners) if (api.key, listener) not in BROKEN_IN_KAFKA]
     lines = [line for api, listener in asked for line in answers(running, topic_id, user, api, listener)]
     path = TESTDATA / f"permissions-{user}.txt"
     if running.name == "apache_kafka" and os.environ.get("KAFKA_ANSWERS") == "write":

@@ -31,6 +31,8 @@ BOUNDS = {
 MOMENT_MAX = 4_000_000_000_000
 # Each with its lowest value: -1 where such readers take it for no date.
 MOMENTS = {"log_append_time_ms": -1, "retention_time_ms": -1, "transaction_start_time_ms": 0, "session_lifetime_ms": 0}
+MOMENTS |= dict.fromkeys(("issue_timestamp_ms", "expiry_timestamp_ms", "max_timestamp_ms"), 0)
+MOMENTS |= dict.fromkeys(("max_lifetime_ms", "renew_period_ms", "expiry_time_period_ms"), -1)
 TEXTS = ("", "a", "article-topic", "하나", "🐝 bee", "x" * 130)
 STRING_BYTES_MAX = 2**15 - 1
 HOSTILE_NUMBERS = (b"\x7f\xff\xff\xff", b"\x80\x00\x00\x00", b"\xff\xff\xff\xff", b"\xff\xff\xff\x7f", b"\x00\xff\xff\xff")

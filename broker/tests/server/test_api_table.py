@@ -68,6 +68,13 @@ RANGES = {
     "DELETE_SHARE_GROUP_OFFSETS": (0, 0),
     # Refused.
     "STREAMS_GROUP_HEARTBEAT": (0, 0),
+    "STREAMS_GROUP_DESCRIBE": (0, 0),
+    "GET_TELEMETRY_SUBSCRIPTIONS": (0, 0),
+    "PUSH_TELEMETRY": (0, 0),
+    "CREATE_DELEGATION_TOKEN": (1, 3),
+    "RENEW_DELEGATION_TOKEN": (1, 2),
+    "EXPIRE_DELEGATION_TOKEN": (1, 2),
+    "DESCRIBE_DELEGATION_TOKEN": (1, 3),
     "SASL_HANDSHAKE": (0, 1),
     "SASL_AUTHENTICATE": (0, 2),
     "DESCRIBE_USER_SCRAM_CREDENTIALS": (0, 0),
@@ -123,6 +130,10 @@ ON_BOTH = {
     "CREATE_ACLS",
     "DELETE_ACLS",
     "ALTER_CLIENT_QUOTAS",
+    "CREATE_DELEGATION_TOKEN",
+    "RENEW_DELEGATION_TOKEN",
+    "EXPIRE_DELEGATION_TOKEN",
+    "DESCRIBE_DELEGATION_TOKEN",
 }
 BETWEEN_NODES = {
     "VOTE",
@@ -267,7 +278,7 @@ PARTS_AT_START = {
     "tinykraft_wire.client.properties",
     "tinykraft_wire.client.retriable",
 }
-PACKAGES_AT_START = {"tinykraft", "tinykraft_wire", "cramjam", "crc32c", "uvloop"}
+PACKAGES_AT_START = {"tinykraft", "tinykraft_wire", "cramjam", "uvloop"}
 START = """
 import os, signal, sys
 before = {name.partition(".")[0] for name in sys.modules}

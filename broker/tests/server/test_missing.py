@@ -9,10 +9,12 @@ from tinykraft_wire.protocol.api_keys import ApiKey
 from tinykraft_wire.protocol.headers import RequestHeader, encode_request_header
 from tinykraft_wire.protocol.message import Request
 from tinykraft_wire.protocol.messages.create_acls import AclCreation, CreateAclsRequest
+from tinykraft_wire.protocol.messages.create_delegation_token import CreateDelegationTokenRequest
 from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from tinykraft_wire.protocol.messages.describe_acls import DescribeAclsRequest
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest
 from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest
+from tinykraft_wire.protocol.messages.streams_group_describe import StreamsGroupDescribeRequest
 from tinykraft_wire.protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
 
 from .wire import Client
@@ -34,6 +36,8 @@ def unserved(key: int, version: int) -> bytes:
 @pytest.mark.parametrize(
     ("asked", "results", "expected", "words"),
     [
+        (CreateDelegationTokenRequest(), None, ["DELEGATION_TOKEN_REQUEST_NOT_ALLOWED"], "delegation tokens"),
+        (StreamsGroupDescribeRequest(group_ids=["g"]), "groups", ["UNSUPPORTED_VERSION"], "streams groups"),
         (StreamsGroupHeartbeatRequest(), None, ["UNSUPPORTED_VERSION"], "streams groups"),
         (SaslHandshakeRequest(mechanism="PLAIN"), None, ["ILLEGAL_SASL_STATE"], "this listener has no SASL"),
         (DescribeAclsRequest(), None, ["SECURITY_DISABLED"], "ACLs"),
@@ -65,7 +69,7 @@ def test_an_error_and_one_line(
     ("data", "words"),
     [
         (b"\x16\x03\x01\x02\x00\x01", "the client speaks TLS, and this listener does not"),
-        (unserved(ApiKey.CREATE_DELEGATION_TOKEN, 1), "(CREATE_DELEGATION_TOKEN); asked by client 'tool'"),
+        (unserved(ApiKey.VOTE, 1), "(VOTE); asked by client 'tool'"),
         (unserved(ApiKey.INIT_PRODUCER_ID, 6), "version 6 of INIT_PRODUCER_ID is not supported"),
     ],
     ids=["tls", "api", "version"],

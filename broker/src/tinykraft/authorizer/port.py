@@ -55,6 +55,7 @@ DESCRIBE_CLUSTER_CONFIGS = Permission(AclOperation.DESCRIBE_CONFIGS, ResourceTyp
 ALTER_CLUSTER_CONFIGS = Permission(AclOperation.ALTER_CONFIGS, ResourceType.CLUSTER)
 IDEMPOTENT_WRITE = Permission(AclOperation.IDEMPOTENT_WRITE, ResourceType.CLUSTER)
 CLUSTER_ACTION = Permission(AclOperation.CLUSTER_ACTION, ResourceType.CLUSTER)
+CREATE_TOKENS = Permission(AclOperation.CREATE_TOKENS, ResourceType.USER)
 # Whose settings are those of a ``ConfigResource`` type: topic, broker, logger, client metrics, group.
 CONFIG_OWNERS = {
     2: ResourceType.TOPIC,

@@ -1,6 +1,6 @@
 """The APIs of this broker as data. Handlers and codecs are loaded with the first request of their kind.
 
-ApiVersions is built from this table, so the broker advertises exactly what it serves.
+ApiVersions is built from this table, so the broker advertises what it serves, except `UNADVERTISED`.
 
 Every row names its permission. A plain one is that of the whole request, and is checked here before the handler runs; the handler
 may ask for more. With `each` the handler, or the controller, checks every resource that the request names, as its API demands.
@@ -24,6 +24,7 @@ from tinykraft.authorizer.port import (
     ALTER_TOPIC,
     ALTER_TOPIC_CONFIGS,
     CLUSTER_ACTION,
+    CREATE_TOKENS,
     CREATE_TOPIC,
     DELETE_GROUP,
     DELETE_TOPIC,
@@ -202,13 +203,22 @@ TABLE = (
     Api(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, 0, 1, 0, permission=each(DESCRIBE_GROUP, DESCRIBE_TOPIC)),
     Api(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, 0, permission=READ_GROUP),
     Api(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, 0, permission=DELETE_GROUP),
-    # Served only to be refused: some clients wait in silence for an API that is not advertised (docs/adr/0056).
+    Api(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, 0, 0, 0, permission=OPEN),
+    Api(ApiKey.PUSH_TELEMETRY, 0, 0, 0, permission=OPEN),
+    # Served only to be refused: clients wait for these, send them anyway, or guess the release by them (docs/adr/0056).
     Api(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 0, 0, permission=READ_GROUP),
+    Api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 0, 0, permission=each(DESCRIBE_GROUP)),
+    Api(ApiKey.CREATE_DELEGATION_TOKEN, 1, 3, 2, BOTH, permission=each(CREATE_TOKENS)),
+    Api(ApiKey.RENEW_DELEGATION_TOKEN, 1, 2, 2, BOTH, permission=OPEN),
+    Api(ApiKey.EXPIRE_DELEGATION_TOKEN, 1, 2, 2, BOTH, permission=OPEN),
+    Api(ApiKey.DESCRIBE_DELEGATION_TOKEN, 1, 3, 2, BOTH, permission=OPEN),
 )
 assert all(api.permission is not UNSTATED for api in TABLE), "every row needs its permission"
 BY_KEY = {api.key.value: api for api in TABLE}
 # librdkafka derives features from the range of Produce; Kafka advertises from 0 although it refuses 0 to 2 (KAFKA-18659).
 ADVERTISED_FIRST = {ApiKey.PRODUCE: 0}
+# Kafka always answers these, but advertises them only if a plugin collects the metrics of clients (KIP-714).
+UNADVERTISED = frozenset({ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, ApiKey.PUSH_TELEMETRY})
 
 
 def served_on(listener_kind: str) -> list[Api]:

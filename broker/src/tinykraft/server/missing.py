@@ -16,6 +16,7 @@ FORGET_AFTER_MS = 3_600_000
 # A client id may have 32 kB.
 CLIENT_ID_SHOWN = 100
 STREAMS_GROUPS = "this broker does not support streams groups (KIP-1071); set group.protocol=classic"
+DELEGATION_TOKENS = "this broker does not support delegation tokens; log in with SCRAM, OAUTHBEARER or a certificate"
 SASL = "the client logs in, and this listener has no SASL; use a listener with SASL, or a security.protocol without"
 TLS = "the client speaks TLS, and this listener does not; use a listener with SSL, or a security.protocol without"
 ACLS = "No Authorizer is configured on the broker; ACLs need authorizer.class.name"

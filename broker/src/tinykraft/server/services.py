@@ -240,6 +240,8 @@ class RequestContext:
     on_close: dict[Callable[[], None], None] = field(default_factory=dict)
     # A handler that could answer sooner may set it. It is called when a request of another kind waits behind this one.
     hurry: Callable[[], None] | None = None
+    # Whether a broker has sent the request in an envelope, on behalf of its client.
+    is_forwarded: bool = False
 
 
 class Deferred:

@@ -19,6 +19,7 @@ def test_the_table_is_what_is_served(node: Node, version: int) -> None:
     assert response.error_code == ErrorCode.NONE
     told = {one.api_key: (one.min_version, one.max_version) for one in response.api_keys}
     served = {api.key.value: (api.first, api.last) for api in served_on(BROKER)}
+    del served[ApiKey.GET_TELEMETRY_SUBSCRIPTIONS], served[ApiKey.PUSH_TELEMETRY]
     # librdkafka wants to see Produce from 0 on (KAFKA-18659).
     assert told == served | {ApiKey.PRODUCE.value: (0, 13)}
 

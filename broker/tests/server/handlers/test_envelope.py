@@ -21,6 +21,7 @@ from tinykraft_wire.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsResponse,
 )
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest
+from tinykraft_wire.protocol.messages.renew_delegation_token import RenewDelegationTokenRequest, RenewDelegationTokenResponse
 from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 
 from ..world import Node
@@ -51,6 +52,12 @@ def test_a_forwarded_request_is_decided_in_its_version(node: Node, version: int)
     response = opened(result, CreateTopicsRequest, CreateTopicsResponse, version)
     assert [(one.name, one.error_code) for one in response.topics] == [("t", ErrorCode.NONE)]
     assert len(node.services.metadata.image.topics["t"].partitions) == 2
+
+
+def test_the_client_of_a_kafka_broker_learns_that_delegation_tokens_are_off(node: Node) -> None:
+    result = ask(node, enveloped(RenewDelegationTokenRequest(), 2))
+    response = opened(result, RenewDelegationTokenRequest, RenewDelegationTokenResponse, 2)
+    assert response.error_code == ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED
 
 
 def test_refusals_of_the_request_itself_are_inside(node: Node) -> None:

@@ -20,6 +20,9 @@ def handle(request: AlterReplicaLogDirsRequest, context: RequestContext, broker:
     def code(path: str, name: str, index: int) -> ErrorCode:
         if path != broker.logs.directory:
             return ErrorCode.LOG_DIR_NOT_FOUND
+        registration = broker.metadata.image.brokers.get(broker.node_id)
+        if registration is not None and registration.is_cordoned:
+            return ErrorCode.INVALID_REPLICA_ASSIGNMENT
         topic = broker.metadata.image.topics.get(name)
         if topic is None or index not in topic.partitions:
             return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

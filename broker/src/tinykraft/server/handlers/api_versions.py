@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.messages.api_versions import (
 
 from tinykraft.metadata.records import SUPPORTED_FEATURES
 from tinykraft.metadata.releases import KRAFT_FEATURE
-from tinykraft.server.api_table import ADVERTISED_FIRST, BROKER, BY_KEY, CONTROLLER, Api, served_on
+from tinykraft.server.api_table import ADVERTISED_FIRST, BROKER, BY_KEY, CONTROLLER, UNADVERTISED, Api, served_on
 from tinykraft.server.services import NodeServices, RequestContext
 
 NAME_CHARACTERS = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-.")
@@ -41,7 +41,7 @@ def handle(request: ApiVersionsRequest, context: RequestContext, broker: NodeSer
         if level > 0
     ]
     return ApiVersionsResponse(
-        api_keys=[_range(api) for api in served_on(kind)],
+        api_keys=[_range(api) for api in served_on(kind) if api.key not in UNADVERTISED],
         supported_features=supported,
         finalized_features=finalized,
         finalized_features_epoch=image.offset,

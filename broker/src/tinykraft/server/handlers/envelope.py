@@ -20,8 +20,9 @@ from tinykraft.principal import ANONYMOUS, Principal
 from tinykraft.server.api_table import BY_KEY, CONTROLLER, Api
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
-# Requests that Apache Kafka's brokers forward although they change nothing.
+# Requests that Apache Kafka's brokers forward although they change nothing here.
 READS = frozenset({ApiKey.DESCRIBE_QUORUM, ApiKey.LIST_PARTITION_REASSIGNMENTS})
+READS |= {ApiKey.CREATE_DELEGATION_TOKEN, ApiKey.RENEW_DELEGATION_TOKEN, ApiKey.EXPIRE_DELEGATION_TOKEN}
 PRINCIPAL_VERSION = b"\0\0"
 
 
@@ -51,7 +52,9 @@ def handle(request: EnvelopeRequest, context: RequestContext, broker: BrokerServ
         body = b"".join(bytes(part) for part in codec.encode(response, version))
         context.respond(EnvelopeResponse(response_data=head + body))
 
-    client = RequestContext(version, header.client_id, host, context.listener_name, respond, principal=principal)
+    client = RequestContext(
+        version, header.client_id, host, context.listener_name, respond, principal=principal, is_forwarded=True
+    )
     reply = api.handler(inner, client, broker) if key in READS else api.denial(inner, client, broker)
     if isinstance(reply, Response):
         respond(reply)

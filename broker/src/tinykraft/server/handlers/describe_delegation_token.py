@@ -1,0 +1,15 @@
+"""DescribeDelegationToken (API key 41), versions 1-3: refused, as by Kafka with delegation tokens switched off."""
+
+from tinykraft_wire.protocol.messages.describe_delegation_token import (
+    DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse,
+)
+
+from tinykraft.server.delegation_tokens import refusal
+from tinykraft.server.services import NodeServices, RequestContext
+
+
+def handle(
+    request: DescribeDelegationTokenRequest, context: RequestContext, broker: NodeServices
+) -> DescribeDelegationTokenResponse:
+    return DescribeDelegationTokenResponse(error_code=refusal(context, broker))
