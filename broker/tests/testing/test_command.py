@@ -222,6 +222,9 @@ def test_rights_are_changed_and_reset(tmp_path: Path, protocol: str) -> None:
     with started(tmp_path, "--security", protocol, "--topic=orders", "--user=shop=write topic orders", "--user=guest") as call:
         shop, guest, refused = call("GET /users/shop"), call("GET /users/guest"), KafkaError.TOPIC_AUTHORIZATION_FAILED
         assert "BEGIN CERTIFICATE" in Path(shop["ca_file"]).read_text()
+        # With SCRAM the command formats the directory, and so reads the settings before the node does.
+        status = 400 if protocol == "SASL_SSL" else 409
+        assert "num.partitions=many" in call("POST /nodes", status, settings={"num.partitions": "many"})["error"]
         call("POST /users/shop/revoke")
         call("POST /users/guest/grant", rights="write topic orders")
         assert (produce(shop), produce(guest)) == (refused, None)

@@ -13,6 +13,7 @@ from urllib.parse import parse_qsl, unquote
 from tinykraft_wire.protocol.errors import KafkaError
 
 from tinykraft.cli.failures import Failure, meaning
+from tinykraft.config import ConfigError
 
 # A key is a method and a path, as in "GET /faults/{fault_id}". The function's parameters are the fields of the call.
 Routes = dict[str, Callable[..., Mapping[str, object] | None]]
@@ -22,11 +23,13 @@ TIMEOUT_MAX_S = 3600
 STATUSES: dict[type[Exception], HTTPStatus] = {
     TimeoutError: HTTPStatus.GATEWAY_TIMEOUT,
     ValueError: HTTPStatus.BAD_REQUEST,
+    ConfigError: HTTPStatus.BAD_REQUEST,
     LookupError: HTTPStatus.NOT_FOUND,
     RuntimeError: HTTPStatus.CONFLICT,
     KafkaError: HTTPStatus.CONFLICT,
     Failure: HTTPStatus.CONFLICT,
     OverflowError: HTTPStatus.CONFLICT,
+    ImportError: HTTPStatus.INTERNAL_SERVER_ERROR,
     OSError: HTTPStatus.INTERNAL_SERVER_ERROR,
 }
 EXPECTED = tuple(STATUSES)

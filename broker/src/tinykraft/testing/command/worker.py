@@ -26,7 +26,7 @@ def start(options: argparse.Namespace, directory: Path) -> bool:
         print(to_json(_start(options, directory)), flush=True)  # noqa: T201 - the command's output
     except BrokenPipeError:
         say("ended, because its standard output was closed; read one line from it")
-    except (*EXPECTED, ImportError) as error:
+    except EXPECTED as error:
         say(explain(error))
     else:
         return True
