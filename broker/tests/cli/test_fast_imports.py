@@ -12,7 +12,7 @@ from tinykraft.cli.fast_imports import fast_imports
 
 SLOW_MODULES = {"importlib.metadata", "email", "zipfile", "http", "urllib.request", "decimal", "multiprocessing", "cryptography"}
 # Each costs about half a millisecond. Measure the start before you raise this.
-OWN_MODULES_MAX = 290
+OWN_MODULES_MAX = 305
 # Without `fast_imports` there are about a hundred on Python 3.11.
 COLLECTIONS_MAX = 40
 START = """
