@@ -5,7 +5,14 @@ from typing import Any
 
 import pytest
 from tinykraft.controller.elections import RECOVERING, changes_with
-from tinykraft.controller.leaders import balance, elect_awaited, elect_leaders, elect_unclean, unclean_elections
+from tinykraft.controller.leaders import (
+    balance,
+    elect_awaited,
+    elect_leaders,
+    elect_unclean,
+    election_warnings,
+    unclean_elections,
+)
 from tinykraft.metadata.image import NO_LEADER, TOPIC_RESOURCE, PartitionImage
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.broker_heartbeat import ReplicaLogEnd
@@ -78,6 +85,34 @@ def test_the_wait_for_a_report_is_bounded() -> None:
     (said,) = unclean_elections(records, context)
     assert said.startswith("broker 2 for t-0: broker 1 ends at offset 10")
     assert said.endswith("broker 3 has not reported its log")
+
+
+@pytest.mark.parametrize(
+    ("change", "ends", "may_lose"),
+    [
+        pytest.param({"replicas": [1]}, {}, False, id="the only replica"),
+        pytest.param({}, {1: (3, 11), 2: (3, 11), 3: (3, 9)}, False, id="the most complete of all"),
+        pytest.param({}, {1: (3, 11), 2: (3, 11)}, True, id="a replica is away"),
+        pytest.param({}, {1: (3, 11), 2: (3, 12), 3: (3, 9)}, True, id="another has more"),
+        pytest.param({"replicas": [1], "directories": [UUID(int=2**99)]}, {}, True, id="a new disk"),
+        pytest.param({"replicas": [1], "last_known_elr": []}, {}, True, id="the last leader was dropped"),
+    ],
+)
+def test_only_a_possible_loss_is_reported(change: dict[str, Any], ends: dict[int, tuple[int, int]], may_lose: bool) -> None:
+    made = cluster((NO_LEADER, []))
+    made.replay([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), **{"last_known_elr": [1]} | change)])
+    report(made, ends)
+    (line,) = election_warnings([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), leader=1, isr=[1])], made.context)
+    assert "t-0" in line
+    assert ("lost" in line) is may_lose
+
+
+def test_partitions_that_resume_share_one_line() -> None:
+    made = cluster(*[(NO_LEADER, [])] * 12)
+    places = [{"topic_id": UUID(int=7), "partition_id": index} for index in range(12)]
+    made.replay([PartitionChangeRecord(**place, replicas=[1], last_known_elr=[1]) for place in places])
+    (line,) = election_warnings([PartitionChangeRecord(**place, leader=1, isr=[1]) for place in places], made.context)
+    assert "t-9 and 2 more" in line
 
 
 def test_the_preferred_leader_leads_again() -> None:

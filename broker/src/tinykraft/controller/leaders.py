@@ -4,7 +4,7 @@ They correspond to ``electLeaders``, ``maybeElectUncleanLeaders`` and ``maybeBal
 ``ReplicationControlManager``. Each partition's election itself is in `elections`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
 
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -18,6 +18,7 @@ from tinykraft_wire.protocol.messages.elect_leaders import (
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 
 from tinykraft.controller import recovery
+from tinykraft.controller.brokers import RESERVED_DIRECTORIES
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import (
     NO_STATE_CHANGE,
@@ -35,6 +36,8 @@ from tinykraft.metadata.topic_names import NAME_MAX
 PREFERRED, UNCLEAN = 0, 1
 # The most preferred-leader elections in one run; the rest wait for the next (Kafka's ``maxElectionsPerImbalance``).
 BALANCED_MAX = 1000
+# How many partitions one log line names.
+NAMED_MAX = 10
 
 
 def elect_leaders(request: ElectLeadersRequest, context: DecisionContext) -> Result[Record, ElectLeadersResponse]:
@@ -133,13 +136,50 @@ def elect_awaited(context: DecisionContext) -> list[Record]:
 
 def unclean_elections(records: Iterable[Record], context: DecisionContext) -> list[str]:
     """Return a log text for each record that elects a replica outside the ISR and ELR. `context` precedes the records."""
-    found = []
+    return [_describe(context, *election) for election in _unclean(records, context)]
+
+
+def election_warnings(records: Iterable[Record], context: DecisionContext) -> list[str]:
+    """Return the log lines about the unclean elections among these records. `context` precedes the records.
+
+    An election that may discard records gets a line of its own. The others share one, since they follow every `kill -9` of a
+    partition's last replica. The controller cannot tell that from a power cut, so the line names the condition.
+    """
+    lines, resumed = [], []
+    for topic, index, leader in _unclean(records, context):
+        if recovery.is_best_possible(context, topic, index, leader) and not _has_new_disk(context, topic.partitions[index]):
+            resumed.append(f"{topic.name}-{index}")
+        else:
+            lines.append(f"unclean leader election of {_describe(context, topic, index, leader)}; records may be lost")
+    if resumed:
+        more = f" and {len(resumed) - NAMED_MAX} more" if len(resumed) > NAMED_MAX else ""
+        lines.append(
+            f"resuming {', '.join(resumed[:NAMED_MAX])}{more} from the most complete replica after an unclean shutdown; "
+            "all committed records are kept, unless a machine or a disk failed too"
+        )
+    return lines
+
+
+def _describe(context: DecisionContext, topic: TopicImage, index: int, leader: int) -> str:
+    return f"broker {leader} for {topic.name}-{index}: {recovery.describe(context, topic, index)}"
+
+
+def _has_new_disk(context: DecisionContext, partition: PartitionImage) -> bool:
+    """Return whether a broker has registered without the log directory that held its replica."""
+    brokers = context.image.brokers
+    return any(
+        directory.int >= RESERVED_DIRECTORIES and replica in brokers and directory not in brokers[replica].directories
+        for replica, directory in zip(partition.replicas, partition.directories, strict=False)
+    )
+
+
+def _unclean(records: Iterable[Record], context: DecisionContext) -> Iterator[tuple[TopicImage, int, int]]:
+    """Yield the topic, the partition index and the new leader of each unclean election."""
     for record in records:
         if isinstance(record, PartitionChangeRecord) and record.leader >= 0:
             topic, index = context.image.topic_by_id(record.topic_id), record.partition_id
             if topic is not None and _is_unclean(record, topic.partitions[index]):
-                found.append(f"broker {record.leader} for {topic.name}-{index}: {recovery.describe(context, topic, index)}")
-    return found
+                yield topic, index, record.leader
 
 
 def _is_unclean(record: PartitionChangeRecord, before: PartitionImage) -> bool:

@@ -274,12 +274,13 @@ class ControllerManager:
     def _append(self, records: Sequence[Record], done: Callable[[ErrorCode], None]) -> None:
         """Append records to the metadata log and apply them to the uncommitted image. Raises KafkaError if that is refused."""
         unclean = leaders.unclean_elections(records, self._context())
+        warnings = leaders.election_warnings(records, self._context()) if unclean else []
         level = metadata_version(self._image)
         last_offset = self._driver.append([encode_record(record, level) for record in records], done)
         self._image = self._image.apply(records, last_offset)
         self.unclean_elections += len(unclean)
-        for election in unclean:
-            log.warning("unclean leader election of %s; records that it lacks are lost", election)
+        for warning in warnings:
+            log.warning("%s", warning)
 
     def _append_own(self, records: Sequence[Record]) -> bool:
         """Append records that no request asked for. Return False if that failed, so that the decision must be repeated."""

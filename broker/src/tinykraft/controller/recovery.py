@@ -74,6 +74,18 @@ def _is_awaited(context: DecisionContext, replica: int, acceptable: Callable[[in
     return wait.for_absent or acceptable(replica) or is_starting
 
 
+def is_best_possible(context: DecisionContext, topic: TopicImage, index: int, leader: int) -> bool:
+    """Return whether no log can be more complete than that of `leader`, so that its election discards no committed record."""
+    partition = topic.partitions[index]
+    if not partition.last_known_elr:
+        # A cancelled reassignment may have dropped the last leader, whose log is then not among those compared.
+        return False
+    if partition.replicas == (leader,):
+        return True
+    ends = reports(context, topic, index)
+    return len(ends) == len(partition.replicas) and _most_complete(ends, leader) == leader
+
+
 def describe(context: DecisionContext, topic: TopicImage, index: int) -> str:
     ends = reports(context, topic, index)
     return ", ".join(
