@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from confluent_kafka import Producer
 from tinykraft.controller.elections import RECOVERING, changes_with
 from tinykraft.controller.leaders import (
     balance,
@@ -14,6 +15,7 @@ from tinykraft.controller.leaders import (
     unclean_elections,
 )
 from tinykraft.metadata.image import NO_LEADER, TOPIC_RESOURCE, PartitionImage
+from tinykraft.testing import BrokerProcess
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.broker_heartbeat import ReplicaLogEnd
 from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
@@ -105,6 +107,19 @@ def test_only_a_possible_loss_is_reported(change: dict[str, Any], ends: dict[int
     (line,) = election_warnings([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), leader=1, isr=[1])], made.context)
     assert "t-0" in line
     assert ("lost" in line) is may_lose
+
+
+@pytest.mark.full
+def test_a_killed_lone_broker_reports_no_loss() -> None:
+    with BrokerProcess() as broker:
+        with Producer({"bootstrap.servers": broker.bootstrap_servers}) as producer:
+            producer.produce("t", b"kept")
+            assert producer.flush(60) == 0
+        broker.kill()
+        broker.start()
+        log = broker.log_path.read_text()
+    assert "resuming t-0 " in log
+    assert " lost" not in log
 
 
 def test_partitions_that_resume_share_one_line() -> None:
