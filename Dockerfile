@@ -1,30 +1,46 @@
 # The images of docker-compose.yml and of the Helm chart: the broker, Valkey, and one for every service, where MEMBER is its
 # directory in services/.
-FROM python:3.13-slim AS base
+FROM python:3.13-slim AS runtime
 ENV PYTHONUNBUFFERED=1 MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=1048576 PYTHONDONTWRITEBYTECODE=1 \
     PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 \
     VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH
 WORKDIR /app
 # The base image has no bytecode of the standard library, so every process would compile what it imports. pip compiles the rest.
 RUN python3 -m compileall -q -x /test/ "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
+RUN useradd --uid 1000 --no-create-home board
+
+FROM runtime AS base
 COPY LICENSE constraints.txt ./
 # setuptools builds the members; pinned as all else.
-RUN python3 -m venv /opt/venv && pip install --quiet -c constraints.txt setuptools && \
-    useradd --uid 1000 --no-create-home board
+RUN python3 -m venv /opt/venv && pip install --quiet -c constraints.txt setuptools
 
-FROM base AS broker
+FROM base AS broker-build
 COPY setup.py ./
 COPY libs/wire libs/wire
 COPY broker broker
-# Data lives where the apache/kafka image keeps it, and belongs to the same user id: either can open it. Mount a volume there.
-ENV KAFKA_LOG_DIRS=/var/lib/kafka/data
 # Its setup.py is a link, which a checkout on Windows has as a file with the link's text.
 RUN ln -sf ../setup.py broker/setup.py && pip install --quiet --no-build-isolation -c constraints.txt './broker[oauth,tls]' && \
-    mkdir -p /var/lib/kafka/data && chown board /var/lib/kafka/data
+    pip uninstall --quiet --yes setuptools pip
+
+# It has the scripts of apache/kafka and confluentinc/cp-kafka that Testcontainers calls and edits (ADR 0105).
+FROM runtime AS broker
+COPY broker/docker /etc/kafka/docker
+# A checkout on Windows has other line ends and modes. Debian's sh would drop variables with names like ..._SCRAM-SHA-512_...
+RUN cd /etc/kafka/docker && sed -i 's/\r$//' * && chmod 755 .. . * && ln -sf bash /bin/sh && \
+    install -d -o board /app /var/lib/kafka/data /etc/kafka/secrets /etc/confluent/docker && mkdir -p /opt/kafka/bin && \
+    chown board configure && mv configure /etc/confluent/docker && ln -s "$PWD/run" "$PWD/launch" /etc/confluent/docker && \
+    touch /etc/confluent/docker/bash-config /etc/kafka/kafka.properties && \
+    ln -s /opt/venv/bin/tinykraft /usr/bin && ln -s "$PWD/tool" /usr/bin/zookeeper-server-start && \
+    for name in acls broker-api-versions configs console-consumer console-producer consumer-groups delete-records features \
+        get-offsets groups leader-election metadata-quorum reassign-partitions server-start share-groups storage topics transactions; \
+    do ln -s "$PWD/tool" "/usr/bin/kafka-$name" && ln -s "$PWD/tool" "/opt/kafka/bin/kafka-$name.sh"; done
+COPY --from=broker-build /opt/venv /opt/venv
+# Data lives where the apache/kafka image keeps it, and belongs to the same user id: either can open it. Mount a volume there.
+ENV KAFKA_LOG_DIRS=/var/lib/kafka/data
 EXPOSE 9092
 USER board
-ENTRYPOINT ["tinykraft"]
-CMD ["start"]
+ENTRYPOINT ["/etc/kafka/docker/entrypoint"]
+CMD ["/etc/kafka/docker/run"]
 
 # The whole board as one wheel, and the list of what it needs from others, with all extras.
 FROM base AS wheel

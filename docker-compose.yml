@@ -197,7 +197,7 @@ x-broker: &broker
     - -ec
     - |
       . /secrets/brokers/environment
-      for script in /etc/*/docker/run; do [ ! -x $$script ] || exec $$script; done
+      command -v tinykraft >/dev/null || for script in /etc/*/docker/run; do [ ! -x $$script ] || exec $$script; done
       [ $$# = 0 ] || exec tinykraft "$$@"
       export KAFKA_REPLICA_FETCH_WAIT_MAX_MS=$${KAFKA_REPLICA_FETCH_WAIT_MAX_MS:-8000}
       export KAFKA_METADATA_MAX_IDLE_INTERVAL_MS=$${KAFKA_METADATA_MAX_IDLE_INTERVAL_MS:-10000}

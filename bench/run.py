@@ -15,6 +15,7 @@ sys.path[:0] = [str(ROOT / "tests"), str(ROOT / "tests/support"), str(ROOT / "be
 import confluent_kafka  # noqa: E402
 import console as console_bench  # noqa: E402
 import document  # noqa: E402
+import image  # noqa: E402
 import pages  # noqa: E402
 import since  # noqa: E402
 import size  # noqa: E402
@@ -25,14 +26,14 @@ from rich.console import Console  # noqa: E402
 from rich.table import Table  # noqa: E402
 from rows import KINDS, MEASUREMENTS, Side  # noqa: E402
 
-PARTS = {"pages": pages, "size": size, "console": console_bench, "tasks": tasks, "since": since}
+PARTS = {"pages": pages, "size": size, "console": console_bench, "tasks": tasks, "since": since, "image": image}
 TITLES = {1: "One broker", 3: "Three brokers, replication factor 3, acks=all, min.insync.replicas 2"}
 
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="./board bench",
-        description="Compare with Apache Kafka 4.3.1. See also `./board bench pages`, `size`, `console`, `tasks` and `since`.",
+        description=f"Compare with Apache Kafka 4.3.1. See also `./board bench PART`, with {', '.join(PARTS)}.",
     )
     parser.add_argument("--brokers", type=int, choices=(1, 3), default=1, help="one broker a side, or three (default 1)")
     parser.add_argument(
@@ -56,7 +57,7 @@ def arguments() -> argparse.Namespace:
     options = parser.parse_args()
     lacking = [name for name in options.only if options.brokers not in MEASUREMENTS[name].brokers]
     if lacking:
-        parser.error(f"argument --only: {', '.join(lacking)} needs --brokers 3")
+        parser.error(f"argument --only: {', '.join(lacking)} needs --brokers {3 if options.brokers == 1 else 1}")
     if options.update and not options.only:
         parser.error("argument --update: needs --only; a run without it writes the whole table")
     return options
