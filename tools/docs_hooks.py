@@ -21,7 +21,17 @@ ROOT = Path(__file__).resolve().parents[1]
 CODE_OR_LINK = re.compile(r"^ *```.*?^ *```$|`[^`\n]*`|\]\((?P<url>[^)\s]+)\)", re.DOTALL | re.MULTILINE)
 LIST_MARKER = re.compile(r" *(?P<marker>(?:[-*+]|\d+[.)]) +)")
 PICTURES = frozenset({".gif", ".jpg", ".png", ".svg"})
-LANGUAGES = {".py": "python", ".json": "json", ".toml": "toml", ".yml": "yaml", ".js": "javascript", ".html": "html+django"}
+LANGUAGES = {
+    ".py": "python",
+    ".json": "json",
+    ".toml": "toml",
+    ".yml": "yaml",
+    ".js": "javascript",
+    ".html": "html+django",
+    ".java": "java",
+    ".go": "go",
+    ".xml": "xml",
+}
 
 
 def target_of(url: str | None, page: Path) -> Path | None:
