@@ -1,6 +1,8 @@
 """SASL on our broker and on Apache Kafka: real clients with every mechanism, and the answers to what they would not send."""
 
 import asyncio
+import base64
+import json
 import socket
 import time
 from collections.abc import Iterator
@@ -26,6 +28,7 @@ from tinykraft_wire.client.blocking import BlockingConnection
 from tinykraft_wire.client.exchange import LoginFailed
 from tinykraft_wire.client.login import ScramLogin
 from tinykraft_wire.client.properties import render_properties
+from tinykraft_wire.client.scram import SCRAMS
 from tinykraft_wire.client.security import ClientSecurity, for_librdkafka
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.alter_user_scram_credentials import (
@@ -47,6 +50,7 @@ from .raw import TIMEOUT_SECONDS, Raw
 pytestmark = pytest.mark.timeout(300)
 KAFKA = "org.apache.kafka.common.security"
 PLAIN_MODULE, SCRAM_MODULE = f"{KAFKA}.plain.PlainLoginModule", f"{KAFKA}.scram.ScramLoginModule"
+OAUTH_MODULE = f"{KAFKA}.oauthbearer.OAuthBearerLoginModule"
 BY_PASSWORD = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]
 PASSWORD = "alice s3cret,=;"
 USERS = f'{PLAIN_MODULE} required user_alice="{PASSWORD}" user_bob="bob-s3cret";'
@@ -57,7 +61,10 @@ INVALID = "Authentication failed during authentication due to invalid credential
 
 @dataclass
 class Secured:
-    """A broker with the listeners OPEN, LOGIN (SASL_PLAINTEXT), SECURE (SASL_SSL) and BRIEF (short sessions)."""
+    """A broker with the listeners OPEN, LOGIN (SASL_PLAINTEXT), SECURE (SASL_SSL) and BRIEF (short sessions).
+
+    UNSIGNED accepts unsigned tokens, and so does SCOPED, which sets every option of their validator.
+    """
 
     listeners: dict[str, Target]
     ca: str
@@ -99,12 +106,19 @@ class Secured:
 
 def settings_of(ports: dict[str, int], provider: IdentityProvider, ca: CertificateAuthority) -> dict[str, str]:
     protocols = {"OPEN": "PLAINTEXT", "LOGIN": "SASL_PLAINTEXT", "SECURE": "SASL_SSL", "BRIEF": "SASL_PLAINTEXT"}
+    protocols |= dict.fromkeys(("UNSIGNED", "SCOPED"), "SASL_PLAINTEXT")
     addresses = [f"{name}://127.0.0.1:{port}" for name, port in ports.items()]
     settings = OVERRIDES | ca.issue("broker").settings
     for listener in ("login", "secure", "brief"):
         settings[f"listener.name.{listener}.plain.sasl.jaas.config"] = USERS
         for scram in ("scram-sha-256", "scram-sha-512"):
             settings[f"listener.name.{listener}.{scram}.sasl.jaas.config"] = f"{SCRAM_MODULE} required;"
+    scoped = {"PrincipalClaimName": "name", "ScopeClaimName": "scp", "RequiredScope": "a b", "AllowableClockSkewMs": "600000"}
+    for listener, options in (("unsigned", {}), ("scoped", scoped)):
+        text = "".join(f' unsecuredValidator{name}="{value}"' for name, value in options.items())
+        entry = f'{OAUTH_MODULE} required unsecuredLoginStringClaim_sub="node"{text};'
+        settings[f"listener.name.{listener}.oauthbearer.sasl.jaas.config"] = entry
+        settings[f"listener.name.{listener}.sasl.enabled.mechanisms"] = "OAUTHBEARER"
     oauth = "listener.name.login.oauthbearer.sasl"
     return settings | {
         "listeners": ",".join(addresses),
@@ -117,9 +131,10 @@ def settings_of(ports: dict[str, int], provider: IdentityProvider, ca: Certifica
         "listener.name.brief.scram-sha-256.connections.max.reauth.ms": str(SESSION_MS),
         f"{oauth}.jaas.config": f"{KAFKA}.oauthbearer.OAuthBearerLoginModule required;",
         f"{oauth}.server.callback.handler.class": f"{KAFKA}.oauthbearer.OAuthBearerValidatorCallbackHandler",
-        "sasl.oauthbearer.jwks.endpoint.url": provider.jwks_file.as_uri(),
-        "sasl.oauthbearer.expected.audience": AUDIENCE,
-        "sasl.oauthbearer.expected.issuer": ISSUER,
+        "listener.name.login.sasl.scram.strict.enable": "true",
+        f"{oauth}.oauthbearer.jwks.endpoint.url": provider.jwks_file.as_uri(),
+        f"{oauth}.oauthbearer.expected.audience": AUDIENCE,
+        f"{oauth}.oauthbearer.expected.issuer": ISSUER,
     }
 
 
@@ -127,14 +142,14 @@ def settings_of(ports: dict[str, int], provider: IdentityProvider, ca: Certifica
 def secured(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     directory = tmp_path_factory.mktemp("sasl")
     provider, ca = IdentityProvider(directory), CertificateAuthority(directory)
-    ports = dict(zip(("OPEN", "LOGIN", "SECURE", "BRIEF", "CONTROLLER"), free_ports(5), strict=True))
+    ports = dict(zip(("OPEN", "LOGIN", "SECURE", "BRIEF", "UNSIGNED", "SCOPED", "CONTROLLER"), free_ports(7), strict=True))
     with ExitStack() as stack:
         if request.param == "ours":
             stack.enter_context(BrokerProcess(settings_of(ports, provider, ca), port=ports["OPEN"]))
         else:
             request.getfixturevalue("kafka_jars")
             kafka = ApacheKafka()
-            kafka.ports, kafka.controller_ports = [ports["OPEN"]], [ports["CONTROLLER"]]
+            ports |= {"OPEN": kafka.ports[0], "CONTROLLER": kafka.controller_ports[0]}
             kafka.overrides = settings_of(ports, provider, ca)
             with pytest.MonkeyPatch.context() as patch:
                 patch.setenv(
@@ -142,6 +157,7 @@ def secured(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
                 )
                 stack.enter_context(kafka)
         made = Secured({name: Target(request.param, f"127.0.0.1:{port}") for name, port in ports.items()}, str(ca.path), provider)
+        made.alter(upsertions=[upsertion("SCRAM-SHA-256", f'password="{PASSWORD}"', user) for user in ("민지", "a=b")])
         for mechanism in BY_PASSWORD[1:]:
             assert made.alter(upsertions=[upsertion(mechanism, f'password="{PASSWORD}"', "alice")])["alice"][0] == 0
         wait_until(lambda: made.accepts(made.properties("SCRAM-SHA-512")), "the broker to know alice")
@@ -310,6 +326,121 @@ def test_a_session_that_has_ended_is_renewed_or_closed(secured: Secured) -> None
         assert late.is_closed()
 
 
+# SCRAM logins that Kafka 4 refuses.
+
+
+def scram_outcome(raw: Raw, first: str, final: str) -> tuple[str, str] | None:
+    """Log in with the right password. Return which message was refused and in which words, or None."""
+    challenge = log_in(raw, first.encode(), "SCRAM-SHA-256")
+    if challenge.error_code:
+        return "first", challenge.error_message
+    scram, server_first = SCRAMS["SCRAM-SHA-256"], bytes(challenge.auth_bytes).decode()
+    nonce, salt, iterations = (part[2:] for part in server_first.split(","))
+    final = final.format(nonce)
+    salted = scram.salted_password(PASSWORD, base64.b64decode(salt), int(iterations))
+    proof = scram.proof(salted, f"{first.split(',', 2)[2]},{server_first},{final}".encode())
+    response = raw.ask(SaslAuthenticateRequest(auth_bytes=final.encode() + b",p=" + base64.b64encode(proof)))
+    return ("final", response.error_message) if response.error_code else None
+
+
+FIRST, FINAL = "n,,n=alice,r=nonce", "c=biws,r={}"
+AT_FIRST, AT_FINAL = ((message, f"{INVALID} SCRAM-SHA-256") for message in ("first", "final"))
+OTHER_IDENTITY = "Authentication failed: Client requested an authorization id that is different from username"
+
+
+@pytest.mark.parametrize(
+    ("first", "final", "refusal"),
+    [
+        ("n,a=alice,n=alice,r=nonce,tokenauth=false", FINAL, None),
+        ("n,,n=a=3Db,r=nonce", "c=,r={}", None),
+        (FIRST, "c=biws,r=nonce{}", AT_FINAL),
+        ("n,,n=민지,r=nonce", FINAL, AT_FIRST),
+        (f"{FIRST},x=é", FINAL, AT_FIRST),
+        ("n,a=a=3Db,n=a=3Db,r=nonce", FINAL, ("first", OTHER_IDENTITY)),
+        (f"{FIRST},x=1,x=2", FINAL, AT_FINAL),
+        (FIRST, f"{FINAL},x=1", AT_FINAL),
+        (FIRST, "c=none!,r={}", AT_FINAL),
+        (FIRST, "c=bh==,r={}", AT_FINAL),
+    ],
+)
+def test_strict_scram_refuses_what_kafka_refuses(secured: Secured, first: str, final: str, refusal: object) -> None:
+    with secured.raw("LOGIN") as strict, secured.raw("BRIEF") as by_default:
+        assert scram_outcome(strict, first, final) == refusal
+        assert scram_outcome(by_default, first, final) == (None if secured.listeners["BRIEF"].name == "ours" else refusal)
+
+
+# Unsigned tokens.
+
+
+UNSIGNED_CLIENT = {
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanism": "OAUTHBEARER",
+    "sasl.jaas.config": f'{OAUTH_MODULE} required unsecuredLoginPrincipalClaimName="name" unsecuredLoginStringClaim_name="alice" '
+    'unsecuredLoginScopeClaimName="scp" unsecuredLoginListClaim_scp="|a|b" unsecuredLoginExtension_trace="1";',
+}
+BAD_TOKEN, BAD_SCOPE = '{"status":"invalid_token"}', '{"status":"insufficient_scope", "scope":"[a, b]"}'
+
+
+def bearer(claims: dict[str, Any], alg: str = "none", end: str = ".") -> bytes:
+    """The message with a token of alice. Numbers count seconds from now, and `...` leaves a claim out."""
+    claims = {"sub": "alice", "name": "alice", "scp": ["a", "b"], "exp": 3600} | claims
+    claims = {name: value + time.time() if type(value) is int else value for name, value in claims.items() if value is not ...}
+    parts = (base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") for part in ({"alg": alg}, claims))
+    return f"n,,\x01auth=Bearer {'.'.join(parts)}{end}\x01\x01".encode()
+
+
+def test_librdkafka_and_our_client_with_unsigned_tokens(secured: Secured) -> None:
+    settings = for_librdkafka(UNSIGNED_CLIENT)
+    round_trip(settings | {"bootstrap.servers": secured.address("SCOPED")}, "librdkafka-unsigned")
+    for properties in (UNSIGNED_CLIENT, settings):
+        secured.connect(properties, "SCOPED").close()
+
+
+@pytest.mark.usefixtures("kafka_jars")
+def test_java_with_an_unsigned_token(secured: Secured, tmp_path: Path) -> None:
+    file = tmp_path / "client.properties"
+    file.write_text(render_properties(UNSIGNED_CLIENT))
+    common = ("--bootstrap-server", secured.address("SCOPED"), "--command-config", str(file))
+    done = tool("topics", *common, "--create", "--topic", "java-unsigned")
+    assert "Created topic java-unsigned." in done.stdout, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    ("listener", "claims", "error"),
+    [
+        ("UNSIGNED", {"iat": -1, "nbf": 1000, "aud": "other", "scope": None}, ""),
+        ("UNSIGNED", {"sub": "민지 ?????>>>>>"}, ""),
+        *(("UNSIGNED", {"sub": value}, BAD_TOKEN) for value in (..., " ", 7, {})),
+        *(("UNSIGNED", {"exp": value}, BAD_TOKEN) for value in (..., -1, "4000000000", float("inf"))),
+        *(("UNSIGNED", claims, BAD_TOKEN) for claims in ({"iat": 400}, {"iat": None}, {"scope": 7})),
+        ("SCOPED", {"sub": ..., "iat": 400, "scp": ["c", " b ", "a"]}, ""),
+        ("SCOPED", {"exp": -1}, ""),
+        *(("SCOPED", claims, BAD_TOKEN) for claims in ({"name": ...}, {"exp": -601}, {"iat": 400, "exp": 300})),
+        *(("SCOPED", {"scp": value}, BAD_SCOPE) for value in (..., ["a"], "a b")),
+        ("LOGIN", {"iat": -1, "aud": AUDIENCE, "iss": ISSUER}, BAD_TOKEN),
+    ],
+    ids=str,
+)
+def test_the_claims_of_an_unsigned_token(secured: Secured, listener: str, claims: dict[str, Any], error: str) -> None:
+    with secured.raw(listener) as raw:
+        response = log_in(raw, bearer(claims), "OAUTHBEARER")
+        assert (response.error_code, bytes(response.auth_bytes).decode()) == (ErrorCode.NONE, error)
+        if error:
+            assert raw.ask(SaslAuthenticateRequest(auth_bytes=b"\x01")).error_message == error
+
+
+@pytest.mark.parametrize(("alg", "end"), [("RS256", "."), ("none", ".c2ln"), ("none", "")])
+def test_an_unsigned_token_has_an_empty_signature(secured: Secured, alg: str, end: str) -> None:
+    with secured.raw("UNSIGNED") as raw:
+        assert log_in(raw, bearer({}, alg, end), "OAUTHBEARER").auth_bytes == BAD_TOKEN.encode()
+
+
+def test_an_unsigned_token_ends_its_session_and_has_only_ascii_extensions(secured: Secured) -> None:
+    with secured.raw("UNSIGNED") as raw, secured.raw("UNSIGNED") as other:
+        assert 3_000_000 < log_in(raw, bearer({}, end=".\x01x=e"), "OAUTHBEARER").session_lifetime_ms <= 3_600_001
+        assert log_in(other, bearer({}, end=".\x01x=é"), "OAUTHBEARER").error_message == f"{INVALID} OAUTHBEARER"
+
+
 # What clients would not send.
 
 
@@ -320,7 +451,7 @@ def test_a_session_that_has_ended_is_renewed_or_closed(secured: Secured) -> None
         (b"a\0b\0c\0d\0e\0f", "Invalid SASL/PLAIN response: expected 3 tokens, got 4"),
         (b"\0\0x", "Authentication failed: username not specified"),
         (b"\0alice\0", "Authentication failed: password not specified"),
-        (b"bob" + ALICE, "Authentication failed: Client requested an authorization id that is different from username"),
+        (b"bob" + ALICE, OTHER_IDENTITY),
     ],
 )
 def test_a_malformed_token_ends_the_connection(secured: Secured, token: bytes, told: str) -> None:

@@ -41,6 +41,7 @@ SEAM = (
     "client/offers.py",
     "client/security.py",
     "client/access_tokens.py",
+    "client/unsigned_tokens.py",
     # A client's stores, which a broker reads through its storage; and the file in memory from which OpenSSL takes a key.
     "tls/stores.py",
     "tls/contexts.py",

@@ -158,6 +158,7 @@ ALIASES = {
     "tinykraft.server.connection:REQUESTS_PER_TURN": "tinykraft.server.pace:REQUESTS_PER_TURN",
     "tinykraft.server.connection:SLOW_AFTER_MS": "tinykraft.server.frames:SLOW_AFTER_MS",
     "tinykraft.server.connection:SLOW_BYTES_PER_MS": "tinykraft.server.frames:SLOW_BYTES_PER_MS",
+    "tinykraft.sasl.oauthbearer:TOKEN_BYTES_MAX": "tinykraft.sasl.bearer:TOKEN_BYTES_MAX",
     "tinykraft.server.connection:SMALL_FRAME_BYTES": "tinykraft.server.frames:SMALL_FRAME_BYTES",
     "tinykraft.server.connection:WAITING_BYTES_MIN": "tinykraft.server.frames:WAITING_BYTES_MIN",
     "tinykraft.server.missing:CONSUMER_GROUPS": "tinykraft._retired:CONSUMER_GROUPS",

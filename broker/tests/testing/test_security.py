@@ -10,8 +10,9 @@ import aiokafka
 import confluent_kafka
 import kafka
 import pytest
+from kafka.net.sasl.oauth import AbstractTokenProvider
 from tinykraft.cli import topics as topics_command
-from tinykraft.testing import BrokerProcess, BrokerThread, ClientSettings, Security
+from tinykraft.testing import BrokerProcess, BrokerThread, ClientSettings, Cluster, Security
 from tinykraft.testing.topics import create_topic
 
 WAIT_S = 60
@@ -96,6 +97,24 @@ def test_rights_are_changed_and_outlive_the_process(tmp_path: Path) -> None:
         with_confluent_kafka(again.client("shop"), topic)
 
 
+@pytest.mark.full
+def test_brokers_and_clients_log_in_with_unsigned_tokens() -> None:
+    with Cluster(2, security=Security("SASL_PLAINTEXT", "OAUTHBEARER", users=USERS)) as cluster:
+        admin = ["--bootstrap-server", cluster.bootstrap_servers, "--command-config", str(cluster.client().properties_file)]
+        replicated = ["--replication-factor", "2", "--config", "min.insync.replicas=2"]
+        assert topics_command.main([*admin, "--create", "--topic", "orders-1", *replicated]) == 0
+        shop = cluster.client("shop")
+        with_confluent_kafka(shop, "orders-1")
+        with pytest.raises(confluent_kafka.KafkaException, match="TOPIC_AUTHORIZATION_FAILED"):
+            with_confluent_kafka(cluster.client("guest"), "orders-1")
+
+        class Provider(AbstractTokenProvider):
+            token = shop.token
+
+        with closing(kafka.KafkaProducer(**shop.kafka_python, sasl_oauth_token_provider=Provider())) as producer:
+            producer.send("orders-1", b"x").get(WAIT_S)
+
+
 def test_a_plain_broker_has_settings_but_no_users() -> None:
     with BrokerThread() as broker:
         for send in (with_confluent_kafka, with_kafka_python, with_aiokafka):
@@ -111,6 +130,7 @@ def test_a_plain_broker_has_settings_but_no_users() -> None:
         ({"protocol": "TLS"}, "one of SASL_SSL, SSL, SASL_PLAINTEXT"),
         ({"mechanism": "GSSAPI"}, "one of SCRAM-SHA-512"),
         ({"protocol": "SSL", "mechanism": "PLAIN"}, "by their certificates"),
+        ({"mechanism": "OAUTHBEARER", "passwords": {"alice": "x"}}, "by their tokens"),
         ({"users": ["alice"]}, "names with their rights"),
         ({"users": {"admin": "read topic orders"}}, "super user"),
         ({"users": {"User:alice": ""}}, "the name of a user"),

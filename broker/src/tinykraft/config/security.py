@@ -89,6 +89,8 @@ def _of_mechanism(name: str, kind: str, default: Any, doc: str, **bounds: Any) -
 
 _KAFKA = "org.apache.kafka.common.security"
 _OAUTH_PACKAGES = (f"{_KAFKA}.oauthbearer", f"{_KAFKA}.oauthbearer.secured")
+UNSECURED_VALIDATOR = f"{_KAFKA}.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
+_UNSECURED_LOGIN = f"{_KAFKA}.oauthbearer.internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler"
 # With these a node gets its own access token.
 OAUTH_CLIENT_SETTINGS = (
     _of_mechanism("sasl.oauthbearer.token.endpoint.url", "string", "", "Where this node gets its own access token."),
@@ -124,14 +126,15 @@ SASL_SETTINGS = (
             f"{_KAFKA}.plain.internals.PlainServerCallbackHandler",
             f"{_KAFKA}.scram.internals.ScramServerCallbackHandler",
             *(f"{package}.OAuthBearerValidatorCallbackHandler" for package in _OAUTH_PACKAGES),
+            UNSECURED_VALIDATOR,
         ),
     ),
     _of_mechanism(
         "sasl.login.callback.handler.class",
         "string",
         "",
-        "Only Kafka's own class, which is built in.",
-        choices=("", *(f"{package}.OAuthBearerLoginCallbackHandler" for package in _OAUTH_PACKAGES)),
+        "Only Kafka's own classes, which are built in.",
+        choices=("", *(f"{package}.OAuthBearerLoginCallbackHandler" for package in _OAUTH_PACKAGES), _UNSECURED_LOGIN),
     ),
     _of_mechanism("sasl.oauthbearer.jwks.endpoint.url", "string", "", "The keys that sign access tokens: an https or file URL."),
     _of_mechanism("sasl.oauthbearer.jwks.endpoint.refresh.ms", "long", 3_600_000, "Older keys are read again.", low=0),

@@ -5,32 +5,41 @@ mechanism is `listener.name.LISTENER.MECHANISM.sasl.jaas.config`, else a section
 `sasl.jaas.config` that names no mechanism. Source: ``JaasContext``, ``ChannelBuilders``.
 """
 
-from collections.abc import Callable, Mapping
+import logging
+import re
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
 from tinykraft_wire.client import jaas, spelling
 from tinykraft_wire.client.login import MECHANISMS, OAUTHBEARER, PLAIN, BearerLogin, PlainLogin, SaslLogin, ScramLogin
 from tinykraft_wire.client.scram import SCRAMS
+from tinykraft_wire.client.unsigned_tokens import UnsignedTokens
 
 from tinykraft.clock.port import Clock
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig, ConfigError
-from tinykraft.config.listeners import override_name
-from tinykraft.config.security import OAUTH_CLIENT_SETTINGS
+from tinykraft.config.definitions import BY_NAME
+from tinykraft.config.listeners import find_override, is_override_of, override_name
+from tinykraft.config.security import OAUTH_CLIENT_SETTINGS, UNSECURED_VALIDATOR
 from tinykraft.config.setting import Password
 from tinykraft.metadata.image import MetadataImage
-from tinykraft.sasl.mechanisms import Mechanism, PlainMechanism, ScramMechanism
+from tinykraft.sasl.mechanisms import STRICT_SCRAM, Mechanism, PlainMechanism, ScramMechanism, ScramPolicy
+from tinykraft.sasl.unsigned import UnsignedMechanism, ValidatorOptions
 
+log = logging.getLogger("tinykraft.config")
 JAAS_CONFIG, ENABLED = "sasl.jaas.config", "sasl.enabled.mechanisms"
 INTER_BROKER_MECHANISM, CONTROLLER_MECHANISM = "sasl.mechanism.inter.broker.protocol", "sasl.mechanism.controller.protocol"
 JWKS_URL = "sasl.oauthbearer.jwks.endpoint.url"
+_HANDLER = "sasl.server.callback.handler.class"
 SERVER_SECTION = "KafkaServer"
 MODULES = {
     PLAIN: "org.apache.kafka.common.security.plain.PlainLoginModule",
     **dict.fromkeys(SCRAMS, "org.apache.kafka.common.security.scram.ScramLoginModule"),
     OAUTHBEARER: "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
 }
+# A JAAS option with one of these words is meant for an identity provider, or for a plugin that checks signatures.
+_ABOUT_SIGNATURES = re.compile(r"oauth|jw[kt]|issuer|audience|clientid|publickey", re.IGNORECASE)
 
 
 class Offer(NamedTuple):
@@ -45,19 +54,20 @@ def offers_of(
 ) -> dict[str, Offer]:
     """By the name of the mechanism."""
 
+    session_ms = partial(config.listener_value, listener, "connections.max.reauth.ms")
+
     def beginning(mechanism: str) -> Callable[[], Mechanism]:
         modules = _modules(config, listener, mechanism)
         if mechanism == PLAIN:
             return partial(PlainMechanism, _passwords(modules, listener))
+        if mechanism == OAUTHBEARER and not config.listener_value(listener, JWKS_URL, mechanism):
+            return partial(UnsignedMechanism, _unsigned_options(config, listener, modules), clock, session_ms(mechanism))
         if mechanism == OAUTHBEARER:
             return _bearer(partial(config.listener_value, listener, mechanism=mechanism), listener, clock)
-        scram = SCRAMS[mechanism]
-        return partial(ScramMechanism, scram, lambda user: image().scram.get((user, scram.code)), randomness)
+        scram, policy = SCRAMS[mechanism], ScramPolicy(config.listener_value(listener, STRICT_SCRAM, mechanism))
+        return partial(ScramMechanism, scram, lambda user: image().scram.get((user, scram.code)), randomness, policy)
 
-    return {
-        name: Offer(beginning(name), config.listener_value(listener, "connections.max.reauth.ms", name))
-        for name in enabled_mechanisms(config, listener)
-    }
+    return {name: Offer(beginning(name), session_ms(name)) for name in enabled_mechanisms(config, listener)}
 
 
 def login_of(config: BrokerConfig, listener: str, randomness: Randomness) -> SaslLogin | None:
@@ -125,11 +135,59 @@ def _passwords(modules: list[jaas.LoginModule], listener: str) -> Mapping[str, P
     return passwords
 
 
+def _unsigned_options(config: BrokerConfig, listener: str, modules: list[jaas.LoginModule]) -> ValidatorOptions:
+    """For a listener without a JWKS URL. Raises ConfigError if that may be a mistake, which would let everybody in."""
+    problem = f"the listener {listener} has OAUTHBEARER: set {JWKS_URL} to the https or file URL of the signing keys"
+    if not modules or modules[0].name != MODULES[OAUTHBEARER]:
+        raise ConfigError(
+            f"{problem}; tokens without a signature are not supported unless you set, for tests only, "
+            f"{override_name(listener, JAAS_CONFIG, OAUTHBEARER)}={MODULES[OAUTHBEARER]} required;"
+        )
+    if names := ", ".join(_settings_for_signed_tokens(config, modules[0])):
+        raise ConfigError(f"{problem}; or, to accept unsigned tokens in a test, remove what asks for signed ones: {names}")
+    if (handler := config.listener_value(listener, _HANDLER, OAUTHBEARER)) not in ("", UNSECURED_VALIDATOR):
+        raise ConfigError(f"{_HANDLER}={handler} cannot validate the OAUTHBEARER tokens of {listener}; remove it")
+    options = ValidatorOptions.of(modules[0].options)
+    log.warning(
+        "INSECURE: the listener %s accepts unsigned OAUTHBEARER tokens, so ANYBODY who reaches it can log in as ANY user, "
+        "also as a super user. Use this only in tests; set %s to demand signed tokens",
+        listener,
+        JWKS_URL,
+    )
+    return options
+
+
+def _settings_for_signed_tokens(config: BrokerConfig, module: jaas.LoginModule) -> Iterator[str]:
+    """The names of the settings and JAAS options which suggest that a listener without keys is meant to check signatures.
+
+    A misspelt setting has already stopped the start (`config.unknown`).
+    """
+    # A prefix may be misspelt, so a setting counts unless it belongs to another listener that does check signatures.
+    signed = [one for one in config.sasl_listener_names if _checks_signatures(config, one)]
+    for name, value in config.given.items():
+        if any(is_override_of(name, other) for other in signed):
+            continue
+        setting = BY_NAME.get(name) or find_override(name)
+        is_changed = "sasl.oauthbearer." in name and setting is not None and value != setting.default
+        is_handler = str(value).endswith((".OAuthBearerValidatorCallbackHandler", ".OAuthBearerLoginCallbackHandler"))
+        # An empty URL counts too: Compose makes one of a variable that is not set.
+        if is_changed or is_handler or name.endswith(JWKS_URL):
+            yield name
+    yield from (option for option in module.options if _ABOUT_SIGNATURES.search(option) and not option.startswith("unsecured"))
+
+
+def _checks_signatures(config: BrokerConfig, listener: str) -> bool:
+    mechanisms = map(str.upper, config.listener_value(listener, ENABLED))
+    return OAUTHBEARER in mechanisms and bool(config.listener_value(listener, JWKS_URL, OAUTHBEARER))
+
+
 def _bearer(value: Callable[[str], Any], listener: str, clock: Clock) -> Callable[[], Mechanism]:
     if value(JWKS_URL).partition(":")[0] not in ("https", "http", "file"):
+        raise ConfigError(f"the listener {listener} has OAUTHBEARER: set {JWKS_URL} to the https or file URL of the signing keys")
+    if value(_HANDLER) == UNSECURED_VALIDATOR:
         raise ConfigError(
-            f"the listener {listener} has OAUTHBEARER: set {JWKS_URL} to the https or file URL of the signing keys; "
-            "tokens without a signature are not supported"
+            f"the listener {listener} has both {JWKS_URL} and the {_HANDLER} for unsigned tokens: "
+            "remove one, or give it the prefix of the listener that it is for"
         )
     try:
         import cryptography  # noqa: F401, PLC0415 - without it, PyJWT would find no usable key
@@ -156,6 +214,8 @@ def _login(config: BrokerConfig, listener: str, mechanism: str, randomness: Rand
     if mechanism == OAUTHBEARER:
         given = {one.name: config.listener_value(listener, one.name, mechanism) for one in OAUTH_CLIENT_SETTINGS}
         texts = {name: value.value if isinstance(value, Password) else value for name, value in given.items()}
+        if not texts[spelling.TOKEN_URL] and not config.listener_value(listener, JWKS_URL, mechanism):
+            return _unsigned_login(modules, listener)
         return _bearer_login(spelling.sasl_for_librdkafka(texts, modules[0] if modules else None))
     options = next((one.options for one in modules if one.options.get("username") and one.options.get("password")), None)
     if options is None:
@@ -166,6 +226,19 @@ def _login(config: BrokerConfig, listener: str, mechanism: str, randomness: Rand
     if mechanism == PLAIN:
         return PlainLogin(options["username"], options["password"])
     return ScramLogin(mechanism, options["username"], options["password"], lambda: randomness.uuid4().hex)
+
+
+def _unsigned_login(modules: list[jaas.LoginModule], listener: str) -> SaslLogin:
+    try:
+        tokens = UnsignedTokens.from_jaas(modules[0].options if modules else {})
+    except ValueError as error:
+        raise ConfigError(f"between nodes, {error}") from None
+    if tokens is None:
+        raise ConfigError(
+            f"this node has no login for the listener {listener} of other nodes: set {spelling.TOKEN_URL}, or for "
+            f'unsigned tokens add unsecuredLoginStringClaim_sub="…" to {override_name(listener, JAAS_CONFIG, OAUTHBEARER)}'
+        )
+    return tokens.login()
 
 
 def _bearer_login(settings: Mapping[str, str]) -> SaslLogin:

@@ -9,8 +9,9 @@ import base64
 import binascii
 import hashlib
 import hmac
+import logging
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple, Protocol
 
 from tinykraft_wire.client.scram import ITERATIONS_MIN, Scram, unescape_name
@@ -19,6 +20,9 @@ from tinykraft_wire.protocol.messages.metadata_records import UserScramCredentia
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config.setting import Password
 
+log = logging.getLogger("tinykraft.connection")
+STRICT_SCRAM = "sasl.scram.strict.enable"
+WARNINGS_MAX = 1000
 OTHER_IDENTITY = "Authentication failed: Client requested an authorization id that is different from username"
 # What a login holds of a message until the next one comes.
 SCRAM_MESSAGE_BYTES_MAX = 4096
@@ -28,7 +32,9 @@ _EXTENSIONS = rb"(?:,(?!p=)[A-Za-z]+=[^\0,]+)*"
 _CLIENT_FIRST = re.compile(
     rb"n,(?:a=(?P<as>%b))?,(?P<bare>n=(?P<user>%b),r=(?P<nonce>%b)(?P<more>%b))" % (SASL_NAME, SASL_NAME, _NONCE, _EXTENSIONS)
 )
-_CLIENT_FINAL = re.compile(rb"(?P<signed>c=[^,]*,r=(?P<nonce>%b)%b),p=(?P<proof>[^,]*)" % (_NONCE, _EXTENSIONS))
+_CLIENT_FINAL = re.compile(
+    rb"(?P<signed>c=(?P<binding>[^,]*),r=(?P<nonce>%b)(?P<more>%b)),p=(?P<proof>[^,]*)" % (_NONCE, _EXTENSIONS)
+)
 
 
 class Proven(NamedTuple):
@@ -83,18 +89,55 @@ class PlainMechanism:
         return Proven(user)
 
 
+class Incompatibility(NamedTuple):
+    """Why Kafka 4 refuses a SCRAM login that may have the right password. `told` is as in `Rejected`."""
+
+    cause: str
+    fix: str
+    told: str | None = None
+
+
+class ScramPolicy:
+    """Whether a listener refuses the logins that Kafka 4 refuses, or warns of them, once for each user and cause."""
+
+    def __init__(self, is_strict: bool = False) -> None:
+        self._is_strict = is_strict
+        self._warned: set[tuple[str, str]] = set()
+
+    def enforce(self, user: str, found: list[Incompatibility]) -> None:
+        """Raise Rejected if the listener is strict and anything was found."""
+        if self._is_strict and found:
+            cause, fix, told = found[0]
+            raise Rejected(f"a login of user {user!r} that Apache Kafka 4 refuses ({STRICT_SCRAM}=true): {cause}; {fix}", told)
+
+    def warn(self, user: str, found: list[Incompatibility]) -> None:
+        """Call this only after the password is proven, so that strangers cannot use up the warnings."""
+        for cause, fix, _ in found:
+            if (user, cause) not in self._warned and len(self._warned) < WARNINGS_MAX:
+                self._warned.add((user, cause))
+                text = "Apache Kafka 4 would refuse the SCRAM login of user %r: %s; %s. Set %s=true to refuse it here too"
+                log.warning(text, user, cause, fix, STRICT_SCRAM)
+
+
 class ScramMechanism:
-    """`credential_of` looks a user up in the metadata."""
+    """`credential_of` looks a user up in the metadata. The logins of a listener share its `policy`."""
 
     def __init__(
-        self, scram: Scram, credential_of: Callable[[str], UserScramCredentialRecord | None], randomness: Randomness
+        self,
+        scram: Scram,
+        credential_of: Callable[[str], UserScramCredentialRecord | None],
+        randomness: Randomness,
+        policy: ScramPolicy | None = None,
     ) -> None:
+        self._policy = policy or ScramPolicy()
+        self._incompatibilities: list[Incompatibility] = []
         self._scram = scram
         self._credential_of = credential_of
         self._randomness = randomness
         self._credential: UserScramCredentialRecord | None = None
         self._nonces: tuple[bytes, ...] = ()
         self._first_messages = b""
+        self._first_extensions = 0
 
     def evaluate(self, token: bytes) -> bytes | Proven:
         if len(token) > SCRAM_MESSAGE_BYTES_MAX:
@@ -112,11 +155,14 @@ class ScramMechanism:
             raise Rejected("a user without a password for this mechanism")
         if found["as"] not in (None, found["user"]):
             raise Rejected(f"user {credential.name!r} asks to act as another", OTHER_IDENTITY)
+        self._incompatibilities += _incompatibilities_of_first(found)
+        self._policy.enforce(credential.name, self._incompatibilities)
         nonce = found["nonce"] + self._randomness.uuid4().hex.encode()
         # librdkafka before 2.6.1 puts its own part in front once more.
         self._credential, self._nonces = credential, (nonce, found["nonce"] + nonce)
         challenge = b"r=%b,s=%b,i=%d" % (nonce, base64.b64encode(credential.salt), credential.iterations)
         self._first_messages = found["bare"] + b"," + challenge
+        self._first_extensions = found["more"].count(b",")
         return challenge
 
     def _verify(self, token: bytes, credential: UserScramCredentialRecord) -> Proven:
@@ -130,4 +176,37 @@ class ScramMechanism:
         auth_message = self._first_messages + b"," + found["signed"]
         if not self._scram.is_proof(proof, credential.stored_key, auth_message):
             raise Rejected(f"a wrong password for user {credential.name!r}")
+        self._incompatibilities += _incompatibilities_of_final(found, self._nonces[0], self._first_extensions)
+        self._policy.enforce(credential.name, self._incompatibilities)
+        self._policy.warn(credential.name, self._incompatibilities)
         return Proven(credential.name, b"v=" + base64.b64encode(self._scram.sign(credential.server_key, auth_message)))
+
+
+def _incompatibilities_of_first(message: re.Match[bytes]) -> Iterator[Incompatibility]:
+    if not message["user"].isascii():
+        yield Incompatibility("the user name is not ASCII", "create a user with an ASCII name")
+    if not message["more"].isascii():
+        yield Incompatibility("an extension is not ASCII", "leave the extension out")
+    # Kafka compares the escaped authorization id with the unescaped name.
+    if b"=" in (message["as"] or b""):
+        yield Incompatibility("the authorization id has a comma or an equals sign", "send no authorization id", OTHER_IDENTITY)
+
+
+def _incompatibilities_of_final(message: re.Match[bytes], nonce: bytes, first_extensions: int) -> Iterator[Incompatibility]:
+    if message["nonce"] != nonce:
+        yield Incompatibility("the client sends its nonce twice", "upgrade its librdkafka to 2.6.1 or later")
+    # Kafka checks the proof against messages that it rebuilds. It takes the extensions of the first from a hash map, so their
+    # order is right only by chance. It drops those of the final message, and encodes the channel binding again.
+    if first_extensions > 1:
+        yield Incompatibility("the first message has several extensions, whose order Kafka loses", "send at most one")
+    if message["more"]:
+        yield Incompatibility("the final message has an extension", "leave the extension out")
+    if not _is_canonical_base64(message["binding"]):
+        yield Incompatibility("the channel binding is not canonical base64", "send the GS2 header in base64, as in c=biws")
+
+
+def _is_canonical_base64(text: bytes) -> bool:
+    try:
+        return base64.b64encode(base64.b64decode(text)) == text
+    except binascii.Error:
+        return False

@@ -2,27 +2,24 @@
 
 PyJWT checks signature, times, audience and issuer. A token without a signature is never accepted. The JWKS is read beside the
 loop, when a login finds it old or lacking a key; that login waits for it, for at most `WAIT_MS`. Keys stay while their source
-fails. Source: ``OAuthBearerSaslServer``, ``BrokerJwtValidator``.
+fails. Source: ``BrokerJwtValidator``.
 """
 
 import json
-import re
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import jwt
 from tinykraft_wire.client.access_tokens import read_url
-from tinykraft_wire.client.scram import unescape_name
 
 from tinykraft.clock.port import Clock
 from tinykraft.network.background_job import BackgroundJob
-from tinykraft.sasl.mechanisms import OTHER_IDENTITY, SASL_NAME, Proven, Rejected
+from tinykraft.sasl.bearer import INVALID_TOKEN, BearerExchange
+from tinykraft.sasl.mechanisms import Proven, Rejected
 
-INVALID_TOKEN = '{"status":"invalid_token"}'  # noqa: S105 - an error
 WAIT_MS = 3000
 # Anybody can name an unknown key, so the source is asked no more often than this. A file is as often.
 READ_EVERY_MS = 1000
-TOKEN_BYTES_MAX = 64 << 10
 KEYS_MAX = 100
 # By the type of a key. With a shared secret, whoever can read the JWKS could sign.
 ALGORITHMS = {
@@ -30,8 +27,6 @@ ALGORITHMS = {
     "EC": ("ES256", "ES384", "ES512"),
     "OKP": ("EdDSA",),
 }
-_MESSAGE = re.compile(rb"n,(?:a=(%b))?,\x01((?:[A-Za-z]+=[^\0\x01]+\x01)*)\x01" % SASL_NAME)
-_BEARER = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-\w~+/.]+=*)\x01")
 
 
 class Key(NamedTuple):
@@ -111,31 +106,20 @@ class Expectations:
     user_claim: str
 
 
-class BearerMechanism:
-    """One login. A refusal takes two steps: the error is a challenge, which the client acknowledges."""
+class BearerMechanism(BearerExchange):
+    """One login with a signed token."""
 
     def __init__(self, expected: Expectations, clock: Clock) -> None:
         self._expected = expected
         self._clock = clock
         self._since_ms: int | None = None
-        self._refusal: Rejected | None = None
 
-    def evaluate(self, token: bytes) -> bytes | Proven | None:
-        if self._refusal is not None:
-            raise self._refusal
-        message = _MESSAGE.fullmatch(token) if len(token) <= TOKEN_BYTES_MAX else None
-        bearer = _BEARER.search(message[2]) if message is not None else None
-        if message is None or bearer is None:
-            raise Rejected("a malformed message")
+    def _validate(self, token: bytes) -> Proven | None:
         try:
-            proven = self._check(bearer[1])
+            return self._check(token)
         except (jwt.PyJWTError, ValueError, TypeError, OverflowError, RecursionError) as error:
             # The name of the error is enough, and its text may quote the token.
-            self._refusal = Rejected(f"an invalid token ({type(error).__name__})", INVALID_TOKEN)
-            return INVALID_TOKEN.encode()
-        if proven is not None and message[1] and unescape_name(message[1].decode(errors="replace")) != proven.user:
-            raise Rejected(f"user {proven.user!r} asks to act as another", OTHER_IDENTITY)
-        return proven
+            raise Rejected(f"an invalid token ({type(error).__name__})", INVALID_TOKEN) from None
 
     def _check(self, token: bytes) -> Proven | None:
         if self._since_ms is None:

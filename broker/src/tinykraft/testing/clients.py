@@ -6,15 +6,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from tinykraft_wire.client.jaas import render_module
-from tinykraft_wire.client.login import PLAIN
+from tinykraft_wire.client.login import OAUTHBEARER, PLAIN
 from tinykraft_wire.client.properties import render_properties
 from tinykraft_wire.client.security import ClientSecurity
+from tinykraft_wire.client.unsigned_tokens import UnsignedTokens
 
 if TYPE_CHECKING:
     from tinykraft.testing.certificates import Certificate
 
 PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
 SCRAM_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule"
+OAUTHBEARER_MODULE = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule"
 
 
 @dataclass(frozen=True)
@@ -37,6 +39,8 @@ class ClientSettings:
     def confluent_kafka(self) -> dict[str, Any]:
         """The configuration for confluent-kafka and other librdkafka clients: `Producer(settings.confluent_kafka)`."""
         login = {"sasl.mechanism": self.mechanism, "sasl.username": self.user, "sasl.password": self.password}
+        if self.mechanism == OAUTHBEARER:
+            login = {"sasl.mechanism": self.mechanism, **self._tokens().for_librdkafka()}
         return _given(
             {"bootstrap.servers": self.bootstrap_servers, "security.protocol": self.protocol}
             | (login if self.mechanism else {})
@@ -59,7 +63,7 @@ class ClientSettings:
         """The properties of Kafka's Java clients."""
         found = {"bootstrap.servers": self.bootstrap_servers, "security.protocol": self.protocol}
         if self.mechanism is not None:
-            login = {"username": self.user or "", "password": self.password or ""}
+            login = login_options(self.mechanism, self.user or "", self.password or "")
             found |= {"sasl.mechanism": self.mechanism, "sasl.jaas.config": login_module(self.mechanism, login)}
         if self.authority_path is not None:
             found |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": str(self.authority_path)}
@@ -81,6 +85,16 @@ class ClientSettings:
         """The security settings for the client in `tinykraft_wire`."""
         return ClientSecurity.of(self.java)
 
+    def token(self) -> str:
+        """Return an unsigned OAUTHBEARER token that lasts an hour.
+
+        kafka-python and aiokafka make none themselves: pass them a `sasl_oauth_token_provider` that calls this.
+        """
+        return self._tokens().token()
+
+    def _tokens(self) -> UnsignedTokens:
+        return UnsignedTokens({"sub": self.user}, "sub", "scope", lifetime_s=3600, extensions={})
+
     def _keywords(self) -> dict[str, Any]:
         login = {"sasl_mechanism": self.mechanism, "sasl_plain_username": self.user, "sasl_plain_password": self.password}
         return {"bootstrap_servers": self.bootstrap_servers, "security_protocol": self.protocol} | (
@@ -92,9 +106,14 @@ class ClientSettings:
         return {authority: self.authority_path} | ({} if own is None else {certificate: own.certificate_path, key: own.key_path})
 
 
+def login_options(mechanism: str, user: str, password: str) -> dict[str, str]:
+    """Return the options of a login module with which a client logs in as this user."""
+    return {"unsecuredLoginStringClaim_sub": user} if mechanism == OAUTHBEARER else {"username": user, "password": password}
+
+
 def login_module(mechanism: str, options: dict[str, str]) -> str:
     """Return the value of `sasl.jaas.config` for a SASL mechanism, with these options of its login module."""
-    return render_module(PLAIN_MODULE if mechanism == PLAIN else SCRAM_MODULE, options)
+    return render_module({PLAIN: PLAIN_MODULE, OAUTHBEARER: OAUTHBEARER_MODULE}.get(mechanism, SCRAM_MODULE), options)
 
 
 def _given(settings: dict[str, Any]) -> dict[str, Any]:

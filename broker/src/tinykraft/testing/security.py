@@ -11,14 +11,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from tinykraft_wire.client.login import PLAIN
+from tinykraft_wire.client.login import OAUTHBEARER, PLAIN
 from tinykraft_wire.client.scram import ITERATIONS_MIN, SCRAMS
 
 from tinykraft.cli.scram_options import SALT_BYTES
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
 from tinykraft.config.sources import SHIPPED
-from tinykraft.testing.clients import ClientSettings, login_module
-from tinykraft.testing.formatting import format_node
+from tinykraft.testing.clients import ClientSettings, login_module, login_options
 from tinykraft.testing.rights import Rights, acls_of
 
 if TYPE_CHECKING:
@@ -27,10 +26,11 @@ if TYPE_CHECKING:
 # The super users: one for the test, and one with which the brokers connect to each other.
 ADMIN, NODE = "admin", "node"
 PROTOCOLS = ("SASL_SSL", "SSL", "SASL_PLAINTEXT")
-MECHANISMS = ("SCRAM-SHA-512", "SCRAM-SHA-256", PLAIN)
+MECHANISMS = ("SCRAM-SHA-512", "SCRAM-SHA-256", PLAIN, OAUTHBEARER)
 USERS_BY_DEFAULT = {"alice": "", "bob": ""}
 # The names that need no escaping in a JAAS option or in the subject of a certificate.
 USER_NAME = re.compile(r"[a-zA-Z0-9._-]{1,64}")
+_NO_PASSWORDS = "OAUTHBEARER knows users by their tokens; a password needs SCRAM or PLAIN"
 
 
 class Security:
@@ -41,9 +41,9 @@ class Security:
     ```
 
     `protocol` is SASL_SSL, SASL_PLAINTEXT or SSL. With SSL, users are identified by their certificates; otherwise `mechanism` is
-    SCRAM-SHA-512 (the default), SCRAM-SHA-256 or PLAIN. `users` maps each name to its rights (`tinykraft.testing.rights`), and
-    defaults to alice and bob without any. The super user `admin` always exists. A user's password is `NAME-secret`, unless
-    `passwords` has another.
+    SCRAM-SHA-512 (the default), SCRAM-SHA-256, PLAIN, or OAUTHBEARER with unsigned tokens. `users` maps each name to its rights
+    (`tinykraft.testing.rights`), and defaults to alice and bob without any. The super user `admin` always exists. A user's
+    password is `NAME-secret`, unless `passwords` has another.
     """
 
     def __init__(
@@ -58,6 +58,8 @@ class Security:
         if not self.protocol.uses_sasl and (mechanism or passwords):
             raise ValueError("SSL knows users by their certificates; a mechanism or passwords need SASL_SSL or SASL_PLAINTEXT")
         self.mechanism = _chosen(mechanism or MECHANISMS[0], MECHANISMS, "mechanism") if self.protocol.uses_sasl else None
+        if self.mechanism == OAUTHBEARER and passwords:
+            raise ValueError(_NO_PASSWORDS)
         users = USERS_BY_DEFAULT if users is None else users
         _check_users(users)
         self.acls = [acl for user, rights in users.items() for acl in acls_of(user, rights)]
@@ -97,7 +99,9 @@ class Credentials:
         security = self.security
         if password is None:
             security.check_user(user)
-            password = security.passwords[user] if security.mechanism else None
+            password = security.passwords[user] if security.mechanism not in (None, OAUTHBEARER) else None
+        elif security.mechanism == OAUTHBEARER:
+            raise ValueError(_NO_PASSWORDS)
         elif security.mechanism is None:
             raise ValueError("SSL knows users by their certificates; a password needs SASL_SSL or SASL_PLAINTEXT")
         authority = self._certificates[NODE].authority_path if self._certificates else None
@@ -144,7 +148,7 @@ class Credentials:
         }
         for listener in listeners:
             prefix, own = f"listener.name.{listener.lower()}", PLAIN if listener in controllers else mechanism
-            options = {"username": NODE, "password": passwords[NODE]}
+            options = login_options(own, NODE, passwords[NODE])
             if own == PLAIN:
                 options |= {f"user_{user}": password for user, password in passwords.items()}
             if own != mechanism:
@@ -167,6 +171,8 @@ class Credentials:
     def format(self, settings: Mapping[str, str], cluster_id: str | None = None) -> None:
         """Format a new log directory with the SCRAM users. One that is already formatted keeps the users that it has."""
         if self.security.mechanism in SCRAMS:
+            from tinykraft.testing.formatting import format_node  # noqa: PLC0415 - it imports much of the broker
+
             format_node(settings, cluster_id, self.scram_users())
 
 

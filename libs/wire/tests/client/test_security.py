@@ -90,3 +90,19 @@ def test_an_access_token_is_fetched_once_and_a_wrong_secret_is_final(tmp_path: P
         assert next(security.login.tokens()).endswith(b"\x01a=b\x01\x01")
         with pytest.raises(LoginFailed, match="check the client id"):
             ClientSecurity.of(for_librdkafka(properties) | {"sasl.oauthbearer.client.secret": "wrong"}).refresh()
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        ('unsecuredLoginPrincipalClaimName="name"', "needs a user: set unsecuredLoginStringClaim_name"),
+        ('unsecuredLoginLifetimeSeconds="1h"', "unsecuredLoginLifetimeSeconds=1h is not a number"),
+        ('unsecuredLoginNumberClaim_exp="1"', "iat and exp cannot be set"),
+        ('unsecuredLoginStringClaim_team="shop"', "only a user and scopes"),
+    ],
+)
+def test_unsigned_tokens_that_cannot_be_made_are_refused_unless_there_is_an_endpoint(options: str, words: str) -> None:
+    properties = SASL | {"sasl.jaas.config": f'x.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="a" {options};'}
+    with pytest.raises(SecurityError, match=words):
+        for_librdkafka(properties)
+    assert ClientSecurity.of(properties | {"sasl.oauthbearer.token.endpoint.url": "file:/token"}).access_tokens is not None

@@ -15,6 +15,7 @@ from tinykraft_wire.client import jaas, spelling
 from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed
 from tinykraft_wire.client.login import MECHANISMS, OAUTHBEARER, PLAIN, BearerLogin, PlainLogin, SaslLogin, ScramLogin
 from tinykraft_wire.client.properties import decode, parse_properties
+from tinykraft_wire.client.unsigned_tokens import UnsignedTokens
 
 if TYPE_CHECKING:
     import ssl
@@ -47,7 +48,7 @@ class ClientSecurity:
         """Build it from `security.protocol`, `sasl.*` and `ssl.*`. Raises SecurityError if a setting is missing or invalid."""
         protocol = _protocol(properties)
         try:
-            login, tokens = _login(_sasl_settings(properties)) if protocol.startswith("SASL_") else (None, None)
+            login, tokens = _login(properties) if protocol.startswith("SASL_") else (None, None)
             return cls(protocol, login, _tls_context(properties) if protocol.endswith("SSL") else None, tokens)
         except ValueError as error:
             raise SecurityError(str(error)) from None
@@ -118,6 +119,8 @@ def for_librdkafka(properties: Mapping[str, str]) -> dict[str, str]:
         if protocol.startswith("SASL_"):
             found |= _sasl_settings(properties)
             _check_for_librdkafka(found)
+            if unsigned := _unsigned_tokens(properties, found):
+                found |= unsigned.for_librdkafka()
         if protocol.endswith("SSL"):
             found |= spelling.tls_for_librdkafka(properties)
     except ValueError as error:
@@ -146,23 +149,35 @@ def _read_text(path: str | os.PathLike[str]) -> str:
     return text
 
 
-def _sasl_settings(properties: Mapping[str, str]) -> dict[str, str]:
-    """In librdkafka's spelling, which has no nested text."""
-    module = None
+def _login_module(properties: Mapping[str, str]) -> jaas.LoginModule | None:
     if text := properties.get("sasl.jaas.config", "").strip():
         try:
-            module = jaas.parse_module(text)
+            return jaas.parse_module(text)
         except jaas.JaasError as error:
             raise SecurityError(f"sasl.jaas.config: {error}") from None
-    elif "sasl.username" not in properties:
-        module = next(iter(jaas_file_sections().get("KafkaClient", ())), None)
-    found = spelling.sasl_for_librdkafka(properties, module)
+    return None if "sasl.username" in properties else next(iter(jaas_file_sections().get("KafkaClient", ())), None)
+
+
+def _sasl_settings(properties: Mapping[str, str]) -> dict[str, str]:
+    """In librdkafka's spelling, which has no nested text."""
+    found = spelling.sasl_for_librdkafka(properties, _login_module(properties))
     if "sasl.mechanism" not in found:
         raise SecurityError(f"sasl.mechanism is missing; set it to one of {', '.join(MECHANISMS)}")
     return found
 
 
-def _login(settings: Mapping[str, str]) -> "tuple[SaslLogin, AccessTokens | None]":
+def _unsigned_tokens(properties: Mapping[str, str], settings: Mapping[str, str]) -> UnsignedTokens | None:
+    """None unless the properties ask for unsigned tokens. A token endpoint takes precedence."""
+    if settings["sasl.mechanism"] != OAUTHBEARER or spelling.TOKEN_URL in settings:
+        return None
+    module = _login_module(properties)
+    return UnsignedTokens.from_librdkafka(properties) or UnsignedTokens.from_jaas(module.options if module else {})
+
+
+def _login(properties: Mapping[str, str]) -> "tuple[SaslLogin, AccessTokens | None]":
+    settings = _sasl_settings(properties)
+    if unsigned := _unsigned_tokens(properties, settings):
+        return unsigned.login(), None
     mechanism = settings["sasl.mechanism"]
     if mechanism not in MECHANISMS:
         raise SecurityError(f"sasl.mechanism={mechanism} is not supported, only {', '.join(MECHANISMS)}")

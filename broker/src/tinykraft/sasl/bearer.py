@@ -1,0 +1,50 @@
+"""The messages of OAUTHBEARER (RFC 7628). Source: ``OAuthBearerSaslServer``.
+
+Leaves out: validating a token, which `oauthbearer` does for signed ones and `unsigned` for the others.
+"""
+
+import re
+from abc import ABC, abstractmethod
+
+from tinykraft_wire.client.scram import unescape_name
+
+from tinykraft.sasl.mechanisms import SASL_NAME, Proven, Rejected
+
+INVALID_TOKEN = '{"status":"invalid_token"}'  # noqa: S105 - an error
+TOKEN_BYTES_MAX = 64 << 10
+_BEARER = re.compile(rb"(?:^|\x01)auth=(?i:bearer) +([-\w~+/.]+=*)\x01")
+
+
+class BearerExchange(ABC):
+    """One login. A refusal takes two steps: the error is a challenge, which the client acknowledges."""
+
+    # The groups are the authorization id, and the key-value pairs with the token and the extensions.
+    _message = re.compile(rb"n,(?:a=(%b))?,\x01((?:[A-Za-z]+=[^\0\x01]+\x01)*)\x01" % SASL_NAME)
+    _refusal: Rejected | None = None
+
+    def evaluate(self, token: bytes) -> bytes | Proven | None:
+        if self._refusal is not None:
+            raise self._refusal
+        message = self._message.fullmatch(token) if len(token) <= TOKEN_BYTES_MAX else None
+        bearer = _BEARER.search(message[2]) if message is not None else None
+        if message is None or bearer is None:
+            raise Rejected("a malformed message")
+        try:
+            proven = self._validate(bearer[1])
+        except Rejected as error:
+            told = error.told or INVALID_TOKEN
+            self._refusal = Rejected(str(error), told)
+            return told.encode()
+        acts_as = unescape_name((message[1] or b"").decode(errors="replace"))
+        if proven is not None and acts_as not in ("", proven.user):
+            # The names are cut because the response's string has a limit.
+            raise Rejected(
+                f"user {proven.user!r} asks to act as another",
+                f"Authentication failed: Client requested an authorization id ({acts_as:.200}) "
+                f"that is different from the token's principal name ({proven.user:.200})",
+            )
+        return proven
+
+    @abstractmethod
+    def _validate(self, token: bytes) -> Proven | None:
+        """Return the token's user, or None if it is too early to say. Raises Rejected if the token is invalid."""
