@@ -79,6 +79,8 @@ nav:
           - Migrate to Apache Kafka: docs/migration.md
       - Use the libraries:
           - Test against Kafka: docs/testing.md
+          - Test in any language: docs/test-cluster.md
+          - Use Testcontainers: docs/testcontainers.md
           - Publish events: docs/outbox.md
           - Handle events: docs/inbox.md
           - Run Celery on Kafka: libs/celery/README.md

@@ -5,6 +5,7 @@
 
 `testdata/format-N.tar.xz` has the release's data directory, and dumps of the same story told to its services on PostgreSQL.
 `testdata/format-N.json` has what the release answered. The keys and the password in them protect nothing else.
+A new fixture passes its test only after ten minutes, when its delayed task is due.
 """
 
 import argparse
