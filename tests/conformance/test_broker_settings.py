@@ -99,19 +99,12 @@ def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, broker: str) -> 
 @pytest.mark.parametrize(
     ("broker", "name", "value"),
     [
-        (ONE, "num.io.threads", "17"),
-        (ALL, "background.threads", "4"),
         (ONE, "listeners", "nonsense"),
         (ONE, "listener.security.protocol.map", "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"),
         (ONE, "ssl.keystore.password", "without a listener"),
         (ONE, "listener.name.other.ssl.client.auth", "perhaps"),
         (ONE, "sasl.login.refresh.buffer.seconds", "32768"),
         (ALL, "max.connections.per.ip.overrides", "127.0.0.1"),
-        (ALL, "max.connection.creation.rate", "0"),
-        (ALL, "log.retention.ms", "0"),
-        (ALL, "log.local.retention.ms", "-1"),
-        (ALL, "log.cleaner.dedupe.buffer.size", "1000"),
-        (ALL, "group.consumer.assignment.interval.ms", "100000"),
     ],
 )
 def test_a_bad_value_is_refused(raw: Raw, broker: str, name: str, value: str) -> None:

@@ -41,7 +41,7 @@ def test_an_unknown_name_gives_a_warning_without_its_value(source: str, name: st
     assert (name in line, advice in line, "s3cret" in line) == (True, True, False)
 
 
-@pytest.mark.parametrize("source", ["file", "variable", "override"])
+@pytest.mark.parametrize("source", ["file", "override"])
 @pytest.mark.parametrize(
     ("name", "meant"),
     [
@@ -53,15 +53,45 @@ def test_an_unknown_name_gives_a_warning_without_its_value(source: str, name: st
         ("oauth.jwks.uri", "sasl.oauthbearer.jwks.endpoint.url"),
     ],
 )
-def test_a_misspelt_protection_stops_the_start(source: str, name: str, meant: str) -> None:
+def test_a_misspelt_protection_stops_the_start_unless_it_is_a_variable(source: str, name: str, meant: str) -> None:
     with pytest.raises(ConfigError, match=f"^{name} .*did you mean {meant}") as refusal:
         start(source, name, "SSL-s3cret")
     assert "s3cret" not in str(refusal.value)
+    (line,) = start("variable", name, "SSL-s3cret")
+    assert (f"did you mean {meant}?" in line, "INSECURE" in line, "s3cret" in line) == (True, True, False)
 
 
-@pytest.mark.parametrize("name", ["ssl.truststore.locaton", "sasl.oauthbearer.config", "listener"])
+@pytest.mark.parametrize("name", ["ssl.truststore.locaton", "sasl.oauthbearer.method", "listener"])
 def test_a_misspelling_that_opens_nothing_gives_a_warning(name: str) -> None:
-    assert name in start("variable", name, "x", SHIPPED)[0]
+    assert name in start("file", name, "x", SHIPPED)[0]
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "confluent.metrics.reporter.ssl.truststore.location",
+        "confluent.oauth.groups.claim.name",
+        "consumer.ssl.truststore.location",
+        "create.cluster.link.policy.class.name",
+        "enable.sasl.oauthbearer.unsecure.jwt",
+        "listener.name.plaintext.sasl.mechanism",
+        "listeners.https.ssl.client.auth",
+        "producer.sasl.oauthbearer.token.endpoint.url",
+        "rsm.config.ssl.truststore.location",
+        "sasl.oauthbearer.config",
+        "ssl.ca.location",
+        "ssl.truststore.credentials",
+        "ssl.truststore.filename",
+    ],
+)
+def test_a_setting_of_another_program_is_no_misspelling(name: str) -> None:
+    assert name in start("file", name, "SASL_SSL")[0]
+
+
+@pytest.mark.parametrize(("count", "suggestions"), [(2, 2), (20, 0)])
+def test_suggestions_on_the_event_loop_are_few(caplog: pytest.LogCaptureFixture, count: int, suggestions: int) -> None:
+    BrokerConfig(SHIPPED).changed_by({f"log.retention.{count}.{number}": "1" for number in range(count)})
+    assert (caplog.text.count("is not a setting"), caplog.text.count("did you mean")) == (count, suggestions)
 
 
 def test_a_stray_line_of_a_key_is_not_shown() -> None:

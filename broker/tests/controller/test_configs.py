@@ -179,6 +179,7 @@ def test_settings_of_brokers_that_are_refused(cluster: Cluster, change: Change, 
 
 def test_the_number_of_stored_names_is_bounded(cluster: Cluster) -> None:
     changes = [(f"own.{number}", SET, "1") for number in range(400)]
+    assert "One request sets at most 400" in alter(cluster, *changes, ("node.id", SET, "1"), name="1", kind=BROKER_RESOURCE)[1]
     assert alter(cluster, *changes, name="1", kind=BROKER_RESOURCE) == ("NONE", None)
     assert alter(cluster, ("one.more", SET, "1"), name="1", kind=BROKER_RESOURCE)[0] == "INVALID_CONFIG"
 

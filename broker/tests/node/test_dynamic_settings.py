@@ -99,6 +99,9 @@ def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Mach
     [
         ({"log.cleaner.threads": "2", "num.io.threads": "16", "log.cleaner.io.max.bytes.per.second": "1.5"}, "NONE"),
         ({"compression.type": "zstd", "compression.zstd.level": "9", "log.roll.jitter.ms": "5"}, "NONE"),
+        # Apache Kafka refuses each value of the next two rows (docs/adr/0108).
+        ({"num.io.threads": "17", "background.threads": "4", "log.cleaner.dedupe.buffer.size": "1000"}, "NONE"),
+        ({"log.retention.ms": "0", "log.local.retention.ms": "-1", "group.consumer.assignment.interval.ms": "100000"}, "NONE"),
         ({"log.cleaner.threads": "many"}, "INVALID_REQUEST"),
         ({"log.cleaner.enable": "false"}, "INVALID_REQUEST"),
         ({"log.preallocate": "true", "max.connection.creation.rate": "5"}, "NONE"),

@@ -92,8 +92,17 @@ def test_a_mistake_in_the_settings_never_opens_a_listener(settings: dict[str, st
 @pytest.mark.parametrize(("end", "value"), [("URI", "file:/keys"), ("URL", "")])
 def test_nor_does_a_misspelt_or_empty_variable(monkeypatch: pytest.MonkeyPatch, end: str, value: str) -> None:
     monkeypatch.setenv(f"KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_{end}", value)
-    with pytest.raises(ConfigError, match=f"endpoint.{end.lower()}"):
+    with pytest.raises(ConfigError, match=f"(?i)signed ones: .*endpoint.{end}"):
         offers({})
+
+
+def test_an_unknown_variable_stops_no_listener_that_it_cannot_open(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    for name in ("AUTHORIZER_CLASS", "SASL_MECHANISM", "SASL_OAUTHBEARER_CONFIG"):
+        monkeypatch.setenv(f"KAFKA_{name}", "x")
+    assert with_unsigned_token(offers({})["OAUTHBEARER"]).user == "alice"
+    monkeypatch.setenv("KAFKA_SASL_OAUTHBEARER_EXPECTED_AUDIENCES", "kafka")
+    signed = offers({JWKS_URL: IdentityProvider(tmp_path).jwks_file.as_uri()})
+    assert with_unsigned_token(signed["OAUTHBEARER"]) == INVALID_TOKEN.encode()
 
 
 def test_an_expiry_in_milliseconds_is_refused_unless_sessions_are_limited() -> None:

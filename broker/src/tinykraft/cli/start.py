@@ -19,7 +19,16 @@ from tinykraft.cli.failures import UsageError
 from tinykraft.cli.files import read_text
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.listeners import is_loopback
-from tinykraft.config.sources import ANY_HOST, PROVIDERS, cluster_id, combine, foreign, is_for_bitnami, with_secrets
+from tinykraft.config.sources import (
+    ANY_HOST,
+    PROVIDERS,
+    cluster_id,
+    combine,
+    foreign,
+    is_for_bitnami,
+    unknown_variables,
+    with_secrets,
+)
 from tinykraft.log.properties import MetaProperties
 from tinykraft.node.broker import Broker
 from tinykraft.node.runtime import Address, MakeWorld, StartError, real_world, run
@@ -42,7 +51,10 @@ def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
     settings = combine(text, with_secrets(os.environ, _secret), overrides, _provided)
     config = BrokerConfig(settings)
     is_secured = config.sasl_listener_names or config.tls_listener_names
-    return _as_bitnami(config, settings) if is_secured and is_for_bitnami(os.environ) else config
+    if is_secured and is_for_bitnami(os.environ):
+        config = _as_bitnami(config, settings)
+    config.unknown_variables = unknown_variables(os.environ)
+    return config
 
 
 def _provided(settings: dict[str, str]) -> dict[str, str]:

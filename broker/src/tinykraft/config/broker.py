@@ -40,8 +40,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("tinykraft.config")
 WARNINGS_MAX = 1000
-# A suggestion takes milliseconds on the event loop, so there are none if more settings than this are stored.
-SUGGESTIONS_MAX = 20
+# A suggestion takes about 15 ms on the event loop, so there are none if more unknown names than this are stored.
+SUGGESTIONS_MAX = 2
 PLAINTEXT = SecurityProtocol.PLAINTEXT
 INTER_BROKER_PROTOCOL = "security.inter.broker.protocol"
 PATHS = ("log.dirs", "log.dir", "metadata.log.dir")
@@ -132,6 +132,8 @@ class BrokerConfig:
         self.given: dict[str, Any] = {}
         # Of the JAAS file, if the command line has read one.
         self.jaas_sections: Mapping[str, list[LoginModule]] = {}
+        # The result of `sources.unknown_variables`, if the command line has read the environment.
+        self.unknown_variables: Mapping[str, str] = {}
         # SCRAM users that variables name: a new cluster begins with them, and with those of `format`.
         self.first_users: Sequence[Record] = ()
         # What a node that is not among the static voters advertises for a listener on every address. The command line sets it.
@@ -167,10 +169,11 @@ class BrokerConfig:
     def changed_by(self, dynamic: Mapping[str, str]) -> "BrokerConfig":
         """A copy with the values that were set at run time."""
         values = dict(self._values)
+        suggests = sum(map(is_unknown, dynamic)) <= SUGGESTIONS_MAX
         for name, text in dynamic.items():
             setting = BY_NAME.get(name) or find_override(name) or later_setting(base_name(name))
             if setting is None:
-                _warn_once(f"{name} is not a setting of a broker{suggestion(name) if len(dynamic) <= SUGGESTIONS_MAX else ''}")
+                _warn_once(f"{name} is not a setting of a broker{suggestion(name) if suggests else ''}")
             elif setting.without_effect:
                 _warn_once(f"{name}: {setting.without_effect}")
             elif not setting.dynamic:
@@ -277,7 +280,7 @@ class BrokerConfig:
         if meant is not None and self._would_protect(meant):
             raise ConfigError(
                 f"{name} is not a setting of a broker; did you mean {meant}? Ignoring it could leave the broker open: "
-                "correct or remove it, in the file, the KAFKA_* variables or the overrides"
+                "correct or remove it, in the file or the overrides"
             )
 
     def _would_protect(self, name: str) -> bool:

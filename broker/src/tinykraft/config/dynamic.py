@@ -7,7 +7,6 @@ These are all that Apache Kafka 4.3 stores, also unknown names. Only those that 
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
 from tinykraft.config.broker import BrokerConfig
 from tinykraft.config.definitions import BY_NAME, CORDONED_LOG_DIRS
@@ -16,6 +15,7 @@ from tinykraft.config.listeners import LISTENER_PREFIX, PROTOCOL_MAP, find_overr
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.config.setting import ConfigError, Password, Setting
 
+LISTENER_SETTINGS = ("listeners", PROTOCOL_MAP)
 _STORED_ONLY = """
 config.providers listener.security.protocol.map listeners max.connection.creation.rate max.connections.per.ip.overrides
 principal.builder.class sasl.enabled.mechanisms sasl.jaas.config sasl.mechanism.inter.broker.protocol ssl.cipher.suites
@@ -27,7 +27,6 @@ _STORED_ONLY_PREFIXES = ("sasl.kerberos.", "sasl.login.refresh.")
 _PER_BROKER_PREFIXES = ("listener", "principal.", "sasl.", "ssl.", CORDONED_LOG_DIRS)
 # Of the settings for one listener, only these can be stored for all brokers at once.
 _CLUSTER_WIDE_OVERRIDES = ("max.connections", "max.connection.creation.rate", "num.network.threads")
-_THREAD_COUNTS = (".threads", ".threads.per.data.dir", ".thread.pool.size", "num.replica.fetchers")
 _BROKER_ID = Setting("broker.id", "int", -1, "The former name of node.id.")
 
 
@@ -80,56 +79,10 @@ def stored_text(name: str, text: str) -> str:
     return value.value if isinstance(value, Password) else setting.render(value)
 
 
-def check_change(broker: BrokerConfig, before: Mapping[str, str], after: Mapping[str, str]) -> None:
-    """Raise ConfigError if a new value does not fit this broker's other settings.
-
-    `before` and `after` are the stored settings that apply to the broker. Values that stay as they are pass unchecked.
-    """
-    for name, text in after.items():
-        if text == before.get(name) or not is_dynamic(name):
-            continue
-        if name in ("listeners", PROTOCOL_MAP):
-            _check_listeners(broker, after)
-        elif bounds := _bounds(broker, name, before, after):
-            low, high, reason = bounds
-            value = _value(broker, name, after)
-            if value < low or (high is not None and value > high):
-                allowed = f"at least {low}" if high is None else f"from {low} to {high}"
-                raise ConfigError(f"{name}={value} is not allowed: it takes {allowed}{reason}")
-
-
-def _bounds(
-    broker: BrokerConfig, name: str, before: Mapping[str, str], after: Mapping[str, str]
-) -> tuple[int, int | None, str] | None:
-    """Return the lowest and the highest value that Kafka allows in this change, and a reason for the message."""
-    if name.endswith(_THREAD_COUNTS):
-        current = max(_value(broker, name, before), 1)
-        return max(current // 2, 1), current * 2, ", since one change may at most halve or double a thread pool"
-    if name.endswith(".assignment.interval.ms"):
-        low, high = (name.replace("assignment", f"{side}.assignment") for side in ("min", "max"))
-        return _value(broker, low, after), _value(broker, high, after), f", as {low} and {high} say"
-    if name == "log.cleaner.dedupe.buffer.size":
-        return 2**20 * _value(broker, "log.cleaner.threads", after), None, ", which is 1 MiB for each cleaner thread"
-    if name.startswith("log.local.retention.") and _value(broker, name, after) != -2:
-        total = name.replace("local.", "")
-        limit = _value(broker, total, after)
-        return (0, limit, f", which is {total}, or -2") if limit >= 0 else None
-    if name == "log.retention.ms" and _value(broker, name, after) >= 0:
-        return 1, None, ", or -1 for no limit"
-    return (1, None, "") if name == "max.connection.creation.rate" else None
-
-
-def _value(broker: BrokerConfig, name: str, stored: Mapping[str, str]) -> Any:
-    setting, text = definition(name), stored.get(name, broker.given_text(name))
-    if text is not None:
-        return setting.parse_given(text)
-    return broker.value(name) if name in BY_NAME else setting.default
-
-
-def _check_listeners(broker: BrokerConfig, stored: Mapping[str, str]) -> None:
-    """The node must be able to start with the new listeners, and those that it has must keep their protocols."""
+def check_listeners(broker: BrokerConfig, stored: Mapping[str, str]) -> None:
+    """Raise ConfigError if the node could not start with these `LISTENER_SETTINGS`, or a listener would change its protocol."""
     static = {name: broker.given_text(name) or "" for name in broker.given}
-    changed = BrokerConfig(static | {name: stored[name] for name in ("listeners", PROTOCOL_MAP) if name in stored})
+    changed = BrokerConfig(static | {name: stored[name] for name in LISTENER_SETTINGS if name in stored})
     for name in (endpoint.name for endpoint in changed.listeners):
         if broker.listens_on(name) and changed.security_protocol(name) != broker.security_protocol(name):
             raise ConfigError(f"Security protocol cannot be updated for existing listener {name}")

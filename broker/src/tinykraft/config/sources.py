@@ -114,13 +114,19 @@ def cluster_id(environment: Mapping[str, str]) -> str | None:
     return next(filter(None, (environment.get(name, "").strip() for name in CLUSTER_IDS)), None)
 
 
+def unknown_variables(environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the KAFKA_* variables that have a value and name no setting, each with its name as a file would have it."""
+    return {name: key for name, key in _keys(environment).items() if environment[name] != "" and is_unknown(key)}
+
+
 def foreign(environment: Mapping[str, str]) -> list[str]:
     """A line for every ignored KAFKA_* variable. It leaves out the value, which may be a password."""
-    return [
-        f"{name} is ignored, as by Apache Kafka: {key} is not a setting of a broker{suggestion(key)}"
-        for name, key in _keys(environment).items()
-        if environment[name] != "" and is_unknown(key)
-    ]
+    lines = []
+    for name, key in unknown_variables(environment).items():
+        meant = misspelt_protection(key, environment[name])
+        advice = f"; did you mean {meant}? If so, the broker may be INSECURE until you correct it" if meant else suggestion(key)
+        lines.append(f"{name} is ignored, as by Apache Kafka: {key} is not a setting of a broker{advice}")
+    return lines
 
 
 def _meant(environment: Mapping[str, str]) -> dict[str, str]:
@@ -129,12 +135,7 @@ def _meant(environment: Mapping[str, str]) -> dict[str, str]:
     for name, key in _keys(environment).items():
         text = environment[name]
         # Compose makes `${UNSET}` an empty variable, which is a value of texts and lists only.
-        if text == "" and not _may_be_empty(key):
-            continue
-        if is_unknown(key):
-            # `BrokerConfig` knows the listeners, and so decides whether the misspelling stops the start.
-            if misspelt_protection(key, text):
-                found[key] = text
+        if is_unknown(key) or (text == "" and not _may_be_empty(key)):
             continue
         is_served = key in BY_NAME or key == OLD_NODE_ID or key.startswith(PROVIDERS) or find_override(key)
         if not is_served and not can_do_without(key, text):

@@ -1,7 +1,8 @@
 """Decides what becomes of a name that is no broker setting of Apache Kafka 4.3.
 
-Kafka ignores such a name, and so does this broker, with a warning. The exception is a misspelt security setting without which
-the broker would be less protected than its operator believes. No message shows a value, since it may be a secret.
+Kafka ignores such a name, and so does this broker, with a warning. The exception is a misspelt security setting in a file or an
+override, without which the broker would be less protected than its operator believes. A variable may be another program's, so it
+stops only a listener that would accept unsigned tokens (`sasl.listeners`). No message shows a value, since it may be a secret.
 """
 
 import re
@@ -21,6 +22,12 @@ _PROTECTIVE = re.compile(
     r"|ssl\.(client\.auth|cipher\.suites|enabled\.protocols|principal\.|truststore\.(location|certificates))"
     r"|sasl\.(enabled\.|server\.callback\.|oauthbearer\.(expected\.|jwks\.endpoint\.url|jwt\.validator\.|sub\.))"
 )
+# These resemble protective settings, but belong to clients, plugins or Confluent's server, which may share the broker's file.
+_OF_OTHERS = re.compile(
+    r"(admin|client|consumer|kafka|kafkastore|ldap|listeners\.https|producer|rlmm|rsm)\.(config\.)?(ssl|sasl)\.(?!.*jwks)"
+    r"|(enable\.)?sasl\.oauthbearer\.(config|extensions|header\.urlencode|unsecure\.jwt|(iat|jti)\.validation\.enabled)$"
+    r"|create\.cluster\.link\."
+)
 # These protect the broker if their value names a secure protocol.
 _PROTOCOL_SETTINGS = ("listeners", "listener.security.protocol.map", "security.inter.broker.protocol")
 # The similarity, from 0 to 1, from which a name counts as a misspelling of another.
@@ -37,7 +44,7 @@ def is_unknown(name: str) -> bool:
 
 def misspelt_protection(name: str, text: str) -> str | None:
     """Return the protective setting that an unknown name with this value was probably meant to be, or None."""
-    if is_ignored_by_kafka(name):
+    if is_ignored_by_kafka(name) or _OF_OTHERS.match(name):
         return None
     dotted = re.sub(r"[_-]", ".", name.lower())
     # The prefix `listener.name.` may be misspelt too.

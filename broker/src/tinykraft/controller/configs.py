@@ -200,6 +200,9 @@ def _check_minimum(kind: int, resource: str, name: str, value: str | None) -> No
 
 
 def _check_broker_names(broker: str, names: Sequence[str]) -> None:
+    # This comes first because checking each name of a huge request would stall the event loop.
+    if len(names) > BROKER_SETTINGS_MAX:
+        raise KafkaError(ErrorCode.INVALID_CONFIG, f"One request sets at most {BROKER_SETTINGS_MAX} broker settings.")
     for name in names:
         if not 0 < len(name) <= NAME_LENGTH_MAX or not name.isprintable():
             raise KafkaError(ErrorCode.INVALID_REQUEST, f"The name of a setting has 1 to {NAME_LENGTH_MAX} printable characters.")

@@ -23,6 +23,7 @@ from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.listeners import find_override, is_override_of, override_name
 from tinykraft.config.security import OAUTH_CLIENT_SETTINGS, UNSECURED_VALIDATOR
 from tinykraft.config.setting import Password
+from tinykraft.config.unknown import misspelt_protection
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.sasl.mechanisms import STRICT_SCRAM, Mechanism, PlainMechanism, ScramMechanism, ScramPolicy
 from tinykraft.sasl.unsigned import UnsignedMechanism, ValidatorOptions
@@ -31,7 +32,7 @@ log = logging.getLogger("tinykraft.config")
 JAAS_CONFIG, ENABLED = "sasl.jaas.config", "sasl.enabled.mechanisms"
 INTER_BROKER_MECHANISM, CONTROLLER_MECHANISM = "sasl.mechanism.inter.broker.protocol", "sasl.mechanism.controller.protocol"
 JWKS_URL = "sasl.oauthbearer.jwks.endpoint.url"
-_HANDLER = "sasl.server.callback.handler.class"
+SERVER_HANDLER = "sasl.server.callback.handler.class"
 SERVER_SECTION = "KafkaServer"
 MODULES = {
     PLAIN: "org.apache.kafka.common.security.plain.PlainLoginModule",
@@ -145,8 +146,8 @@ def _unsigned_options(config: BrokerConfig, listener: str, modules: list[jaas.Lo
         )
     if names := ", ".join(_settings_for_signed_tokens(config, modules[0])):
         raise ConfigError(f"{problem}; or, to accept unsigned tokens in a test, remove what asks for signed ones: {names}")
-    if (handler := config.listener_value(listener, _HANDLER, OAUTHBEARER)) not in ("", UNSECURED_VALIDATOR):
-        raise ConfigError(f"{_HANDLER}={handler} cannot validate the OAUTHBEARER tokens of {listener}; remove it")
+    if (handler := config.listener_value(listener, SERVER_HANDLER, OAUTHBEARER)) not in ("", UNSECURED_VALIDATOR):
+        raise ConfigError(f"{SERVER_HANDLER}={handler} cannot validate the OAUTHBEARER tokens of {listener}; remove it")
     options = ValidatorOptions.of(modules[0].options)
     log.warning(
         "INSECURE: the listener %s accepts unsigned OAUTHBEARER tokens, so ANYBODY who reaches it can log in as ANY user, "
@@ -160,10 +161,13 @@ def _unsigned_options(config: BrokerConfig, listener: str, modules: list[jaas.Lo
 def _settings_for_signed_tokens(config: BrokerConfig, module: jaas.LoginModule) -> Iterator[str]:
     """The names of the settings and JAAS options which suggest that a listener without keys is meant to check signatures.
 
-    A misspelt setting has already stopped the start (`config.unknown`).
+    A misspelt variable is among them. A misspelling in a file or an override has already stopped the start (`config.unknown`).
     """
+    for variable, name in config.unknown_variables.items():
+        if (misspelt_protection(name, "") or "").startswith("sasl."):
+            yield variable
     # A prefix may be misspelt, so a setting counts unless it belongs to another listener that does check signatures.
-    signed = [one for one in config.sasl_listener_names if _checks_signatures(config, one)]
+    signed = [one for one in config.sasl_listener_names if checks_signatures(config, one)]
     for name, value in config.given.items():
         if any(is_override_of(name, other) for other in signed):
             continue
@@ -176,7 +180,8 @@ def _settings_for_signed_tokens(config: BrokerConfig, module: jaas.LoginModule) 
     yield from (option for option in module.options if _ABOUT_SIGNATURES.search(option) and not option.startswith("unsecured"))
 
 
-def _checks_signatures(config: BrokerConfig, listener: str) -> bool:
+def checks_signatures(config: BrokerConfig, listener: str) -> bool:
+    """Whether this SASL listener offers OAUTHBEARER with signed tokens."""
     mechanisms = map(str.upper, config.listener_value(listener, ENABLED))
     return OAUTHBEARER in mechanisms and bool(config.listener_value(listener, JWKS_URL, OAUTHBEARER))
 
@@ -184,9 +189,9 @@ def _checks_signatures(config: BrokerConfig, listener: str) -> bool:
 def _bearer(value: Callable[[str], Any], listener: str, clock: Clock) -> Callable[[], Mechanism]:
     if value(JWKS_URL).partition(":")[0] not in ("https", "http", "file"):
         raise ConfigError(f"the listener {listener} has OAUTHBEARER: set {JWKS_URL} to the https or file URL of the signing keys")
-    if value(_HANDLER) == UNSECURED_VALIDATOR:
+    if value(SERVER_HANDLER) == UNSECURED_VALIDATOR:
         raise ConfigError(
-            f"the listener {listener} has both {JWKS_URL} and the {_HANDLER} for unsigned tokens: "
+            f"the listener {listener} has both {JWKS_URL} and the {SERVER_HANDLER} for unsigned tokens: "
             "remove one, or give it the prefix of the listener that it is for"
         )
     try:

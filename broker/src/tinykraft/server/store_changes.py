@@ -1,12 +1,11 @@
-"""Tries a change of broker settings before the controller hears of it, since this broker's files and static settings are here.
+"""Tries a change of this broker's stores, cordons or listeners before the controller hears of it: the files are here.
 
 Source: ``ConfigAdminManager.preprocess``.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
-from tinykraft_wire.protocol.acls import AclOperation
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
@@ -14,9 +13,10 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 
+from tinykraft.authorizer.port import ALTER_CLUSTER_CONFIGS
 from tinykraft.config import ConfigError
 from tinykraft.config.definitions import BY_NAME, CORDONED_LOG_DIRS
-from tinykraft.config.dynamic import check_change
+from tinykraft.config.dynamic import LISTENER_SETTINGS, check_listeners
 from tinykraft.config.listeners import find_override, is_override_of
 from tinykraft.config.security import STORE_SETTINGS
 from tinykraft.controller.configs import Operation
@@ -29,61 +29,46 @@ _STORES = tuple(setting.name for setting in STORE_SETTINGS)
 def refuse_bad_stores(
     request: AlterConfigsRequest | IncrementalAlterConfigsRequest, context: RequestContext, broker: NodeServices
 ) -> None:
-    """Take a resource out of the request if its changes do not fit this broker, and add the refusal to the response."""
-    for name in (str(broker.node_id), ""):
-        found = [one for one in request.resources if (one.resource_type, one.resource_name) == (BROKER_RESOURCE, name)]
-        # The controller refuses a resource that is named twice.
-        if len(found) != 1:
-            continue
-        is_incremental = isinstance(request, IncrementalAlterConfigsRequest)
-        try:
-            # This comes before any file is read that the client has named.
-            broker.authorizer.check_configs(context, AclOperation.ALTER_CONFIGS, BROKER_RESOURCE, name)
-            _check_values(name, found[0].configs, broker, is_incremental=is_incremental)
-            if name:
-                _check_files(found[0].configs, broker, is_incremental=is_incremental)
-        except (ConfigError, KafkaError) as error:
-            code, problem = (
-                (error.code, error.message) if isinstance(error, KafkaError) else (ErrorCode.INVALID_REQUEST, str(error))
-            )
-            request.resources = [one for one in request.resources if one is not found[0]]  # type: ignore[assignment]
-            context.respond = _with_refusal(context.respond, name, code, problem)
-
-
-def _check_values(resource: str, items: Sequence[Any], broker: NodeServices, *, is_incremental: bool) -> None:
-    own = str(broker.node_id)
-    stored = {name: dict(broker.metadata.image.config(BROKER_RESOURCE, name)) for name in ("", own)}
-    before = stored[""] | stored[own]
-    if not is_incremental:
-        stored[resource].clear()
-    for item in items:
-        if _deletes(item):
-            stored[resource].pop(item.name, None)
-        elif getattr(item, "config_operation", Operation.SET) == Operation.SET and item.value is not None:
-            stored[resource][item.name] = item.value
-    check_change(broker.config, before, stored[""] | stored[own])
-
-
-def _check_files(items: Sequence[Any], broker: NodeServices, *, is_incremental: bool) -> None:
-    """Raise ConfigError if the changes name unusable key stores, trust stores or log directories."""
-    before = _of_stores(dict(broker.metadata.image.config(BROKER_RESOURCE, str(broker.node_id))))
-    named = _of_stores({item.name: None if _deletes(item) else item.value for item in items})
+    """Take this broker out of the request if its changes do not fit it, and add the refusal to the response."""
+    own = [one for one in request.resources if (one.resource_type, one.resource_name) == (BROKER_RESOURCE, str(broker.node_id))]
+    # The controller refuses a resource that is named twice.
+    if len(own) != 1:
+        return
+    stored = broker.metadata.image.config(BROKER_RESOURCE, str(broker.node_id))
+    is_incremental = isinstance(request, IncrementalAlterConfigsRequest)
+    before = _of_stores(dict(stored))
+    named = _of_stores({item.name: None if _deletes(item) else item.value for item in own[0].configs})
     after = before | named if is_incremental else named
     touched = [*named, *(before.keys() - after.keys())]
-    for item in items:
-        if item.name == CORDONED_LOG_DIRS and _adds(item):
+    cordons = [item for item in own[0].configs if item.name == CORDONED_LOG_DIRS and _adds(item)]
+    listeners = {item.name: item.value or "" for item in own[0].configs if item.name in LISTENER_SETTINGS and _sets(item)}
+    try:
+        if touched or cordons or listeners:
+            # Before any file is read that the client has named.
+            broker.authorizer.check(context, ALTER_CLUSTER_CONFIGS)
+        if listeners:
+            check_listeners(broker.config, {**stored, **listeners} if is_incremental else listeners)
+        for item in cordons:
             broker.config.check_cordon(BY_NAME[CORDONED_LOG_DIRS].parse(item.value or ""))
-    given = {name: text for name, text in after.items() if text is not None}
-    for name, text in given.items():
-        if setting := find_override(name):
-            setting.parse(text)
-    for listener in broker.config.tls_listener_names:
-        if any(is_override_of(name.lower(), listener) for name in touched):
-            broker.check_stores(listener, broker.config.changed_by(given))
+        given = {name: text for name, text in after.items() if text is not None}
+        for name, text in given.items():
+            if setting := find_override(name):
+                setting.parse(text)
+        for listener in broker.config.tls_listener_names:
+            if any(is_override_of(name.lower(), listener) for name in touched):
+                broker.check_stores(listener, broker.config.changed_by(given))
+    except (ConfigError, KafkaError) as error:
+        code = error.code if isinstance(error, KafkaError) else ErrorCode.INVALID_REQUEST
+        request.resources = [one for one in request.resources if one is not own[0]]  # type: ignore[assignment]
+        context.respond = _with_refusal(context.respond, str(broker.node_id), code, str(error))
 
 
 def _of_stores(settings: dict[str, str | None]) -> dict[str, str | None]:
     return {name: text for name, text in settings.items() if name.endswith(_STORES) and find_override(name)}
+
+
+def _sets(item: object) -> bool:
+    return getattr(item, "config_operation", Operation.SET) == Operation.SET
 
 
 def _adds(item: object) -> bool:
@@ -94,7 +79,7 @@ def _deletes(item: object) -> bool:
     return getattr(item, "config_operation", Operation.SET) == Operation.DELETE
 
 
-def _with_refusal(respond: Callable[[Any], None], broker: str, code: ErrorCode, problem: str | None) -> Callable[[Any], None]:
+def _with_refusal(respond: Callable[[Any], None], broker: str, code: ErrorCode, problem: str) -> Callable[[Any], None]:
     def respond_with_refusal(response: Any) -> None:
         refusal = AlterConfigsResourceResponse(
             error_code=code, error_message=problem, resource_type=BROKER_RESOURCE, resource_name=broker
