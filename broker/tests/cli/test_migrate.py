@@ -71,6 +71,20 @@ def test_a_default_of_groups_with_which_apache_kafka_does_not_start(run: Run, tm
     assert found.lines[1].endswith("=500 also needs group.consumer.min.heartbeat.interval.ms=500")
 
 
+@pytest.mark.parametrize(("prefix", "status"), [("#", 1), ("", 1), ("listener.name.plaintext.oauthbearer.", 0)])
+def test_a_listener_that_would_accept_unsigned_tokens_on_apache_kafka(run: Run, tmp_path: Path, prefix: str, status: int) -> None:
+    handler = (
+        "sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
+    )
+    file = tmp_path / "server.properties"
+    file.write_text(
+        f"{WHOLE}listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\n"
+        f"sasl.enabled.mechanisms=OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url=file:/keys\n{prefix}{handler}\n"
+    )
+    found = run("migrate", "check", "-c", str(file))
+    assert found.status == found.out.count(f"unsigned token: add listener.name.plaintext.oauthbearer.{handler}") == status
+
+
 def test_a_file_that_this_broker_does_not_understand(run: Run, tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_text(WHOLE + "authorizer.class.name=org.example.Own\n")

@@ -6,9 +6,9 @@ either kind answer; it changes nothing. Exit status 0 when the next node can mov
 
 import argparse
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
-from tinykraft_wire.client.login import MECHANISMS
+from tinykraft_wire.client.login import MECHANISMS, OAUTHBEARER
 from tinykraft_wire.client.security import ClientSecurity, SecurityError
 from tinykraft_wire.protocol.acls import AclOperation, AclPermissionType, PatternType, ResourceType
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -34,13 +34,14 @@ from tinykraft.cli.options import Parser, client_settings, connect, make_parser,
 from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.start import load_config
 from tinykraft.cli.topics_describe import MIN_ISR, min_isr_of, topic_settings
-from tinykraft.config import ConfigError
+from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.definitions import parse_topic
 from tinykraft.config.entries import ConfigSource
 from tinykraft.config.group_definitions import outside_bounds
+from tinykraft.config.listeners import override_name
 from tinykraft.config.sources import ANY_HOST
 from tinykraft.metadata.records import SUPPORTED_FEATURES
-from tinykraft.sasl.listeners import JAAS_CONFIG, enabled_mechanisms
+from tinykraft.sasl.listeners import JAAS_CONFIG, SERVER_HANDLER, checks_signatures, enabled_mechanisms
 
 CHECK = "check"
 OTHER_GROUPS = ("Streams",)
@@ -48,6 +49,7 @@ OTHER_GROUPS = ("Streams",)
 TOLD_TO_KAFKA = ("node.id", "process.roles", "listeners", "controller.listener.names", "controller.quorum.voters", "log.dirs")
 # Listeners with these names need no listener.security.protocol.map there.
 PROTOCOLS = {"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
+VALIDATOR = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
 SHOWN = 5
 Settings = dict[str, list[DescribeConfigsResourceResult]]
 
@@ -218,8 +220,17 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
     # The file may be one that only Apache Kafka starts with.
     with contextlib.suppress(ConfigError):
         config = load_config(path, [])
+        yield from (f"{path}: {problem}" for problem in _unsigned_on_kafka(config, given))
         yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_kafka(config)))
         yield from (f"{path}: on Apache Kafka, {problem}" for problem in outside_bounds(config.value))
+
+
+def _unsigned_on_kafka(config: BrokerConfig, given: Mapping[str, str]) -> Iterator[str]:
+    """A JWKS URL suffices here. Kafka's ``SaslChannelBuilder`` also needs the validator's class, under its full prefix."""
+    for listener in filter(config.listens_on, config.sasl_listener_names):
+        name = override_name(listener, SERVER_HANDLER, OAUTHBEARER)
+        if checks_signatures(config, listener) and not given.get(name):
+            yield f"on Apache Kafka, anybody could log in at {listener} with an unsigned token: add {name}={VALIDATOR}"
 
 
 # Back.
