@@ -19,7 +19,8 @@ from confluent_kafka import KafkaError, Producer
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
-COMMAND = [sys.executable, "-m", "tinykraft.cli.main", "test-cluster"]
+# With -P, as in the installed script, the working directory is not on the module path.
+COMMAND = [sys.executable, "-P", "-m", "tinykraft.cli.main", "test-cluster"]
 TIMEOUT_S = 120
 
 
@@ -65,11 +66,11 @@ def result_of(connection: http.client.HTTPConnection, status: int = 200) -> Any:
 
 
 @contextmanager
-def started(temporary: Path, *options: str, **streams: int) -> Iterator[Command]:
+def started(temporary: Path, *options: str, **arguments: object) -> Iterator[Command]:
     # The command must share the port reservations of the tests that run beside it.
     ports = f"tinykraft-ports-{os.getuid()}"
     (temporary / ports).symlink_to(Path(tempfile.gettempdir()) / ports)
-    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE) | streams
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE) | arguments
     environment = os.environ | {"TMPDIR": str(temporary)}
     with subprocess.Popen([*COMMAND, *options], **pipes, text=True, env=environment, start_new_session=True) as process:
         try:
@@ -162,6 +163,7 @@ def test_clearing_releases_responses_and_waits(call: Command) -> None:
         ("POST /wait-until-in-sync?timeout_s=NaN", "", 400, "0 to 3600"),
         ("POST /faults/fail", '{"api":"Produce"}', 400, "'error' is missing"),
         ("POST /faults/fail", '{"api":"Produse","error":7}', 400, "did you mean Produce"),
+        ("POST /faults/disconnect?api=Produce&when=now", "", 400, '"before" or "after"'),
         ("GET /faults/0", "", 404, "no fault 0"),
         ("GET /users/alice", "", 400, "--security"),
     ],
@@ -192,7 +194,30 @@ def test_a_cluster_fails_over_and_grows(tmp_path: Path) -> None:
         assert produce({"librdkafka_properties": {"bootstrap.servers": added["address"]}}) is None
         assert 4 in {one["node_id"] for one in call("GET /requests")["requests"]}
         call("DELETE /nodes/4")
+        assert {one["client_id"] for one in call("GET /requests")["requests"]} == {"shop"}
         assert call("GET /nodes")["bootstrap_servers"] == call.line["bootstrap_servers"]
+        assert "Add a broker" in call("DELETE /nodes/1", 409)["error"]
+        call("POST /nodes", roles="broker,controller", rack="a")
+        call("DELETE /nodes/1")
+        assert sorted(call("GET /topics/orders/partitions/0")["replicas"]) == [2, 3, 5]
+        call("POST /wait-until-in-sync")
+        call("POST /nodes/2/kill")
+        assert produce(call.line) is None
+
+
+def test_two_brokers_say_why_they_do_not_fail_over(tmp_path: Path) -> None:
+    with started(tmp_path, "--brokers=2", "--topic=orders") as call:
+        os.kill(call("GET /nodes")["nodes"][0]["pid"], signal.SIGKILL)
+        wait_until(lambda: call.states() == ["down", "running"], "node 1 has crashed")
+        call("POST /nodes/1/pause", 409)
+        assert "no majority of the controllers [1, 2]" in call("POST /wait-until-in-sync", 504, timeout_s=0)["error"]
+        assert "use --brokers 3" in call.process.communicate(timeout=TIMEOUT_S)[1]
+
+
+def test_modules_in_the_working_directory_are_not_imported(tmp_path: Path) -> None:
+    (tmp_path / "queue.py").write_text("raise SystemExit('the module of the user was imported')")
+    with started(tmp_path, cwd=tmp_path) as call:
+        assert call.states() == ["running"]
 
 
 @pytest.mark.soak
@@ -206,7 +231,9 @@ def test_lookups_avoid_a_paused_or_isolated_node_and_starts_do_not_block_each_ot
             call("POST /nodes/1/fill-disk")
             call("POST /reset")
             assert call("GET /topics/orders/partitions/0")["isr"] == [1, 2, 3]
-        assert call("GET /transaction-coordinator?transactional_id=7")["node_id"] in (1, 2, 3)
+        coordinator = call("GET /transaction-coordinator?transactional_id=7")["node_id"]
+        call(f"POST /nodes/{coordinator}/pause")
+        assert call("GET /transaction-coordinator?transactional_id=7")["node_id"] in {1, 2, 3} - {coordinator}
         call("POST /nodes/1,2,3/kill")
         alone = call.send("POST /nodes/1/start")
         wait_until(lambda: call.states()[0] == "running", "node 1 waits for a quorum")

@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import TracebackType
 
+from tinykraft_wire.client.properties import render_properties
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.describe_quorum import (
     DescribeQuorumRequest,
@@ -37,7 +38,7 @@ from tinykraft.testing.ports import free_ports
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.proxies import Proxies
 from tinykraft.testing.security import Security
-from tinykraft.testing.settings import HOST
+from tinykraft.testing.settings import CLIENT_ID, HOST
 
 WAIT_TIMEOUT_S = 60.0
 POLL_S = 0.05
@@ -295,8 +296,11 @@ class Cluster(Access):
     def _decommission(self, node_id: int) -> None:
         """The command empties a broker, and unregisters it if it is down."""
         command = [sys.executable, "-m", "tinykraft.cli.main", "decommission", str(node_id), "--stall-timeout=60"]
-        command += [f"--bootstrap-server={self.healthiest_servers}", f"--command-config={self.client().properties_file}"]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        with tempfile.NamedTemporaryFile(dir=self.directory, buffering=0) as properties:
+            # Requests with this client id are neither recorded nor hit by the test's faults.
+            properties.write(render_properties(self.client().java | {"client.id": CLIENT_ID}).encode())
+            command += [f"--bootstrap-server={self.healthiest_servers}", f"--command-config={properties.name}"]
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
             raise RuntimeError(done.stderr.strip().rpartition("\n")[2])
 

@@ -17,6 +17,7 @@ from tinykraft.testing.cluster import WAIT_TIMEOUT_S, Cluster
 from tinykraft.testing.command.fault_calls import FaultCalls
 from tinykraft.testing.command.node_calls import NodeCalls
 from tinykraft.testing.command.routing import Routes, Settings, as_texts, explain
+from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.settings import CLIENT_ID
 
 POLL_S = 0.02
@@ -96,14 +97,14 @@ class ClusterCalls:
             )
             return all(sum(one.leader_id >= 0 for one in view.topics[0].partitions) >= partitions for view in views)
 
-        _wait(is_known, f"topic {chosen!r} was created, but not every broker knows its leaders", WAIT_TIMEOUT_S)
+        self._wait(is_known, f"topic {chosen!r} was created, but not every broker knows its leaders")
         return {"name": chosen}
 
     def wait_until_in_sync(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         """Ask every broker, because one that was just resumed or reconnected still has its old metadata."""
 
         def check() -> bool:
-            views, live = self._views(None), set(self._nodes.responsive_brokers())
+            views, live = self._views(None), set(self._responsive(self._cluster.broker_ids))
             states = [state for view in views for topic in view.topics for state in topic.partitions]
             return (
                 bool(views)
@@ -111,7 +112,7 @@ class ClusterCalls:
                 and all(one.leader_id in live and live.intersection(one.isr_nodes) == set(one.replica_nodes) for one in states)
             )
 
-        _wait(check, "a broker is fenced, or replicas are out of sync", timeout_s)
+        self._wait(check, "a broker is fenced, or replicas are out of sync", timeout_s)
 
     def _reset(self) -> None:
         self._faults.forget_faults()
@@ -134,15 +135,19 @@ class ClusterCalls:
                     return {}
                 raise LookupError(f"partition {index} of topic {name!r} does not exist; create it with --topic or POST /topics")
             # For a while after a kill or a pause, the metadata still names the old leader.
-            if state.leader_id not in self._nodes.responsive_brokers():
+            if state.leader_id not in self._responsive(self._cluster.broker_ids):
                 return {}
             return {"leader": state.leader_id, "isr": sorted(state.isr_nodes), "replicas": list(state.replica_nodes)}
 
         began = time.monotonic()
-        return _wait(find, f"{name}-{index} has no running leader", timeout_s)
+        return self._wait(find, f"{name}-{index} has no running leader", timeout_s)
 
     def _transaction_coordinator(self, transactional_id: str) -> dict[str, object]:
-        return {"node_id": self._cluster.transaction_coordinator_of(transactional_id)}
+        def find() -> dict[str, object]:
+            node_id = self._cluster.transaction_coordinator_of(transactional_id)
+            return {"node_id": node_id} if self._responsive([node_id]) else {}
+
+        return self._wait(find, f"the coordinator of {transactional_id!r} is paused")
 
     def _user(self, name: str, password: str | None = None) -> dict[str, object]:
         return client_fields(self._cluster.client(name, password=password))
@@ -154,20 +159,26 @@ class ClusterCalls:
         self._cluster.revoke(name, *([] if rights is None else [rights]))
 
     def _views(self, names: list[str] | None) -> list[MetadataResponse]:
-        return [self._metadata(node.bootstrap_servers, names) for node in self._nodes.responsive_brokers().values()]
+        return [self._metadata(node.bootstrap_servers, names) for node in self._responsive(self._cluster.broker_ids).values()]
 
     def _metadata(self, servers: str, names: list[str] | None) -> MetadataResponse:
         with Connections(servers, CLIENT_ID, LOOKUP_TIMEOUT_S, security=self._security) as connections:
             return connections.metadata(names)
 
+    def _responsive(self, node_ids: list[int]) -> dict[int, BrokerProcess]:
+        """Return those of the nodes that are neither down nor paused."""
+        nodes = self._cluster.brokers.copy()
+        return {one: node for one, node in nodes.items() if one in node_ids and node.running and not node.paused}
 
-def _wait(find: Callable[[], T], what: str, timeout_s: float) -> T:
-    deadline = time.monotonic() + timeout_s
-    while True:
-        is_last = time.monotonic() >= deadline
-        with suppress(Unavailable):
-            if found := find():
-                return found
-        if is_last:
-            raise TimeoutError(f"after {timeout_s} s: {what}; see GET /nodes, or undo all failures with POST /reset")
-        time.sleep(POLL_S)
+    def _wait(self, find: Callable[[], T], what: str, timeout_s: float = WAIT_TIMEOUT_S) -> T:
+        deadline, is_last = time.monotonic() + timeout_s, False
+        while not is_last:
+            is_last = time.monotonic() >= deadline
+            with suppress(Unavailable):
+                if found := find():
+                    return found
+            time.sleep(POLL_S)
+        voters = self._cluster.controller_ids
+        if 2 * len(self._responsive(voters)) <= len(voters):
+            what += f", and no majority of the controllers {voters} is running"
+        raise TimeoutError(f"after {timeout_s} s: {what}; see GET /nodes, or undo all failures with POST /reset")

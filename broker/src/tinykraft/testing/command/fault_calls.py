@@ -3,6 +3,7 @@
 import itertools
 import threading
 from collections.abc import Callable
+from functools import wraps
 from typing import Any
 
 from tinykraft.testing.command.routing import Routes
@@ -23,10 +24,10 @@ class FaultCalls:
 
     def routes(self) -> Routes:
         return {
-            "POST /faults/fail": self._fail,
-            "POST /faults/delay": self._delay,
-            "POST /faults/disconnect": self._disconnect,
-            "POST /faults/rebalance": self._rebalance,
+            "POST /faults/fail": self._with_id(self._faults.fail),
+            "POST /faults/delay": self._with_id(self._faults.delay),
+            "POST /faults/disconnect": self._with_id(self._faults.disconnect),
+            "POST /faults/rebalance": self._with_id(self._faults.rebalance),
             "GET /faults/{fault_id}": self._describe,
             "POST /faults/{fault_id}/wait": self._wait,
             "DELETE /faults/{fault_id}": self._clear,
@@ -43,45 +44,19 @@ class FaultCalls:
     def forget_requests(self) -> None:
         self._faults.forget_requests()
 
-    def _fail(
-        self,
-        *,
-        api: str,
-        error: str | int,
-        times: int | None = 1,
-        topic: Filter = None,
-        group: Filter = None,
-        client_id: Filter = None,
-    ) -> dict[str, int]:
-        return self._add(self._faults.fail, api, error, times, topic=topic, group=group, client_id=client_id)
+    def _with_id(self, inject: Callable[..., Fault]) -> Callable[..., dict[str, int]]:
+        """Return the call for a method of `Faults`. It has that method's signature, and so its fields."""
 
-    def _delay(
-        self,
-        *,
-        api: str,
-        seconds: float,
-        times: int | None = 1,
-        topic: Filter = None,
-        group: Filter = None,
-        client_id: Filter = None,
-    ) -> dict[str, int]:
-        return self._add(self._faults.delay, api, seconds, times, topic=topic, group=group, client_id=client_id)
+        @wraps(inject)
+        def call(**fields: Any) -> dict[str, int]:
+            with self._lock:
+                if len(self._by_id) >= FAULTS_MAX:
+                    raise RuntimeError(f"{FAULTS_MAX} faults have been injected; POST /reset forgets them")
+                fault, fault_id = inject(**fields), next(self._ids)
+                self._by_id[fault_id] = fault
+                return self._describe(fault_id)
 
-    def _disconnect(
-        self, *, api: str, when: str, times: int | None = 1, topic: Filter = None, group: Filter = None, client_id: Filter = None
-    ) -> dict[str, int]:
-        return self._add(self._faults.disconnect, api, when, times, topic=topic, group=group, client_id=client_id)
-
-    def _rebalance(self, group: str) -> dict[str, int]:
-        return self._add(self._faults.rebalance, group)
-
-    def _add(self, inject: Callable[..., Fault], *arguments: Any, **filters: Filter) -> dict[str, int]:
-        with self._lock:
-            if len(self._by_id) >= FAULTS_MAX:
-                raise RuntimeError(f"{FAULTS_MAX} faults have been injected; POST /reset forgets them")
-            fault, fault_id = inject(*arguments, **filters), next(self._ids)
-            self._by_id[fault_id] = fault
-            return self._describe(fault_id)
+        return call
 
     def _find(self, fault_id: int) -> Fault:
         if (fault := self._by_id.get(fault_id)) is None:

@@ -40,7 +40,7 @@ def _parser() -> Parser:
         "--controllers", type=at_least(0), default=0, metavar="N", help="controller-only nodes (default: brokers are controllers)"
     )
     add("--racks", type=lambda text: text.split(","), metavar="A,B,...", help="the rack of each broker")
-    add("--dynamic-quorum", action="store_true", help="allow adding and removing controllers")
+    add("--dynamic-quorum", action=argparse.BooleanOptionalAction, help="controllers can change (default: with several brokers)")
     add("--partitionable", action="store_true", help="allow cutting the network between nodes; no node can then be added")
     add("--ignore-stdin", action="store_true", help="end only on a signal")
     return parser

@@ -47,7 +47,8 @@ class NodeCalls:
         self._cluster = cluster
         self._is_partitionable = partitionable
         # A node that is still being added is not in here, so no other call touches it.
-        self._nodes = {node_id: (node, threading.RLock()) for node_id, node in cluster.brokers.items()}
+        self._nodes = cluster.brokers.copy()
+        self._locks: dict[int, threading.RLock] = {}
         self._membership = threading.Lock()
 
     def routes(self) -> Routes:
@@ -71,11 +72,6 @@ class NodeCalls:
             "POST /network/heal": self._heal,
         }
 
-    def responsive_brokers(self) -> dict[int, BrokerProcess]:
-        """Return the brokers that are neither down nor paused."""
-        nodes, ids = self._cluster.brokers.copy(), self._cluster.broker_ids
-        return {one: node for one, node in nodes.items() if one in ids and node.running and not node.paused}
-
     def mend(self) -> None:
         """Do what `Cluster.mend` does to the nodes, under their locks."""
         if self._is_partitionable:
@@ -84,9 +80,12 @@ class NodeCalls:
             self._in_parallel(action, list(self._nodes))
 
     def _node(self, node_id: int) -> BrokerProcess:
-        if node_id not in self._nodes:
+        if (node := self._nodes.get(node_id)) is None:
             raise LookupError(f"there is no node {node_id}; the nodes are {list(self._nodes)}")
-        return self._nodes[node_id][0]
+        return node
+
+    def _lock(self, node_id: int) -> "threading.RLock":
+        return self._locks.setdefault(node_id, threading.RLock())
 
     def _each(self, action: Callable[[int], None], ids: str) -> None:
         if not re.fullmatch("[0-9]+(,[0-9]+)*", ids):
@@ -101,29 +100,29 @@ class NodeCalls:
                 done.result()
 
     def _start(self, node_id: int) -> None:
-        with self._nodes[node_id][1]:
+        with self._lock(node_id):
             if (node := self._node(node_id)).paused:
                 raise RuntimeError(f"node {node_id} is paused; resume it instead")
             if not node.running:
                 node.start()
 
     def _stop(self, node_id: int) -> None:
-        with self._nodes[node_id][1]:
+        with self._lock(node_id):
             self._node(node_id).stop()
 
     def _restart(self, node_id: int) -> None:
-        with self._nodes[node_id][1]:
+        with self._lock(node_id):
             self._stop(node_id)
             self._start(node_id)
 
     def _pause(self, node_id: int) -> None:
-        try:
+        with suppress(AssertionError):
             self._node(node_id).pause()
-        except AssertionError:
-            raise RuntimeError(f"node {node_id} is down; start it first") from None
+        if not self._node(node_id).running:
+            raise RuntimeError(f"node {node_id} is down; start it first")
 
     def _describe_all(self) -> dict[str, object]:
-        nodes = [self._describe(node_id, node) for node_id, (node, _) in self._nodes.copy().items()]
+        nodes = [self._describe(node_id, node) for node_id, node in self._nodes.items()]
         return {"bootstrap_servers": self._cluster.bootstrap_servers, "nodes": nodes}
 
     def _describe(self, node_id: int, node: BrokerProcess) -> dict[str, object]:
@@ -141,7 +140,8 @@ class NodeCalls:
             try:
                 node_id = self._cluster.add_node(roles, rack=rack, settings=as_texts(settings))
             finally:
-                self._follow_membership()
+                # A change that fails half way may have added or removed its node all the same.
+                self._nodes = self._cluster.brokers.copy()
             if settings:
                 show_warnings([self._node(node_id)])
             return self._describe(node_id, self._node(node_id))
@@ -149,19 +149,15 @@ class NodeCalls:
     def _remove(self, node_id: int) -> None:
         # The node's lock is not taken: if it is down and has the only replica of a partition, the removal waits for its start.
         with self._membership:
-            node, lock = self._node(node_id), self._nodes[node_id][1]
+            node = self._node(node_id)
             try:
                 self._cluster.remove_node(node_id)
             finally:
-                self._follow_membership()
+                self._nodes = self._cluster.brokers.copy()
                 if node_id not in self._nodes:
                     # Another call may have started it again meanwhile.
-                    with lock:
+                    with self._lock(node_id):
                         node.kill()
-
-    def _follow_membership(self) -> None:
-        """A change that fails half way may have added or removed its node all the same."""
-        self._nodes = {one: self._nodes.get(one, (node, threading.RLock())) for one, node in self._cluster.brokers.items()}
 
     def _partition(self, groups: list[list[int]]) -> None:
         self._check_network([one for group in groups for one in group])

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from http import HTTPStatus
 from types import UnionType
-from typing import Any, get_args, get_origin
+from typing import Any, Literal, get_args, get_origin
 from urllib.parse import parse_qsl, unquote
 
 from tinykraft_wire.protocol.errors import KafkaError
@@ -53,31 +53,22 @@ class HttpError(Exception):
         self.status = status
 
 
-class Router:
-    """Calls the function of a route. `GET /` lists the routes with their fields."""
-
-    def __init__(self, routes: Routes) -> None:
-        self._routes: Routes = {"GET /": self._describe, **routes}
-
-    def call(self, method: str, target: str, body: bytes) -> Mapping[str, object]:
-        path, _, query = target.partition("?")
-        allowed = []
-        for route, function in self._routes.items():
-            verb, template = route.split()
-            if found := re.fullmatch(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", template), path):
-                if verb == method:
-                    texts = [(name, unquote(text)) for name, text in found.groupdict().items()]
-                    return function(**_arguments(function, texts + parse_qsl(query, keep_blank_values=True), body)) or {}
-                allowed.append(verb)
-        if allowed:
-            raise HttpError(HTTPStatus.METHOD_NOT_ALLOWED, f"{path} takes {' or '.join(allowed)}, not {method}")
-        raise LookupError(f"there is no call {method} {path}; GET / lists the calls")
-
-    def _describe(self) -> dict[str, object]:
-        return {
-            route: [name for name in inspect.signature(function).parameters if f"{{{name}}}" not in route]
-            for route, function in self._routes.items()
-        }
+def dispatch(routes: Routes, method: str, target: str, body: bytes) -> Mapping[str, object]:
+    """Call the function of a route. `GET /` lists the routes with their fields."""
+    path, _, query = target.partition("?")
+    if (method, path) == ("GET", "/"):
+        return {one: [name for name in inspect.signature(routes[one]).parameters if f"{{{name}}}" not in one] for one in routes}
+    allowed = []
+    for route, function in routes.items():
+        verb, template = route.split()
+        if found := re.fullmatch(re.sub(r"\{(\w+)\}", r"(?P<\1>[^/]+)", template), path):
+            if verb == method:
+                texts = [(name, unquote(text)) for name, text in found.groupdict().items()]
+                return function(**_arguments(function, texts + parse_qsl(query, keep_blank_values=True), body)) or {}
+            allowed.append(verb)
+    if allowed:
+        raise HttpError(HTTPStatus.METHOD_NOT_ALLOWED, f"{path} takes {' or '.join(allowed)}, not {method}")
+    raise LookupError(f"there is no call {method} {path}; GET / lists the calls")
 
 
 def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], body: bytes) -> dict[str, Any]:
@@ -114,6 +105,8 @@ def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], bo
 def _fits(value: Any, kind: Any) -> bool:
     if isinstance(kind, UnionType):
         return any(_fits(value, one) for one in get_args(kind))
+    if get_origin(kind) is Literal:
+        return value in get_args(kind)
     if container := get_origin(kind):
         elements = value.values() if isinstance(value, dict) else value
         return isinstance(value, container) and all(_fits(one, get_args(kind)[-1]) for one in elements)
@@ -123,6 +116,8 @@ def _fits(value: Any, kind: Any) -> bool:
 def _name_of(kind: Any) -> str:
     if isinstance(kind, UnionType):
         return " or ".join(map(_name_of, get_args(kind)))
+    if get_origin(kind) is Literal:
+        return " or ".join(map(to_json, get_args(kind)))
     return f"{JSON_TYPES[get_origin(kind)]}<{_name_of(get_args(kind)[-1])}>" if get_origin(kind) else JSON_TYPES[kind]
 
 

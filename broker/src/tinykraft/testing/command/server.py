@@ -11,7 +11,7 @@ from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 from threading import active_count
 
-from tinykraft.testing.command.routing import EXPECTED, STATUSES, HttpError, Router, explain, to_json
+from tinykraft.testing.command.routing import EXPECTED, STATUSES, HttpError, Routes, dispatch, explain, to_json
 from tinykraft.testing.command.supervisor import say
 from tinykraft.testing.settings import HOST
 
@@ -28,9 +28,9 @@ class ControlServer(socketserver.ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = 128
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, routes: Routes) -> None:
         super().__init__((HOST, 0), _Handler)
-        self.router = router
+        self.routes = routes
         self.token = secrets.token_hex(24)
         self.url = f"http://{self.server_address[0]!s}:{self.server_address[1]}"
 
@@ -57,7 +57,7 @@ class _Handler(BaseHTTPRequestHandler):
     def _serve(self) -> None:
         try:
             self._check_token()
-            result = self.server.router.call(self.command, self.path, self._body())
+            result = dispatch(self.server.routes, self.command, self.path, self._body())
         except HttpError as error:
             self.send_error(error.status, str(error))
         except EXPECTED as error:

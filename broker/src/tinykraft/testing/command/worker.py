@@ -1,7 +1,7 @@
 """Starts the cluster and the control API that the options ask for, and prints the line of JSON. `supervisor` ends them."""
 
 import argparse
-import importlib
+import os
 import threading
 import warnings
 from pathlib import Path
@@ -11,7 +11,8 @@ from tinykraft.testing.cluster import Cluster
 from tinykraft.testing.command.cluster_calls import ClusterCalls, client_fields
 from tinykraft.testing.command.fault_calls import FaultCalls
 from tinykraft.testing.command.node_calls import NodeCalls, check_nodes, show_warnings
-from tinykraft.testing.command.routing import EXPECTED, Router, explain, to_json
+from tinykraft.testing.command.routing import EXPECTED, explain, to_json
+from tinykraft.testing.command.server import ControlServer
 from tinykraft.testing.command.supervisor import say
 from tinykraft.testing.security import Security
 
@@ -22,6 +23,8 @@ def start(options: argparse.Namespace, directory: Path) -> bool:
     """Return whether the cluster serves. If it does not, standard error has the reason."""
     # `show_warnings` reports the same as Python's warnings from `Cluster`, and more.
     warnings.showwarning = lambda *_, **__: None
+    # The nodes run with `python -m`, which would import a file such as queue.py from the user's working directory.
+    os.environ["PYTHONSAFEPATH"] = "1"
     try:
         print(to_json(_start(options, directory)), flush=True)  # noqa: T201 - the command's output
     except BrokenPipeError:
@@ -36,6 +39,9 @@ def start(options: argparse.Namespace, directory: Path) -> bool:
 def _start(options: argparse.Namespace, directory: Path) -> dict[str, object]:
     settings = DEFAULT_SETTINGS | key_values(options.setting, "--setting")
     check_nodes(options.brokers + options.controllers, settings)
+    if options.dynamic_quorum is None:
+        # Only then can the first nodes be removed. A single broker starts faster without it.
+        options.dynamic_quorum = options.brokers > 1 and not options.partitionable
     cluster = Cluster(
         options.brokers,
         settings,
@@ -47,18 +53,16 @@ def _start(options: argparse.Namespace, directory: Path) -> dict[str, object]:
         racks=options.racks,
     )
     faults = FaultCalls(cluster.faults().__enter__())
-    # This slow import runs while the nodes start.
-    threading.Thread(target=importlib.import_module, args=("http.server",)).start()
     cluster.__enter__()
-    from tinykraft.testing.command.server import ControlServer  # noqa: PLC0415 - it needs http.server
-
+    if options.brokers == 2 and not options.controllers:
+        say("warning: two brokers cannot fail over, since one is no majority of the controllers; for that, use --brokers 3")
     show_warnings(cluster.brokers.values())
     nodes = NodeCalls(cluster, partitionable=options.partitionable)
     calls = ClusterCalls(cluster, nodes, faults)
     calls.wait_until_in_sync()
     for topic in options.topic:
         calls.create_topic(**topic)
-    server = ControlServer(Router(nodes.routes() | calls.routes() | faults.routes()))
+    server = ControlServer(nodes.routes() | calls.routes() | faults.routes())
     threading.Thread(target=server.serve_forever, name="control").start()
     return client_fields(cluster.client()) | {"control_url": server.url, "token": server.token, "directory": directory}
 
