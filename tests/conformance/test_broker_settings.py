@@ -85,7 +85,8 @@ def test_every_dynamic_setting_is_stored_and_no_other(raw: Raw, broker: str) -> 
         # The current values change nothing for the other tests that use this broker.
         value = VALUES.get(base, str(10**14) if current[base].value is None else current[base].value)
         if mode == "read-only" or (mode == "per-broker" and broker == ALL):
-            assert alter(raw, broker, {name: value}) == "INVALID_REQUEST", name
+            # Only Kafka refuses an empty cordon for all brokers.
+            assert alter(raw, broker, {name: value or "*"}) == "INVALID_REQUEST", name
         elif name != "min.insync.replicas":
             values[name], shown[name] = value, None if kind == "password" else value
             if kind not in ("string", "list", "password"):

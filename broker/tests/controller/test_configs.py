@@ -177,6 +177,10 @@ def test_settings_of_brokers_that_are_refused(cluster: Cluster, change: Change, 
     assert settings(cluster, "1", BROKER_RESOURCE) == {}
 
 
+def test_an_empty_cordon_for_all_brokers_is_accepted(cluster: Cluster) -> None:
+    assert alter(cluster, ("cordoned.log.dirs", SET, ""), name="", kind=BROKER_RESOURCE) == ("NONE", None)
+
+
 def test_the_number_of_stored_names_is_bounded(cluster: Cluster) -> None:
     changes = [(f"own.{number}", SET, "1") for number in range(400)]
     assert "One request sets at most 400" in alter(cluster, *changes, ("node.id", SET, "1"), name="1", kind=BROKER_RESOURCE)[1]

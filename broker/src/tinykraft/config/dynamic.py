@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from tinykraft.config.broker import BrokerConfig
-from tinykraft.config.definitions import BY_NAME, CORDONED_LOG_DIRS
+from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.later import base_name, later_setting
 from tinykraft.config.listeners import LISTENER_PREFIX, PROTOCOL_MAP, find_override
 from tinykraft.config.security import STORE_SETTINGS
@@ -24,7 +24,7 @@ ssl.protocol ssl.provider ssl.secure.random.implementation ssl.trustmanager.algo
 """
 _STORED_ONLY_NAMES = frozenset(_STORED_ONLY.split())
 _STORED_ONLY_PREFIXES = ("sasl.kerberos.", "sasl.login.refresh.")
-_PER_BROKER_PREFIXES = ("listener", "principal.", "sasl.", "ssl.", CORDONED_LOG_DIRS)
+_PER_BROKER_PREFIXES = ("listener", "principal.", "sasl.", "ssl.")
 # Of the settings for one listener, only these can be stored for all brokers at once.
 _CLUSTER_WIDE_OVERRIDES = ("max.connections", "max.connection.creation.rate", "num.network.threads")
 _BROKER_ID = Setting("broker.id", "int", -1, "The former name of node.id.")

@@ -151,7 +151,7 @@ def _alter(resource: AlterConfigsResource, context: DecisionContext) -> list[Rec
             raise KafkaError(ErrorCode.INVALID_CONFIG, str(error)) from error
     else:
         _check_size(current, settings)
-        _check_cordon(settings, context)
+        _check_cordon(name, settings, context)
         _check_defaults({**context.dynamic, **settings} if name else settings, context)
     return changed
 
@@ -165,10 +165,13 @@ def _check_size(before: Mapping[str, str], after: Mapping[str, str]) -> None:
             raise KafkaError(ErrorCode.INVALID_CONFIG, f"The value of {name} is longer than {VALUE_BYTES_MAX} bytes.")
 
 
-def _check_cordon(settings: Mapping[str, str], context: DecisionContext) -> None:
-    """Allow log directories to be cordoned only if the metadata can record it."""
+def _check_cordon(broker: str, settings: Mapping[str, str], context: DecisionContext) -> None:
+    """Allow log directories to be cordoned only for one broker at a time, and only if the metadata can record it."""
     if not settings.get(CORDONED_LOG_DIRS):
         return
+    if not broker:
+        problem = f"Cannot update these configs at default cluster level, broker id must be specified: [{CORDONED_LOG_DIRS}]"
+        raise KafkaError(ErrorCode.INVALID_REQUEST, problem)
     if metadata_version(context.image) < CORDON_RECORDS_SINCE:
         problem = f"{CORDONED_LOG_DIRS} needs metadata.version 4.3-IV0; raise it with `tinykraft features upgrade`."
         raise KafkaError(ErrorCode.INVALID_CONFIG, problem)
