@@ -109,6 +109,21 @@ def test_only_a_possible_loss_is_reported(change: dict[str, Any], ends: dict[int
     assert ("lost" in line) is may_lose
 
 
+def test_a_new_disk_is_remembered_while_the_election_waits() -> None:
+    made, place = cluster((NO_LEADER, [])), {"topic_id": UUID(int=7), "partition_id": 0}
+    made.replay([PartitionChangeRecord(**place, last_known_elr=[1], directories=[UUID(int=2**99), UUID(int=0), UUID(int=0)])])
+    report(made, {1: (-1, 0), 2: (3, 9)})
+    made.sessions.open(3, 3, made.now_ms).report([])
+    waiting = made.context
+    assert changes_with(waiting, None) == []
+    # After AssignReplicasToDirs, the metadata no longer names the lost directory.
+    made.replay([PartitionChangeRecord(**place, directories=[UUID(int=0)] * 3)])
+    report(made, {3: (3, 9)})
+    context = replace(made.context, waits=waiting.waits)
+    (line,) = election_warnings(elect_awaited(context), context)
+    assert line.endswith("records may be lost")
+
+
 @pytest.mark.full
 def test_a_killed_lone_broker_reports_no_loss() -> None:
     with BrokerProcess() as broker:

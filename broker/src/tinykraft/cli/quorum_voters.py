@@ -18,8 +18,8 @@ from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.start import find_host_name
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.definitions import BY_NAME
-from tinykraft.controller.brokers import RESERVED_DIRECTORIES
 from tinykraft.log.properties import DirectoryError, MetaProperties
+from tinykraft.metadata.image import RESERVED_DIRECTORIES
 from tinykraft.raft.endpoints import own_endpoints
 
 # The leader has moved, another change is under way, or the new voter is still catching up.

@@ -40,7 +40,7 @@ from tinykraft.controller.elections import changes_with, changes_without, leads_
 from tinykraft.controller.features import finalized_levels, level_records, one_minimum, room_for_older_voter
 from tinykraft.core import Result
 from tinykraft.metadata.features import NEWEST_LEVELS, metadata_version
-from tinykraft.metadata.image import BrokerImage, MetadataImage
+from tinykraft.metadata.image import RESERVED_DIRECTORIES, BrokerImage, MetadataImage
 from tinykraft.metadata.records import (
     CONTROLLER_RECORDS_SINCE,
     CORDON_RECORDS_SINCE,
@@ -53,8 +53,6 @@ log = logging.getLogger("tinykraft.controller")
 PRODUCER_ID_BLOCK = 1000
 # How long a new controller waits for the first heartbeats. Brokers send one as soon as they learn of it.
 FIRST_HEARTBEAT_MS = 500
-# Directory ids below this number are reserved for special meanings (Kafka's ``DirectoryId``).
-RESERVED_DIRECTORIES = 100
 # The values of the fields `fenced` and `in_controlled_shutdown` in a BrokerRegistrationChangeRecord.
 FENCE, UNFENCE, IN_CONTROLLED_SHUTDOWN = 1, -1, 1
 

@@ -18,7 +18,6 @@ from tinykraft_wire.protocol.messages.elect_leaders import (
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 
 from tinykraft.controller import recovery
-from tinykraft.controller.brokers import RESERVED_DIRECTORIES
 from tinykraft.controller.context import DecisionContext
 from tinykraft.controller.elections import (
     NO_STATE_CHANGE,
@@ -147,7 +146,7 @@ def election_warnings(records: Iterable[Record], context: DecisionContext) -> li
     """
     lines, resumed = [], []
     for topic, index, leader in _unclean(records, context):
-        if recovery.is_best_possible(context, topic, index, leader) and not _has_new_disk(context, topic.partitions[index]):
+        if recovery.is_best_possible(context, topic, index, leader) and not recovery.has_new_disk(context, topic, index):
             resumed.append(f"{topic.name}-{index}")
         else:
             lines.append(f"unclean leader election of {_describe(context, topic, index, leader)}; records may be lost")
@@ -162,15 +161,6 @@ def election_warnings(records: Iterable[Record], context: DecisionContext) -> li
 
 def _describe(context: DecisionContext, topic: TopicImage, index: int, leader: int) -> str:
     return f"broker {leader} for {topic.name}-{index}: {recovery.describe(context, topic, index)}"
-
-
-def _has_new_disk(context: DecisionContext, partition: PartitionImage) -> bool:
-    """Return whether a broker has registered without the log directory that held its replica."""
-    brokers = context.image.brokers
-    return any(
-        directory.int >= RESERVED_DIRECTORIES and replica in brokers and directory not in brokers[replica].directories
-        for replica, directory in zip(partition.replicas, partition.directories, strict=False)
-    )
 
 
 def _unclean(records: Iterable[Record], context: DecisionContext) -> Iterator[tuple[TopicImage, int, int]]:

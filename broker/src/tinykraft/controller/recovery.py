@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from tinykraft.controller.context import DecisionContext, Wait
 from tinykraft.controller.sessions import LogEnd
-from tinykraft.metadata.image import NO_LEADER, TopicImage
+from tinykraft.metadata.image import NO_LEADER, RESERVED_DIRECTORIES, TopicImage
 
 TIMEOUT = "unclean.recovery.timeout.ms"
 NO_EPOCH = -1
@@ -44,7 +44,7 @@ def begin_wait(context: DecisionContext, topic: TopicImage, index: int, usual: i
     epoch = partition.leader_epoch + (partition.leader != NO_LEADER)
     known = context.waits.get((topic.topic_id, index))
     since_ms = known.since_ms if known is not None and known.leader_epoch == epoch else context.now_ms
-    wait = context.waits[topic.topic_id, index] = Wait(epoch, since_ms, usual, for_absent)
+    wait = context.waits[topic.topic_id, index] = Wait(epoch, since_ms, usual, for_absent, has_new_disk(context, topic, index))
     return wait
 
 
@@ -84,6 +84,16 @@ def is_best_possible(context: DecisionContext, topic: TopicImage, index: int, le
         return True
     ends = reports(context, topic, index)
     return len(ends) == len(partition.replicas) and _most_complete(ends, leader) == leader
+
+
+def has_new_disk(context: DecisionContext, topic: TopicImage, index: int) -> bool:
+    """Return whether a broker has registered without the log directory that held its replica."""
+    partition, brokers = topic.partitions[index], context.image.brokers
+    wait = context.waits.get((topic.topic_id, index))
+    return (wait is not None and wait.has_new_disk) or any(
+        directory.int >= RESERVED_DIRECTORIES and replica in brokers and directory not in brokers[replica].directories
+        for replica, directory in zip(partition.replicas, partition.directories, strict=False)
+    )
 
 
 def describe(context: DecisionContext, topic: TopicImage, index: int) -> str:

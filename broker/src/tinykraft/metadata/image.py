@@ -17,6 +17,8 @@ from tinykraft.metadata.passthrough import Key, passthrough_change
 from tinykraft.metadata.quotas import Entity, entity_of
 
 NO_LEADER = -1
+# Directory ids below this number are reserved for special meanings (Kafka's ``DirectoryId``).
+RESERVED_DIRECTORIES = 100
 # ConfigResource types.
 TOPIC_RESOURCE, BROKER_RESOURCE, GROUP_RESOURCE = 2, 4, 32
 ResourceKey = tuple[int, str]

@@ -16,7 +16,7 @@ from tinykraft_wire.protocol.messages.assign_replicas_to_dirs import (
     TopicData,
 )
 
-from tinykraft.controller.brokers import RESERVED_DIRECTORIES
+from tinykraft.metadata.image import RESERVED_DIRECTORIES
 from tinykraft.server.services import NodeServices
 
 REPLICAS_PER_REQUEST = 1000
