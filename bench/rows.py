@@ -5,6 +5,7 @@ The modules called here do the measuring.
 """
 
 import argparse
+import os
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -111,7 +112,7 @@ def start_wheel(side: Side, number: int) -> Figures:
     side.end()
     broker = OurBroker(installed_wheel()) if side.name == OURS else side.fresh()
     # Otherwise the broker's first fsync would wait for the files of the installation.
-    settle_disk()
+    os.sync()
     with broker:
         return {f"installed wheel, {name}": value for name, value in measure.first_record(broker).items()}
 
