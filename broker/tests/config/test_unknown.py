@@ -47,7 +47,6 @@ def test_an_unknown_name_gives_a_warning_without_its_value(source: str, name: st
     [
         ("authorizer.class", "authorizer.class.name"),
         ("listener", "listeners"),
-        ("listener.name.plaintext.ssl.client.aut", "ssl.client.auth"),
         ("listner.name.plaintext.ssl.client.auth", "ssl.client.auth"),
         ("sasl.oauthbearer.expected.audiences", "sasl.oauthbearer.expected.audience"),
         ("oauth.jwks.uri", "sasl.oauthbearer.jwks.endpoint.url"),
@@ -59,6 +58,13 @@ def test_a_misspelt_protection_stops_the_start_unless_it_is_a_variable(source: s
     assert "s3cret" not in str(refusal.value)
     (line,) = start("variable", name, "SSL-s3cret")
     assert (f"did you mean {meant}?" in line, "INSECURE" in line, "s3cret" in line) == (True, True, False)
+
+
+@pytest.mark.parametrize("source", ["file", "variable", "override"])
+def test_a_misspelt_protection_of_one_listener_always_stops_the_start(source: str) -> None:
+    with pytest.raises(ConfigError, match=r"^listener\.name\.plaintext.*did you mean ssl\.client\.auth") as refusal:
+        start(source, "listener.name.plaintext.ssl.client.aut", "SSL-s3cret")
+    assert "s3cret" not in str(refusal.value)
 
 
 @pytest.mark.parametrize("name", ["ssl.truststore.locaton", "sasl.oauthbearer.method", "listener"])

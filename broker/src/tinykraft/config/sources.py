@@ -14,7 +14,7 @@ from tinykraft_wire.client.properties import parse_properties
 
 from tinykraft.config.definitions import BY_NAME
 from tinykraft.config.later import can_do_without
-from tinykraft.config.listeners import find_override
+from tinykraft.config.listeners import LISTENER_PREFIX, find_override
 from tinykraft.config.setting import ConfigError, shown
 from tinykraft.config.unknown import is_unknown, misspelt_protection, suggestion
 
@@ -134,6 +134,9 @@ def _meant(environment: Mapping[str, str]) -> dict[str, str]:
     found = {}
     for name, key in _keys(environment).items():
         text = environment[name]
+        # No client has a setting for a listener, so this one is meant for the broker. `BrokerConfig` refuses it if it matters.
+        if text and key.startswith(LISTENER_PREFIX) and is_unknown(key) and misspelt_protection(key, text):
+            found[key] = text
         # Compose makes `${UNSET}` an empty variable, which is a value of texts and lists only.
         if is_unknown(key) or (text == "" and not _may_be_empty(key)):
             continue
