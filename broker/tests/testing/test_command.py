@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
@@ -260,6 +261,16 @@ def test_rights_are_changed_and_reset(tmp_path: Path, protocol: str) -> None:
         describe = [*COMMAND[:-1], "configs", "--describe", "--all", "--entity-type=brokers", "--entity-name=1"]
         describe += ["--bootstrap-server", call.line["bootstrap_servers"], "--command-config", call.line["properties_file"]]
         assert "sasl.scram.strict.enable=true" in subprocess.check_output(describe, text=True)
+
+
+def test_a_client_that_makes_no_tokens_gets_one(tmp_path: Path) -> None:
+    def with_token(client):
+        settings = {name: value for name, value in client["librdkafka_properties"].items() if "oauthbearer" not in name}
+        return {"librdkafka_properties": settings | {"oauth_cb": lambda _: (client["oauth_token"], time.time() + 3600)}}
+
+    with started(tmp_path, "--security=SASL_PLAINTEXT", "--mechanism=OAUTHBEARER", "--topic=orders") as call:
+        assert produce(with_token(call.line)) is None
+        assert produce(with_token(call("GET /users/bob"))) == KafkaError.TOPIC_AUTHORIZATION_FAILED
 
 
 @pytest.mark.parametrize(

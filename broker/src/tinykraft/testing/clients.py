@@ -1,6 +1,7 @@
 """Provides the settings with which one user connects to test brokers, in the format of each client library."""
 
 import hashlib
+import tempfile
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -76,8 +77,10 @@ class ClientSettings:
         # Named by its content: a file with a wrong password must not replace the one with the right password.
         path = self.directory / f"client-{hashlib.sha256(text).hexdigest()[:12]}.properties"
         if not path.exists():
-            path.touch(0o600)
-            path.write_bytes(text)
+            # Another thread must not find the file while it is empty.
+            with tempfile.NamedTemporaryFile(dir=self.directory, delete=False) as draft:
+                draft.write(text)
+            Path(draft.name).replace(path)
         return path
 
     @property

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TypeVar
 
+from tinykraft_wire.client.login import OAUTHBEARER
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 
@@ -40,6 +41,7 @@ def client_fields(client: ClientSettings) -> dict[str, object]:
         "sasl_mechanism": client.mechanism,
         "username": client.user,
         "password": client.password,
+        "oauth_token": client.token() if client.mechanism == OAUTHBEARER else None,
         "ca_file": client.authority_path,
         "certificate_file": client.certificate and client.certificate.certificate_path,
         "key_file": client.certificate and client.certificate.key_path,
