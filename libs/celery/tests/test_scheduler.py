@@ -114,3 +114,19 @@ def test_the_claim_of_a_dead_worker_ends(project, monkeypatch):
     claimed_at = time.monotonic()
     assert project.consume().finish(1) == ["late"]
     assert time.monotonic() - claimed_at >= 2
+
+
+@pytest.mark.full
+def test_a_task_that_becomes_due_during_a_count_is_counted(project, monkeypatch):
+    project.send("work", "later", countdown=3600)
+    project.wait_for_counts(delayed=1)
+    (key,), read = project.queue._delayed.rows, project.queue._read
+
+    def move_then_read(table):
+        monkeypatch.setattr(project.queue, "_read", read)
+        project.send("work", "later")
+        Producer(project.cluster).send(project.queue.topics.delayed, [Outgoing(key)])
+        read(table)
+
+    monkeypatch.setattr(project.queue, "_read", move_then_read)
+    assert project.queue.counts() == (1, 0, 0, 0, 0)

@@ -158,7 +158,11 @@ class Queue:
     def counts(self) -> Counts:
         """Count the queue's tasks by state. This creates no topic."""
         unfinished = self._cluster.persist(self._unfinished)
+        position = self._delayed.position
         self._read(self._delayed)
+        if self._delayed.position != position:
+            # A task that has become due between the two reads is in neither result, so the queue could seem to be empty.
+            unfinished = max(unfinished, self._cluster.persist(self._unfinished))
         now, rows = time.time(), self._delayed.rows.items()
         locked = min(unfinished, sum(entry.held for key, entry in rows if key.startswith(records.HELD) and entry.due > now))
         parked = [records.due_time(self._delayed.rows, key) > now for key, _ in rows if key.startswith(records.PARKED)]
