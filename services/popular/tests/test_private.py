@@ -10,8 +10,8 @@ import pytest
 from board_rules.reading.announcements import KEY, announce, announce_closing, says_public
 from board_rules.reading.lease import RENEW_SECONDS, VALID_SECONDS, lease
 from board_rules.reading.policy import EVERYBODY, MEMBERS, STAFF, Policy
-from board_rules.reading.routes import NEW_TOKEN_SECONDS
-from django.test import Client
+from board_rules.reading.routes import NEW_TOKEN_SECONDS, Rule, credentials_of, rule_of
+from django.test import Client, RequestFactory
 from django.urls import resolve
 from event_histories import History
 from peers.valkey import replicate, valkey
@@ -19,7 +19,7 @@ from popular import selectors
 from private_reading import Reading, reading
 from reading_suite import Feed
 from redis import Redis
-from service_suite import client_of
+from service_suite import bearer, client_of
 from servicekit.rest import revocations, service_key
 from servicekit.rest.problems import Unavailable
 from tinykraft.testing.ports import free_ports
@@ -179,3 +179,31 @@ def test_a_full_valkey_still_takes_the_announcement_and_the_key(client: Redis) -
 def test_a_route_without_a_rule_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(resolve("/v1/popular").func, "reading_rule")
     assert statuses() == [403] * 3
+
+
+@pytest.mark.parametrize(
+    ("key", "public", "private"), [(None, 200, 401), ("", 200, 401), ("wrong", 200, 503), ("right", 200, 200)]
+)
+def test_a_wrong_service_key_never_gets_a_guests_view(reading: Reading, key: str | None, public: int, private: int) -> None:
+    headers = service_key.headers() if key == "right" else {} if key is None else {service_key.HEADER: key}
+    response = Client().get("/v1/popular", headers=headers)
+    assert (response.status_code, response.get("Cache-Control")) == (public, None)
+    reading.set(MEMBERS)
+    response = Client().get("/v1/popular", headers=headers)
+    assert response.status_code == private
+    assert response.get("WWW-Authenticate") == ("Bearer" if private == 401 else None)
+    assert response.has_header("Retry-After") == (private == 503)
+
+
+def test_a_site_for_members_keeps_its_probes_open_and_its_lists_out_of_shared_caches(reading: Reading) -> None:
+    reading.set(MEMBERS)
+    assert (Client().get("/livez").status_code, Client().get("/livez").get("Cache-Control")) == (200, None)
+    assert rule_of(resolve("/v1/openapi").func) is Rule.OPEN
+    for response in (client_of(7).get("/v1/popular"), client_of(7).post("/v1/popular")):
+        assert response["Cache-Control"] == "private, no-cache"
+
+
+def test_another_service_is_asked_with_the_readers_own_rights(reading: Reading) -> None:
+    member = bearer(7)
+    requests = [RequestFactory().get("/", headers=sent) for sent in ({}, member, service_key.headers())]
+    assert [credentials_of(request) for request in requests] == [None, member["Authorization"], service_key.AS_SERVICE]

@@ -1,0 +1,66 @@
+"""The rule of who may read what, as docs/private.md states it."""
+
+from collections.abc import Collection
+from types import SimpleNamespace
+
+import pytest
+from board_rules.reading import mode
+from board_rules.reading.policy import AUDIENCES, EVERYBODY, MEMBERS, STAFF, UNRESTRICTED, Policy, Scope, audience_of
+
+BOARDS = {3: STAFF, 2: MEMBERS, 1: EVERYBODY}
+
+
+def test_guests_members_and_staff_are_told_apart() -> None:
+    users = [SimpleNamespace(is_authenticated=known, is_staff=staff) for known in (False, True) for staff in (False, True)]
+    assert [audience_of(user) for user in (None, *users)] == [EVERYBODY, EVERYBODY, EVERYBODY, MEMBERS, STAFF]
+
+
+@pytest.mark.parametrize(
+    ("site", "audience", "may_enter", "board_ids"),
+    [
+        (EVERYBODY, EVERYBODY, True, (1,)),
+        (EVERYBODY, MEMBERS, True, (1, 2)),
+        (MEMBERS, EVERYBODY, False, ()),
+        (MEMBERS, MEMBERS, True, (1, 2)),
+        (MEMBERS, STAFF, True, None),
+    ],
+)
+def test_a_reader_needs_the_rights_to_both_the_site_and_the_board(
+    site: str, audience: str, may_enter: bool, board_ids: tuple[int, ...] | None
+) -> None:
+    scope = Scope(Policy(site, BOARDS), audience)
+    assert (scope.may_enter, scope.board_ids) == (may_enter, board_ids)
+
+
+def test_an_unknown_board_is_as_private_as_the_most_private_one() -> None:
+    policies = [Policy(), Policy(MEMBERS), Policy(boards={2: MEMBERS}), Policy(boards=BOARDS)]
+    assert [policy.audience_of_board(9) for policy in policies] == [EVERYBODY, MEMBERS, MEMBERS, STAFF]
+    assert [policy.is_public for policy in policies] == [True, False, False, False]
+
+
+def test_posts_are_looked_up_only_if_some_could_be_closed_to_the_reader() -> None:
+    asked: list[Collection[int]] = []
+    guest, member, staff = (
+        Scope(Policy(boards=BOARDS), audience, lambda ids: asked.append(ids) or BOARDS) for audience in AUDIENCES
+    )
+    assert (staff.readable([3, 9]), member.readable([]), UNRESTRICTED.readable([9]), asked) == ({3, 9}, set(), {9}, [])
+    assert (guest.readable([1, 2, 3, 9]), member.readable(["2", "3", "9"])) == ({1}, {"2"})
+    assert asked == [{1, 2, 3, 9}, {2, 3, 9}]
+
+
+def test_readers_share_a_cache_only_if_they_may_read_the_same_posts() -> None:
+    policies = [Policy(EVERYBODY, BOARDS, "a"), Policy(EVERYBODY, BOARDS, "b"), Policy(MEMBERS, BOARDS, "a")]
+    keys = [Scope(policy, audience).cache_key for policy in policies for audience in (EVERYBODY, MEMBERS)]
+    assert len({*keys, Scope().cache_key}) == 7
+    assert {Scope(policy, STAFF).cache_key for policy in policies} == {Scope().cache_key}
+
+
+@pytest.mark.parametrize(
+    ("value", "is_checking", "is_strict"),
+    [("", True, False), ("off", False, False), ("strict", True, True), ("srtict", True, True)],
+)
+def test_a_misspelt_mode_counts_as_strict(
+    monkeypatch: pytest.MonkeyPatch, value: str, is_checking: bool, is_strict: bool
+) -> None:
+    monkeypatch.setenv("READING_CHECKS", value)
+    assert (mode.is_checking(), mode.is_strict()) == (is_checking, is_strict)
