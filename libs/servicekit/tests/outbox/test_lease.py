@@ -89,3 +89,24 @@ def test_of_many_at_once_one_gets_it() -> None:
     got: list[bool] = []
     at_once([lambda: got.append(lease.hold(uuid.uuid4()))] * 6)
     assert sorted(got) == [False] * 5 + [True]
+
+
+def test_a_lease_lasts_eight_seconds_and_is_renewed_after_two(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lease, "_renewed_ms", {})
+    holder, began = uuid.uuid4(), clock.ms
+    for passed_ms, expires_ms in ((0, 8000), (1999, 8000), (2000, 10_000), (1000, 9000)):
+        clock.ms = began + passed_ms
+        assert (lease.hold(holder), RelayLease.objects.get().expires_ms) == (True, began + expires_ms)
+    held = []
+    for passed_ms in (999, 1000, 8999, 9000, 9001):
+        clock.ms = began + passed_ms
+        held.append((lease.is_held_here(), lease.is_held()))
+    assert held == [(False, True), (True, True), (True, True), (False, True), (False, False)]
+
+
+def test_whoever_gives_the_lease_back_asks_the_database_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lease, "_renewed_ms", {})
+    first, second = uuid.uuid4(), uuid.uuid4()
+    lease.hold(first)
+    lease.release(first)
+    assert (lease.is_held_here(), lease.hold(second), lease.hold(first)) == (False, True, False)

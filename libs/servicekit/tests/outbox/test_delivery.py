@@ -1,0 +1,91 @@
+"""One batch on its way to Kafka. The test plays the producer and delivers each report by hand."""
+
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from confluent_kafka import KafkaError, KafkaException
+from servicekit.outbox import keys, refusals
+from servicekit.outbox.delivery import Delivery
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.partitioning import HistoryMissing
+
+TOO_LARGE = KafkaError(KafkaError.MSG_SIZE_TOO_LARGE)
+
+
+def rows_of(*row_keys: str) -> list[OutboxEvent]:
+    return [OutboxEvent(id=number, topic="t", key=key, value=b"{}") for number, key in enumerate(row_keys)]
+
+
+def take(producer: Mock) -> list[dict[str, Any]]:
+    produced = [call.kwargs for call in producer.produce.call_args_list]
+    producer.reset_mock()
+    return produced
+
+
+@pytest.mark.parametrize(("partition", "offset"), [(0, 0), (2, 5), (2, -1), (2, None)])
+def test_a_record_has_its_headers_and_partition_and_its_place_is_noted_if_known(partition: int, offset: int | None) -> None:
+    producer, (row,) = Mock(), rows_of("a")
+    delivery = Delivery(producer, [row], lambda row: [("row", row.key)], lambda *place: {("t", b"a"): partition}[place])
+    assert not delivery.advance()
+    (sent,) = take(producer)
+    content_type = ("content-type", "application/cloudevents+json; charset=UTF-8")
+    assert (sent["partition"], sent["headers"]) == (partition, [content_type, ("row", "a")])
+    report = Mock(partition=lambda: partition, offset=lambda: offset)
+    producer.poll.side_effect = lambda seconds: sent["on_delivery"](None, report)
+    assert (delivery.advance(), delivery.is_done(), delivery.acknowledged) == (True, True, [0])
+    assert delivery.placed == ([] if offset in (-1, None) else [(row, partition, offset)])
+
+
+def test_the_rows_of_a_refused_batch_are_sent_again_one_at_a_time() -> None:
+    producer, rows = Mock(), rows_of("a", "b")
+    delivery = Delivery(producer, rows)
+    delivery.advance()
+    for sent in take(producer):
+        sent["on_delivery"](TOO_LARGE, None)
+    for error in (None, TOO_LARGE):
+        assert (delivery.is_done(), delivery.advance(), delivery.advance()) == (False, False, False)
+        (sent,) = take(producer)
+        sent["on_delivery"](error, None)
+    assert (delivery.acknowledged, delivery.refused, delivery.errors) == ([0], {rows[1]: "MSG_SIZE_TOO_LARGE"}, [])
+
+
+@pytest.mark.parametrize(
+    ("error", "reason"),
+    [
+        (HistoryMissing(), "BOARD_RECOVER_PARTITIONS=1"),
+        (KafkaException(TOO_LARGE), "raise the topic's max.message.bytes"),
+        *(
+            (KafkaException(KafkaError(getattr(KafkaError, name))), reason)
+            for name, reason in {
+                "UNKNOWN_TOPIC_OR_PART": "does not exist",
+                "UNKNOWN_TOPIC_ID": "does not exist",
+                "_UNKNOWN_TOPIC": "does not exist",
+                "_UNKNOWN_PARTITION": "does not exist",
+                "TOPIC_AUTHORIZATION_FAILED": "grant it WRITE",
+                "RECORD_LIST_TOO_LARGE": "message.max.bytes in KAFKA_OPTIONS",
+                "INVALID_RECORD": "finds the record invalid",
+                "INVALID_TIMESTAMP": "check the clocks",
+                "POLICY_VIOLATION": "policy of the cluster",
+                "TOPIC_EXCEPTION": "topic is internal",
+                "_INVALID_ARG": "name is not valid",
+            }.items()
+        ),
+        (ValueError("a\n" + "x" * 48), f"sending it raises ValueError: a {'x' * 48}; see"),
+        (ValueError("x" * 51), f"sending it raises ValueError: {'x' * 49}…; see"),
+    ],
+)
+def test_a_row_that_the_producer_does_not_take_is_refused_with_its_remedy(error: Exception, reason: str) -> None:
+    producer, rows = Mock(**{"produce.side_effect": error}), rows_of("a", "a")
+    delivery = Delivery(producer, rows)
+    delivery.advance()
+    assert (delivery.is_done(), list(delivery.refused), producer.produce.call_count) == (True, rows[:1], 1)
+    assert reason in refusals.reason_of(delivery.refused[rows[0]])
+
+
+def test_a_subject_that_fits_is_its_own_key_and_an_unhashed_long_one_keeps_its_order() -> None:
+    fitting, long = "x" * 64, "x" * 65
+    assert [keys.for_column(subject) == subject for subject in (fitting, long, "a\0", "(hash)")] == [True, False, False, False]
+    rows = rows_of(fitting, long, keys.for_column(long))
+    assert [keys.for_order(row) for row in rows] == [fitting, *[keys.for_column(long)] * 2]
+    assert len(keys.for_column(long)) == len("(hash)") + 40

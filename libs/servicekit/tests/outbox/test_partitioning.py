@@ -1,0 +1,154 @@
+"""A key stays in its partition when its topic grows (ADR 0094). The comment service tests this with a real broker."""
+
+import json
+from collections.abc import Iterable
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException
+from servicekit.ids import EPOCH, SEQUENCE_BITS, WORKER_BITS
+from servicekit.outbox import partition_history, partitioning
+from servicekit.outbox.partition_history import HISTORY_TOPIC, History, Period, parse_period, partition_of
+from servicekit.outbox.partitioning import HistoryMissing, Partitioner, read_history
+
+START_MS = int(EPOCH.timestamp() * 1000)
+SIX_FROM_1000 = {"from_ms": START_MS + 1000, "partitions": 6}
+
+
+def key_at(milliseconds: int) -> bytes:
+    return b"%d" % (milliseconds << WORKER_BITS + SEQUENCE_BITS)
+
+
+class Cluster:
+    """The partitions of each topic, the history from `first_offset` on, and the error that ends a read of it."""
+
+    def __init__(self) -> None:
+        self.counts = {"posts": 3}
+        self.history: list[Any] = []
+        self.first_offset, self.end, self.listings, self.now = 0, KafkaError._PARTITION_EOF, 0, EPOCH.timestamp() + 10
+        self.partitioner = Partitioner()
+
+    def list_topics(self, timeout: float) -> SimpleNamespace:
+        self.listings += 1
+        counts = self.counts | ({HISTORY_TOPIC: 1} if self.history else {})
+        return SimpleNamespace(topics={name: SimpleNamespace(partitions=range(count)) for name, count in counts.items()})
+
+    def reader(self, bootstrap_servers: str, name: str, *, tells_end: bool, is_quiet: bool) -> Mock:
+        def message(offset: int, value: Any, code: int | None) -> Mock:
+            return Mock(offset=lambda: offset, value=lambda: json.dumps(value).encode(), error=lambda: code and KafkaError(code))
+
+        assert tells_end
+        messages = [message(offset, value, None) for offset, value in enumerate(self.history, self.first_offset)]
+        self.consumer = Mock(poll=Mock(side_effect=[*messages, self.end and message(9, None, self.end)]))
+        return self.consumer
+
+    def spread(self, topics: Iterable[str] = ("posts",)) -> list[int | None]:
+        """After a refresh: over how many partitions an old key and a new one are spread."""
+        self.partitioner.refresh(self, set(topics))
+        return [self.partitioner.choose("posts", key_at(made)) for made in (999, 1000)]
+
+
+@pytest.fixture(autouse=True)
+def cluster(monkeypatch: pytest.MonkeyPatch, settings: Any) -> Cluster:
+    settings.OUTBOX_NEEDS_PARTITION_HISTORY = True
+    made = Cluster()
+    monkeypatch.setattr(partitioning, "KINDS", {"posted": SimpleNamespace(topic="posts", partitions=3)})
+    monkeypatch.setattr(partitioning, "reader", made.reader)
+    monkeypatch.setattr(partition_history, "partition_for_key", lambda key, count: count)
+    for module in (partitioning, partition_history):
+        monkeypatch.setattr(module, "time", SimpleNamespace(time=lambda: made.now))
+    return made
+
+
+def test_a_key_that_is_no_id_of_ours_counts_as_the_oldest() -> None:
+    day_ahead = 10_000 + 24 * 3600 * 1000
+    history = [Period(0, 4), Period(1, 5), Period(START_MS + 1000, 6)]
+    keys = [key_at(999), key_at(day_ahead - 1), key_at(day_ahead), b"name", key_at(1000).zfill(19), key_at(1000).zfill(20)]
+    assert [partition_of(key, history, 3) for key in keys] == [5, 6, 4, 4, 6, 4]
+
+
+@pytest.mark.parametrize(
+    "value", [None, b"[]", b"{}", b'{"from_ms": 0, "partitions": 0}', b'{"from_ms": 1e999, "partitions": 1}']
+)
+def test_a_record_that_is_no_period_is_skipped(value: bytes | None) -> None:
+    history = History()
+    history.add(value)
+    assert (parse_period(value), history) == (None, History(True, [], 3))
+
+
+def test_an_announcement_only_raises_the_number_and_a_period_from_0_is_a_beginning() -> None:
+    history = History(has_beginning=False)
+    for value in (b'{"from_ms": 1, "partitions": 6}', b'{"raising_to": 5}'):
+        history.add(value)
+    assert history == History(False, [Period(1, 6)], 6)
+    for value in (b'{"from_ms": 0, "partitions": 1}', b'{"from_ms": 1, "partitions": 2}', b'{"raising_to": 9}'):
+        history.add(value)
+    assert (history.has_beginning, history.announced) == (True, 9)
+
+
+def test_the_history_is_cached_for_twenty_seconds_unless_the_clock_is_set_back(cluster: Cluster) -> None:
+    assert cluster.spread() == [3, 3]
+    cluster.counts["posts"], cluster.history = 6, [SIX_FROM_1000]
+    assert cluster.spread() == [3, 3]
+    cluster.now += 19.5
+    assert cluster.spread() == [3, 3]
+    cluster.now += 0.5
+    assert (cluster.spread(["other"]), cluster.spread()) == ([3, 3], [3, 6])
+    cluster.now -= 1
+    assert (cluster.spread(), cluster.listings) == ([3, 6], 3)
+    assert cluster.partitioner.choose("other", b"7") is None
+
+
+@pytest.mark.parametrize(("history", "first_offset"), [([], 0), ([SIX_FROM_1000], 1), ([{"raising_to": 5}], 0)])
+def test_partitions_that_the_history_does_not_explain_hold_events_back(cluster: Cluster, history: Any, first_offset: int) -> None:
+    cluster.counts["posts"], cluster.history, cluster.first_offset = 6, history, first_offset
+    with pytest.raises(HistoryMissing, match="partition-history is missing"):
+        cluster.spread()
+    with pytest.raises(HistoryMissing):
+        cluster.partitioner.choose("posts", b"7")
+    cluster.history, cluster.first_offset = [{"raising_to": 6}], 0
+    assert cluster.spread() == [3, 3]
+
+
+def test_a_history_that_disappears_stays_in_force_until_the_topics_are_new(cluster: Cluster) -> None:
+    for counts, history, expected in (
+        ({"posts": 6}, [SIX_FROM_1000], 6),
+        ({"posts": 6}, [], 6),
+        ({}, [], 6),
+        ({"posts": 3}, [], 3),
+    ):
+        cluster.counts, cluster.history, cluster.now = counts, history, cluster.now + 20
+        assert cluster.spread() == [3, expected]
+
+
+@pytest.mark.parametrize(("count", "creates", "expected"), [(0, False, 2**31 - 2), (0, True, None), (2, False, None)])
+def test_a_missing_or_small_topic_is_looked_up_for_every_batch(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, count: int, creates: bool, expected: int | None
+) -> None:
+    monkeypatch.setattr(partitioning, "outbox_creates_topics", lambda: creates)
+    cluster.counts["posts"] = count
+    assert cluster.spread() == [expected] * 2
+    cluster.counts["posts"] = 3
+    assert cluster.spread() == [3, 3]
+
+
+def test_other_projects_need_no_history(cluster: Cluster, settings: Any) -> None:
+    del settings.OUTBOX_NEEDS_PARTITION_HISTORY
+    cluster.partitioner, cluster.counts["posts"] = Partitioner(), 6
+    assert cluster.spread() == [3, 3]
+
+
+@pytest.mark.parametrize(
+    ("end", "text"),
+    [(None, "no broker serves"), (KafkaError.TOPIC_AUTHORIZATION_FAILED, "grant this client READ"), (KafkaError._FAIL, "_FAIL")],
+)
+def test_a_history_that_was_not_read_to_its_end_is_not_used(cluster: Cluster, end: int | None, text: str) -> None:
+    cluster.history = [SIX_FROM_1000]
+    assert read_history() == [Period(**SIX_FROM_1000)]
+    ((assigned,),) = cluster.consumer.assign.call_args.args
+    assert (assigned.topic, assigned.partition, assigned.offset) == ("partition-history", 0, OFFSET_BEGINNING)
+    cluster.end = end
+    with pytest.raises(KafkaException, match=text):
+        read_history()

@@ -1,0 +1,92 @@
+"""What the relay notes about its place in the log, and how a recorded fault is replaced and cleared."""
+
+from typing import Any
+
+import pytest
+from django.utils import timezone
+from servicekit.outbox import position_table as table
+from servicekit.outbox.faults import Fault
+from servicekit.outbox.models import OutboxEvent
+from servicekit.outbox.position_table import Sending, SourceHeader, standing
+
+pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
+FIRST, SECOND = ("posts", 0), ("posts", 1)
+
+
+def record(sending: Sending, *offsets: int, partition: int = 0) -> None:
+    """Each row has its offset as its id and as its value."""
+    sending.record(offsets, [(OutboxEvent(topic="posts", value=b"%d" % offset), partition, offset) for offset in offsets])
+
+
+def stored(*names: str, partition: table.Partition = FIRST) -> list[Any]:
+    return [getattr(table.positions()[partition], name) for name in names]
+
+
+def test_the_header_names_the_service_the_database_and_the_row() -> None:
+    ((name, value),) = Sending().headers(OutboxEvent(id=17))
+    assert (name, SourceHeader.of([(name, value.encode())])) == ("outbox", ("sample_service", standing().database.hex, 17))
+    assert [SourceHeader.of([(name, other)]) for other in (None, value, b"\xff/a/17")] == [None] * 3
+    assert standing().created_at is not None
+
+
+def test_a_position_follows_the_last_record_and_a_stalled_relay_does_not_move_it_back() -> None:
+    stalled = Sending()
+    record(Sending(), 0, 1)
+    record(Sending(), 2)
+    record(Sending(), 0, partition=1)
+    record(stalled, 1)
+    record(stalled)
+    assert (stored("sent", "digest"), stored("sent", partition=SECOND)) == ([3, table.digest(b"2")], [1])
+    assert (standing().highest_sent, table.state(), table.describe(standing())) == (2, "not examined", None)
+    assert table.digest(None) == "cae66941d9efbd404e4d88758ea67670", "stored digests are BLAKE2b of 16 bytes"
+    table.note_examined(standing())
+    assert table.state() == "agrees"
+
+
+def test_an_offset_that_is_used_again_shows_that_the_log_has_lost_records() -> None:
+    record(Sending(), 7)
+    record(Sending(), 3, 4)
+    assert (table.state(), stored("sent")) == ("older log", [5])
+    expected = "the log lacks its newest events (posts-0 had reached offset 8, and went on at 3). Run `board republish`"
+    assert table.describe(before := standing()) == expected
+    record(Sending(), 4, 5)
+    assert (table.describe(standing()), standing().revision) == (expected, before.revision + 1)
+    assert standing().noticed_at > before.noticed_at
+
+
+def test_only_a_worse_fault_replaces_one_and_an_outdated_finding_changes_nothing() -> None:
+    outdated = standing()
+    for fault, evidence in (
+        (Fault.CUT_LOG, "a"),
+        (Fault.OLDER_DATABASE, "b"),
+        (Fault.OLDER_DATABASE, "c"),
+        (Fault.OLDER_LOG, "d"),
+    ):
+        table.notice(standing(), fault, evidence)
+    table.notice(outdated, Fault.LOST_LOG, "e")
+    table.move(outdated, FIRST, examined=4)
+    table.clear(outdated)
+    expected = "the database is older than the log (b). Run `board republish`, which deletes what only the log has"
+    assert (table.describe(standing()), table.positions()) == (expected, {})
+    for _ in range(2):
+        table.clear(standing())
+    assert (standing().fault, standing().evidence, standing().noticed_at, standing().revision) == ("", "", None, 3)
+
+
+@pytest.mark.parametrize("sent_ids", [(), (2, 3)])
+def test_a_repair_starts_over_in_the_partitions_that_the_log_has_now(sent_ids: tuple[int, ...]) -> None:
+    for row_id in (*sent_ids, 4):
+        OutboxEvent.objects.create(id=row_id, value=b"", sent_at=timezone.now() if row_id in sent_ids else None)
+    for partition in (0, 1):
+        record(Sending(), 7, partition=partition)
+    table.cover({FIRST: 6})
+    table.cover({FIRST: 5})
+    assert stored("covered") == [6]
+    present = table.start_over({FIRST: "new id"}, {FIRST: 2})
+    assert (list(table.positions()), stored("topic_id", "sent", "digest", "examined", "covered")) == (
+        [FIRST],
+        ["new id", 0, "", 2, 0],
+    )
+    assert (standing().revision, standing().highest_sent) == (1, max(sent_ids, default=0))
+    table.move(present, FIRST, examined=4)
+    assert stored("examined") == [4]
