@@ -7,6 +7,8 @@ The list of exceptions starts empty and may only shrink.
 import ast
 import os
 from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cache
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
@@ -71,10 +73,36 @@ def relative(path: Path) -> str:
     return path.relative_to(ROOT).as_posix()
 
 
-def functions(tree: ast.Module) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
-    for node in ast.walk(tree):
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+@dataclass(frozen=True)
+class Outline:
+    """What the tests of all sources need of a file. Keeping its whole syntax tree would take far more memory."""
+
+    has_docstring: bool
+    # The name and the number of lines of each.
+    functions: list[tuple[str, int]]
+    coroutines: list[str]
+    imports: list[ast.Import | ast.ImportFrom]
+
+
+@cache
+def outline(source: str) -> Outline:
+    tree = ast.parse(source)
+    nodes = list(statements(tree))
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
+    return Outline(
+        has_docstring=ast.get_docstring(tree) is not None,
+        functions=[(node.name, (node.end_lineno or node.lineno) - node.lineno + 1) for node in functions],
+        coroutines=[node.name for node in functions if isinstance(node, ast.AsyncFunctionDef)],
+        imports=[node for node in nodes if isinstance(node, ast.Import | ast.ImportFrom)],
+    )
+
+
+def statements(tree: ast.AST) -> Iterator[ast.AST]:
+    """As `ast.walk`, without expressions: most nodes are in those, and no statement can be."""
+    for node in ast.iter_child_nodes(tree):
+        if not isinstance(node, ast.expr):
             yield node
+            yield from statements(node)
 
 
 def test_the_walk_finds_the_sources() -> None:
@@ -86,10 +114,9 @@ def test_the_walk_finds_the_sources() -> None:
 def test_no_function_is_longer_than_a_screen() -> None:
     long_functions = set()
     for path in sources():
-        for function in functions(ast.parse(path.read_text())):
-            lines = (function.end_lineno or function.lineno) - function.lineno + 1
+        for name, lines in outline(path.read_text()).functions:
             if lines > FUNCTION_LINES_MAX:
-                long_functions.add(f"{relative(path)}:{function.name}")
+                long_functions.add(f"{relative(path)}:{name}")
     assert long_functions == LONG_FUNCTIONS
 
 
@@ -99,7 +126,7 @@ def test_every_module_says_what_it_owns() -> None:
     for path in sources():
         if "/migrations/" in relative(path) or not path.read_text().strip():
             continue
-        if ast.get_docstring(ast.parse(path.read_text())) is None:
+        if not outline(path.read_text()).has_docstring:
             silent.append(relative(path))
     assert silent == []
 
@@ -157,7 +184,7 @@ def import_graph(paths: list[Path], top: Path) -> dict[Path, set[Path]]:
         by_name.setdefault(".".join(parts[path]).removesuffix(".__init__"), []).append(path)
     graph: dict[Path, set[Path]] = {path: set() for path in paths}
     for path in paths:
-        for module, name in imports_of(ast.parse(path.read_text()), parts[path][:-1]):
+        for module, name in imports_of(path.read_text(), parts[path][:-1]):
             # `from a import b` means the file of `a.b` if there is one.
             if found := by_name.get(f"{module}.{name}") or by_name.get(module):
                 graph[path].add(max(found, key=lambda other: len(os.path.commonpath([path, other]))))
@@ -171,17 +198,15 @@ def module_parts(path: Path, top: Path) -> tuple[str, ...]:
     return path.relative_to(packages[-1].parent if packages else path.parent).with_suffix("").parts
 
 
-def imports_of(tree: ast.AST, package: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+def imports_of(source: str, package: tuple[str, ...]) -> Iterator[tuple[str, str]]:
     """The absolute module and the name of each `from module import name`; the name is empty for `import module`."""
-    for node in ast.iter_child_nodes(tree):
+    for node in outline(source).imports:
         if isinstance(node, ast.Import):
             yield from ((alias.name, "") for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
+        else:
             base = package[: len(package) + 1 - node.level] if node.level else ()
             module = ".".join(filter(None, (*base, node.module)))
             yield from ((module, alias.name) for alias in node.names)
-        elif not isinstance(node, ast.expr):  # Most nodes are in expressions, where no import can be.
-            yield from imports_of(node, package)
 
 
 @pytest.mark.full
@@ -200,14 +225,10 @@ def test_only_the_seam_touches_the_outside_world(path: Path) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("path", broker_sources(), ids=relative)
-def test_the_broker_is_written_in_plain_functions(path: Path) -> None:
+def test_the_broker_is_written_in_plain_functions() -> None:
     """No coroutine, task or future outside the real twins: the hot path pays for none, and the simulation stays in charge."""
-    name = within_package(path)
-    if name.startswith(SEAM):
-        return
-    coroutines = [node.name for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, ast.AsyncFunctionDef)]
-    assert coroutines == []
+    paths = [path for path in broker_sources() if not within_package(path).startswith(SEAM)]
+    assert [f"{relative(path)}:{name}" for path in paths for name in outline(path.read_text()).coroutines] == []
 
 
 def imported_modules(tree: ast.Module) -> set[str]:
@@ -253,16 +274,20 @@ def test_the_rules_bite(tmp_path: Path) -> None:
     assert any(isinstance(node, ast.Call) and is_builtin_open(node) for node in ast.walk(tree))
 
 
+def committed_files() -> Iterator[Path]:
+    """The files outside the directories that tools and boards make."""
+    made = {".git", ".venv", "build", "data", "dist"}
+    for directory, directories, names in os.walk(ROOT):
+        directories[:] = [name for name in directories if name not in made and not name.endswith(("cache", "cache__"))]
+        yield from (path for name in names if name not in made and (path := Path(directory, name)).is_file())
+
+
 @pytest.mark.full
 def test_no_registry_host_or_foreign_path_is_committed() -> None:
     """Lock files and notes must not record where a package came from."""
     hosts = ("pypi" + ".org", "pythonhosted" + ".org", "registry.npmjs" + ".org", "deb.debian" + ".org", "repo1.maven" + ".org")
     found = []
-    for path in sorted(ROOT.rglob("*")):
-        if not path.is_file() or any(
-            part in {".git", ".venv", "build", "data", "dist", "__pycache__"} or part.endswith("cache") for part in path.parts
-        ):
-            continue
+    for path in committed_files():
         if path.suffix in {".pyc", ".png", ".bin"} or ".egg-info" in str(path):
             continue
         text = path.read_text(errors="ignore")

@@ -2,6 +2,7 @@
 
 import ast
 import re
+from functools import cache
 from itertools import chain
 from pathlib import Path
 
@@ -33,6 +34,11 @@ def names(tree: ast.AST, prefix: str = "") -> set[str]:
     return found
 
 
+@cache
+def names_in(file: Path) -> set[str]:
+    return names(ast.parse(file.read_text()))
+
+
 @pytest.mark.parametrize("page", PAGES)
 def test_there_are_walks(page: str) -> None:
     assert len(WALKS[page]) >= 20
@@ -43,4 +49,4 @@ def test_there_are_walks(page: str) -> None:
 def test_a_walk_names_what_exists(path: str, name: str) -> None:
     file = find(path)
     assert file is not None, f"{path} does not exist"
-    assert name in names(ast.parse(file.read_text())), f"{path} has no function {name}"
+    assert name in names_in(file), f"{path} has no function {name}"
