@@ -210,6 +210,7 @@ def test_the_first_use_installs_and_the_next_does_not(checkout: Checkout) -> Non
     assert checkout.calls() == []
 
 
+@pytest.mark.full
 def test_everything_comes_from_the_constraints_and_needs_no_build_environment(checkout: Checkout) -> None:
     checkout.run("status")
     first, second = [line for line in checkout.calls_path.read_text().splitlines() if line.startswith("pip ")]

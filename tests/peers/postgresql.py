@@ -48,7 +48,8 @@ def postgresql(database: str, connections: int = 50, **settings: object) -> Iter
             entry = pwd.getpwnam(account)
             os.chown(directory, entry.pw_uid, entry.pw_gid)
         port = free_ports(1)[0]
-        _run(account, bin_directory / "initdb", "-D", data, "-U", USER, "--auth=trust", "--encoding=UTF8", "--locale=C.UTF-8")
+        choices = ("--auth=trust", "--encoding=UTF8", "--locale=C.UTF-8", "--no-sync")
+        _run(account, bin_directory / "initdb", "-D", data, "-U", USER, *choices)
         options = f"-c listen_addresses=127.0.0.1 -p {port} -k {directory} -c fsync=off -c max_connections={connections}"
         options += "".join(f" -c {name}={value}" for name, value in settings.items())
         _run(account, bin_directory / "pg_ctl", "-D", data, "-w", "-l", directory / "log", "-o", options, "start")

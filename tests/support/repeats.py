@@ -10,3 +10,7 @@ def soak_after(count: int, values: Iterable[object]) -> list[Any]:
     """A tuple holds the values of several parameters."""
     rows = [value if isinstance(value, tuple) else (value,) for value in values]
     return [pytest.param(*row, marks=() if index < count else pytest.mark.soak) for index, row in enumerate(rows)]
+
+
+# For a test with the fixture `database` whose subject does not depend on the kind of database.
+either_database = pytest.mark.parametrize("database", soak_after(1, ["sqlite", "postgresql"]), indirect=True)

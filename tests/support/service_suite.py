@@ -140,13 +140,17 @@ def database(request: pytest.FixtureRequest, django_db_blocker: Any, monkeypatch
 
 def _save_rows() -> Callable[[], None]:
     """Save the rows of the default database, and return a function that restores them."""
-    from django.core.management import call_command
+    from django.core.management.color import no_style
     from django.db import connection
 
     rows = connection.creation.serialize_db_to_string()
+    tables = connection.introspection.django_table_names(only_existing=True, include_views=False)
+    # Django's `flush` truncates, which makes new files for every table and index and takes longer than most tests do.
+    statements = [f"DELETE FROM {connection.ops.quote_name(table)};" for table in tables]
+    statements += connection.ops.sequence_reset_by_name_sql(no_style(), connection.introspection.sequence_list())
 
     def reset() -> None:
-        call_command("flush", verbosity=0, interactive=False, inhibit_post_migrate=True)
+        connection.ops.execute_sql_flush([" ".join(statements)])
         connection.creation.deserialize_db_from_string(rows)
 
     return reset

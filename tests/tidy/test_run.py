@@ -180,6 +180,7 @@ def test_wrong_words_are_named(
     assert said in capsys.readouterr().err
 
 
+@pytest.mark.full
 def test_nothing_selected_is_no_success(runner: types.ModuleType, capsys: pytest.CaptureFixture[str]) -> None:
     assert runner.main(["good", "-k", "nothing_is_called_so"]) == 1
     assert capsys.readouterr().out.splitlines()[-1] == "0 passed, 0 failed"

@@ -71,6 +71,7 @@ def test_a_killed_holders_lock_is_taken_on_nfs_as_well(tmp_path: Path, monkeypat
     held.release()
 
 
+@pytest.mark.full
 def test_a_second_one_is_told_who_holds_it(tmp_path: Path) -> None:
     path = tmp_path / "lock"
     with another_process_holds(path) as process:

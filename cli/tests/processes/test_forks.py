@@ -101,6 +101,7 @@ def test_its_end_is_known(family: Family, code: str, end: str, last_line: str) -
     assert (child.end_of(), child.log_tail().splitlines()[-1].strip()) == (end, last_line)
 
 
+@pytest.mark.full
 def test_copies_outlive_their_server_and_the_next_gets_a_new_one(family: Family) -> None:
     first, server = family.start(family.spec(SLEEPER)), family.forks.pid
     assert server is not None
@@ -126,6 +127,7 @@ def test_a_server_that_hangs_is_replaced(family: Family, monkeypatch: pytest.Mon
     assert "colorsys" in family.portrait(spec)["modules"]
 
 
+@pytest.mark.full
 def test_a_server_that_cannot_work_is_tried_once(family: Family) -> None:
     family.forks = Forks(family.layout, lambda: None, family.said.append, (".relative",))
     assert [family.portrait(family.spec(SELF_PORTRAIT))["word"] for _ in range(2)] == ["hello", "hello"]
@@ -164,6 +166,7 @@ def test_a_process_names_an_invalid_setting_itself(family: Family, monkeypatch: 
     assert child.refused and "LOG_LEVEL='loud' is not allowed" in child.log_tail()
 
 
+@pytest.mark.full
 def test_all_die_with_the_supervisor(family: Family) -> None:
     family.spec(SLEEPER)
     code = """

@@ -126,6 +126,7 @@ def test_lists_follow_pins_and_moves(staff: Client) -> None:
     assert put(staff, new, "board", board_id="99").json()["errors"][0]["code"] == "does_not_exist"
 
 
+@pytest.mark.full
 def test_a_board_has_a_bounded_number_of_pins_even_when_they_come_at_once(staff: Client) -> None:
     def pin(article_id: str) -> None:
         with contextlib.suppress(FieldConflict):

@@ -14,7 +14,7 @@ from article.models import Article
 from board_events.topics import ARTICLE_TOPIC
 from board_topics import Taken, by_key, create_topics, read_topic, without_repetition
 from django.db import connection
-from repeats import soak_after
+from repeats import either_database, soak_after
 from service_suite import Database, ServiceProcess, bearer
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
@@ -63,6 +63,7 @@ def versions(taken: list[Taken]) -> dict[str, list[int]]:
     return {key: [event.aggregateversion for event in without_repetition(events)] for key, events in by_key(taken).items()}
 
 
+@pytest.mark.full
 def test_a_roll_back_gives_no_event(database: Database, broker: BrokerProcess, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(name: str) -> None:
         raise ZeroDivisionError
@@ -121,6 +122,7 @@ def test_two_transactions_that_commit_in_reverse_id_order_keep_the_order_per_key
 
 
 @pytest.mark.full
+@either_database
 def test_the_broker_is_down_while_people_post(database: Database, broker: BrokerProcess, tmp_path: Path) -> None:
     """Posts are taken, the worker says what is wrong, and the events arrive later, in order."""
     with (

@@ -15,7 +15,7 @@ from django.core.management import CommandError, call_command
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from losable_stores import Stores, stores  # noqa: F401 - the fixture
-from repeats import soak_after
+from repeats import either_database
 from safe_cuts import safe_cuts
 from servicekit.consuming.redundant import header_of
 from servicekit.envelope import Envelope, decode
@@ -31,8 +31,6 @@ from servicekit.upkeep.republishing.tables import Logged
 # ruff: noqa: F811 - the fixture
 WRITER, STAFF = Caller(9, "writer"), Caller(1, "staff", is_staff=True)
 pytestmark = pytest.mark.full
-# For what does not depend on the kind of database.
-either_database = pytest.mark.parametrize("database", soak_after(1, ["sqlite", "postgresql"]), indirect=True)
 
 
 def write(title: str = "제목") -> int:

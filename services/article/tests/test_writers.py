@@ -42,6 +42,7 @@ def test_the_person_and_staff_read_all_of_it(posts: list[str], what: str, key: s
 
 
 @pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
+@pytest.mark.full
 def test_it_is_removed_in_batches_and_staff_log_one_decision(posts: list[str], by: Caller) -> None:
     client = client_of(by.id, staff=by.is_staff)
     for what, event_type in (("likes", "article.unliked"), ("articles", "article.deleted")):

@@ -218,6 +218,7 @@ def test_pages_stay_what_they_were_while_comments_come_and_go(client: Client) ->
     assert third["next_cursor"] is None
 
 
+@pytest.mark.full
 def test_every_page_size_gives_the_same_whole(client: Client) -> None:
     a = create(client)
     for _ in range(3):

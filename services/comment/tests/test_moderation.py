@@ -96,6 +96,7 @@ def test_counts_and_events_follow_and_an_edit_restores_nothing() -> None:
 
 @on_sqlite
 @pytest.mark.parametrize("down", [set(), {"article"}])
+@pytest.mark.full
 def test_below_a_locked_article_only_staff_write(others: BoardServices, down: set[str]) -> None:
     post = others.article()
     one = write(article_id=post["id"]).json()["id"]
@@ -122,6 +123,7 @@ def test_all_of_a_person_is_for_that_person_and_staff(others: BoardServices) -> 
 
 
 @pytest.mark.parametrize("by", [WRITER, STAFF], ids=["own", "staff"])
+@pytest.mark.full
 def test_all_of_a_person_is_removed_in_batches_and_replies_stay(by: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(moderation, "BATCH", 3)
     answered, parent = write().json()["id"], write().json()["id"]

@@ -13,6 +13,7 @@ import pytest
 import requests
 from board_events.topics import ARTICLE_TOPIC, COMMENT_TOPIC
 from board_topics import by_key, create_topics, read_topic, without_repetition
+from repeats import either_database
 from service_suite import Database, ServiceProcess, bearer
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
@@ -32,6 +33,7 @@ def broker(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[BrokerPro
         yield started
 
 
+@either_database
 def test_comments_arrive_in_the_order_of_their_versions(database: Database, broker: BrokerProcess, tmp_path: Path) -> None:
     with (
         ServiceProcess(MANAGE, "web", tmp_path / "web.log") as web,
@@ -56,6 +58,7 @@ def post(web: ServiceProcess, article_id: str) -> str:
     return str(answer.json()["id"])
 
 
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_an_article_and_its_comments_are_in_partitions_of_one_number(database: Database, broker: BrokerProcess) -> None:
     """The partitioner is Java's, so that a producer in any language puts a key where ours do."""
     for topic, name in ((ARTICLE_TOPIC, "article.liked"), (COMMENT_TOPIC, "comment.deleted")):

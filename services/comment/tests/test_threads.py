@@ -7,6 +7,7 @@ import pytest
 from comment import selectors, services
 from comment.models import DEPTH_MAX
 from outbox_events import outbox_events
+from repeats import soak_after
 from servicekit.rest.identity import Caller
 from servicekit.rest.problems import BadInput, NotFound
 
@@ -37,7 +38,7 @@ class Node:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", soak_after(1, range(4)))
 def test_threads_are_what_the_model_says(seed: int) -> None:
     choose, root, told = random.Random(seed), Node(), []
     for _ in range(STEPS):

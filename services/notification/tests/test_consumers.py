@@ -11,6 +11,7 @@ from django.utils import timezone
 from notification import rebuilding
 from notification.models import KEEP, Block, Decision, Member, Mention, Mute, Notification, Text
 from notification.notifying import MENTIONS_MAX, RECIPIENTS_MAX
+from repeats import soak_after
 
 MINJI, JUN, CHULSU = 1, 2, 3
 
@@ -40,6 +41,7 @@ def test_an_edit_tells_whom_it_adds_and_nobody_twice(board: Any) -> None:
     assert (board.told(JUN), board.told(CHULSU)) == ([("mention", 1, True)], [("mention", 2, False)])
 
 
+@pytest.mark.full
 def test_a_text_tells_a_bounded_number_also_over_its_edits(board: Any) -> None:
     for number in range(30):
         board.join(100 + number, f"user{number}")
@@ -143,7 +145,8 @@ def view(board: Any) -> list[Any]:
 
 
 @pytest.mark.full
-def test_the_order_of_events_makes_no_difference(board: Any) -> None:
+@pytest.mark.parametrize("seeds", soak_after(1, [range(3), range(3, 12)]), ids=str)
+def test_the_order_of_events_makes_no_difference(board: Any, seeds: range) -> None:
     a_day(board)
     expected = view(board)
     assert [[line["kind"] for line in lines] for lines in expected] == [
@@ -152,7 +155,7 @@ def test_the_order_of_events_makes_no_difference(board: Any) -> None:
         ["mention", "decision"],
         ["mention"],
     ]
-    for seed in range(12):
+    for seed in seeds:
         with transaction.atomic():
             for model in (Notification, Mention, Decision, Text, Member):
                 model.objects.all().delete()
@@ -166,6 +169,7 @@ def test_the_order_of_events_makes_no_difference(board: Any) -> None:
         assert view(board) == expected, f"seed {seed}"
 
 
+@pytest.mark.full
 def test_redelivery_a_republish_and_a_rebuild_change_nothing(board: Any) -> None:
     a_day(board)
     board.ask(JUN, "post", "notifications/read", {})

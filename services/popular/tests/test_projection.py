@@ -35,6 +35,7 @@ def test_order_between_topics_and_repetition_do_not_matter(data: st.DataObject) 
 
 
 @given(histories(views=True), st.randoms(use_true_random=False))
+@pytest.mark.full
 def test_not_even_order_within_a_topic_matters(history: History, rng: random.Random) -> None:
     shuffled = history.events * 2
     rng.shuffle(shuffled)

@@ -68,6 +68,7 @@ def test_ten_are_shown_and_when_number_10_loses_a_like_number_11_moves_up(feed) 
     assert ranked() == [str(number) for number in range(1, 11)]
 
 
+@pytest.mark.full
 def test_an_unlike_of_number_10_at_the_last_second_counts(feed) -> None:
     articles = {number: article(number, 20 - number) for number in range(1, 13)}
     articles[11].comment(seoul(1, "13:00:00"))

@@ -134,6 +134,7 @@ def test_articles_of_days_that_are_no_longer_shown_are_removed_and_stay_so(
 
 
 @given(histories(views=True), st.integers(0, 9))
+@pytest.mark.full
 def test_a_document_of_all_events_is_what_its_owners_lead_to(history: History, days: int) -> None:
     """On the day of the last event, and on any later one."""
     document = None

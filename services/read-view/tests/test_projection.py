@@ -46,6 +46,7 @@ def test_order_between_topics_and_repetition_do_not_matter(data: st.DataObject) 
 
 
 @given(histories(), st.randoms(use_true_random=False))
+@pytest.mark.full
 def test_not_even_order_within_a_topic_matters(history: History, rng: random.Random) -> None:
     shuffled = history.events * 2
     rng.shuffle(shuffled)
@@ -74,6 +75,7 @@ def test_answers_of_owners_in_between_change_nothing_in_the_end(data: st.DataObj
 
 
 @given(histories())
+@pytest.mark.full
 def test_the_view_is_the_last_of_everything(history: History) -> None:
     found = document(history.events)
     assert projection.is_deleted(found) == history.deleted

@@ -131,6 +131,7 @@ def test_only_the_newest_texts_are_kept_and_the_others_come_from_the_owner(
 
 
 @pytest.mark.parametrize("index", ["board:1", "all:active", "board:1:liked", "writer:5"])
+@pytest.mark.full
 def test_a_place_in_a_list_is_compared_too(histories: list[History], client: Redis, index: str) -> None:
     before = contents(client, LIVE)
     client.delete(f"{LIVE}:index:{index}")
@@ -250,6 +251,7 @@ def test_without_valkey_a_run_says_so(settings: Any, caplog: pytest.LogCaptureFi
 
 
 @pytest.mark.parametrize("damaged", ["no json", "5", "[]", "{}", '{"likes":{"count":9}}'])
+@pytest.mark.full
 def test_a_damaged_document_is_made_anew(histories: list[History], client: Redis, damaged: str) -> None:
     before = contents(client, LIVE)
     client.set(f"{LIVE}:document:article:101", damaged)

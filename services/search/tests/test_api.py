@@ -37,6 +37,7 @@ def test_titles_come_first_then_what_has_the_word_most(index: Index, monkeypatch
 
 @pytest.mark.parametrize("sort", selectors.SORTS)
 @pytest.mark.parametrize("block", [5, 25])
+@pytest.mark.full
 def test_pages_have_every_match_once_while_more_are_written(index: Index, monkeypatch, sort: str, block: int) -> None:
     monkeypatch.setattr("search.ranking.BLOCK", block)
     written = [post("서울" if number % 3 else "제목", "서울 " * (1 + number % 4)) for number in range(23)]

@@ -13,7 +13,7 @@ from django.core.management import CommandError, call_command
 from django.db import connection
 from django.test import Client
 from reading_suite import consuming
-from repeats import soak_after
+from repeats import either_database
 from search import projection, rebuilding
 from search.consumer import make_consumer
 from search.tables import NEXT, SHAPE
@@ -24,7 +24,6 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.full
 Publish = Callable[..., None]
-on_sqlite = pytest.mark.parametrize("database", soak_after(1, ["sqlite", "postgresql"]), indirect=True)
 
 
 @pytest.fixture(autouse=True)
@@ -73,7 +72,7 @@ def test_it_reads_from_the_beginning_and_follows_a_rebuild(index: Index, publish
     assert not [name for name in connection.introspection.table_names() if name.startswith(("next_", "former_"))]
 
 
-@on_sqlite
+@either_database
 def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index: Index, publish: Publish, monkeypatch) -> None:
     article, created = post("서울")
     publish(created, article.update(title="부산"), article.like(), article.comment())
@@ -90,7 +89,7 @@ def test_one_failing_event_of_a_batch_is_a_dead_letter_and_can_be_replayed(index
 
 
 @pytest.mark.parametrize("how", ["of another log", "newer than the log", "older than a cut"])
-@on_sqlite
+@either_database
 def test_an_index_that_does_not_fit_the_log_starts_over(index: Index, publish: Publish, bootstrap_servers: str, how: str) -> None:
     index.write("its deletion is not in this log")
     store, first = index.indexing.store, PARTITIONS[0]
@@ -111,7 +110,7 @@ def test_an_index_that_does_not_fit_the_log_starts_over(index: Index, publish: P
         has(index, article.article_id)
 
 
-@on_sqlite
+@either_database
 def test_the_worker_builds_an_index_of_an_older_shape_again(index: Index, publish: Publish, monkeypatch) -> None:
     index.write("only the old index has this")
     article, event = post("서울")
@@ -122,7 +121,7 @@ def test_the_worker_builds_an_index_of_an_older_shape_again(index: Index, publis
         has(index, article.article_id)
 
 
-@on_sqlite
+@either_database
 def test_a_rebuild_that_cannot_be_complete_changes_nothing(index: Index) -> None:
     article = index.write("서울")
     index.indexing.store.skip(Step(*PARTITIONS[0], 0, 50))

@@ -170,6 +170,7 @@ def test_an_excerpt_is_where_most_words_are(content: str, begins: str, ends: str
     assert shown.text.startswith(begins) and shown.text.endswith(ends) and len(shown.text) <= 202
 
 
+@pytest.mark.full
 def test_many_words_are_compared_at_few_places(monkeypatch: pytest.MonkeyPatch) -> None:
     words = " ".join(chr(0xAC00 + index) for index in range(100))
     near = Mock(wraps=marking._has_one_near)

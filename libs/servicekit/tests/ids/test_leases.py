@@ -51,6 +51,7 @@ def test_when_all_are_taken_there_is_none() -> None:
 
 
 @pytest.mark.parametrize("expired", [0, 3, 12])
+@pytest.mark.full
 def test_many_at_once_never_share(expired: int, database: Database) -> None:
     WorkerLease.objects.bulk_create(
         WorkerLease(number=number, holder=uuid.uuid4(), expires_ms=NOW_MS - 1) for number in range(expired)

@@ -26,6 +26,7 @@ def test_an_id_comes_back_as_it_was(found: int) -> None:
 
 
 @given(st.one_of(st.text(), st.integers(), st.floats(), st.booleans(), st.none(), st.lists(st.integers()), st.binary()))
+@pytest.mark.full
 def test_whatever_comes_it_is_an_id_or_refused(value: Any) -> None:
     found = parse_id(value)
     assert found is None or (1 <= found <= ID_MAX and str(value) == str(found))
@@ -65,6 +66,7 @@ def test_several_ids() -> None:
 
 
 @given(st.from_regex(described(TextField()), alphabet=st.characters(codec="utf-8", max_codepoint=0xFFFF)))
+@pytest.mark.full
 def test_what_the_document_calls_a_text_is_one(text: str) -> None:
     assert TextField(trim_whitespace=False).run_validation(text)
 

@@ -42,6 +42,7 @@ def test_a_query_is_read_with_its_defaults() -> None:
 
 
 @given(st.from_regex(re.compile(ID, re.ASCII), fullmatch=True))
+@pytest.mark.full
 def test_every_position_of_the_right_form_is_one(position: str) -> None:
     assert asked(cursor=position)["cursor"] == int(position)
 

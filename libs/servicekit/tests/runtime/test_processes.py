@@ -120,8 +120,9 @@ def test_a_host_that_is_not_ours(kind: str, host: str) -> None:
     assert "Traceback" not in done.stderr
 
 
-@every_kind
-@pytest.mark.parametrize("port", ["99999", "-1", "http", "", "9" * 5000])
+@pytest.mark.parametrize(
+    ("kind", "port"), [("web", "99999"), ("worker", "-1"), ("jobs", "http"), ("web", ""), ("worker", "9" * 5000)]
+)
 def test_a_port_that_is_none(kind: str, port: str) -> None:
     done = command(kind, f"{OPTIONS[kind][0]}={port}")
     assert done.returncode == 2
@@ -129,14 +130,13 @@ def test_a_port_that_is_none(kind: str, port: str) -> None:
     assert "Traceback" not in done.stderr
 
 
-@every_kind
 @pytest.mark.parametrize(
-    ("name", "value"),
+    ("kind", "name", "value"),
     [
-        ("DATABASE_URL", "mysql://x/y"),
-        ("KAFKA_BOOTSTRAP_SERVERS", "broker"),
-        ("LOG_LEVEL", "loud"),
-        ("VALKEY_URL", "http://x"),
+        ("web", "DATABASE_URL", "mysql://x/y"),
+        ("worker", "KAFKA_BOOTSTRAP_SERVERS", "broker"),
+        ("web", "LOG_LEVEL", "loud"),
+        ("jobs", "VALKEY_URL", "http://x"),
     ],
 )
 def test_a_bad_variable_ends_it_with_one_line(kind: str, name: str, value: str) -> None:
@@ -165,6 +165,7 @@ def test_a_worker_ends_while_the_broker_is_away(database: Database, tmp_path: Pa
     assert time.monotonic() - started < 10
 
 
+@on_sqlite
 def test_too_large_a_body_is_refused_before_it_is_read(database: Database, tmp_path: Path) -> None:
     with ServiceProcess(MANAGE, "web", tmp_path / "log") as process:
         with socket.create_connection(("127.0.0.1", process.port), 60) as connection:

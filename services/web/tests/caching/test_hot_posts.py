@@ -70,6 +70,7 @@ def test_nothing_is_shared_without_valkey(guest: Visitor, services: BoardService
     assert len(services.asked) == 2
 
 
+@pytest.mark.full
 def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Visitor, services: BoardServices) -> None:
     minji, jun, post = join("minji"), join("jun"), services.article()
     comment = services.comment(post["id"], content="by minji", writer_id=minji.id)
@@ -85,6 +86,7 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
     assert [service for service, _, _ in services.asked] == ["read-view"]
 
 
+@pytest.mark.full
 def test_what_is_hidden_is_not_shared(join: Join, guest: Visitor, services: BoardServices) -> None:
     boss, post, hidden = join("boss", is_staff=True), services.article(), services.article(hidden_reason="spam")
     minji = join("minji")
@@ -111,6 +113,7 @@ def test_a_page_of_comments_is_used_again_when_its_service_says_so(database: Any
     assert (found, sent) == (["one", "one", "two", "two"], [None, "a", "a", "b"])
 
 
+@pytest.mark.full
 def test_who_may_read_a_hidden_post_does_not_share_it_while_read_view_is_behind(
     join: Join, guest: Visitor, services: BoardServices
 ) -> None:

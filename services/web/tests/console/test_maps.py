@@ -1,5 +1,6 @@
 """The cluster as a table."""
 
+import pytest
 from board_web.console.maps import FOUND_PARTITIONS_MAX, PARTITIONS_MAX, Folded, draw, matching
 from board_web.console.templatetags.console import FOLDED_MAX, listed
 from tinykraft_cluster.values import Broker, Cluster, Group, Partition, Position
@@ -28,6 +29,7 @@ def test_a_tile_for_each_replica() -> None:
     assert [(one.committed, one.lag) for one in row.readers if one] == [(5, 2)]
 
 
+@pytest.mark.full
 def test_a_thousand_partitions_and_a_hundred_groups_are_folded() -> None:
     others = {f"topic-{number:03}": 10 for number in range(95)}
     many = cluster({"article-topic": 3, "__consumer_offsets": 50, **others}, groups=100)

@@ -86,6 +86,7 @@ def test_a_deleted_offset_leads_to_the_first_that_is_left(log: Any, guest: Visit
     assert offsets(page) == [offset] and f"가장 가까운 오프셋은 {offset}입니다" in page.text
 
 
+@pytest.mark.full
 def test_a_time_leads_to_its_first_record(log: Any, written: range, guest: Visitor) -> None:
     for time in ("2020-01-01T00:00", "1970-01-01T00:00"):
         assert offsets(guest.get(f"{RECORDS}?time={time}")) == [0]
@@ -115,6 +116,7 @@ def test_what_does_not_exist(path: str, log: Any, guest: Visitor) -> None:
     assert guest.get(f"/console/{path}").status == 404
 
 
+@pytest.mark.full
 def test_topics_and_their_settings(log: Any, guest: Visitor) -> None:
     log.commit("a-reader", "user-topic", 0)
     assert "article-topic" in guest.get("/console/topics").text
@@ -139,6 +141,7 @@ def test_a_group_whose_members_are_not_described(log: Any, seen: See, guest: Vis
     assert "newer classic – Stable – – – 0" in guest.get("/console/groups").text
 
 
+@pytest.mark.full
 def test_groups_have_their_type_and_epoch(log: Any, seen: See, guest: Visitor) -> None:
     member = Member("worker-1", "worker", "/127.0.0.1", (("user-topic", 0),))
     seen(
@@ -168,6 +171,7 @@ def test_without_a_controller(log: Any, seen: See, guest: Visitor) -> None:
     assert "지금은 어느 컨트롤러가 리더인지 알 수 없습니다" in guest.get("/console/quorum").text
 
 
+@pytest.mark.full
 def test_a_group_read_a_post_at_a_known_time(
     log: Any, guest: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -218,6 +222,7 @@ def test_the_way_of_a_post(log: Any, guest: Visitor, services: BoardServices) ->
         (48, 0, False, "로그에서 찾지 않았습니다"),
     ],
 )
+@pytest.mark.full
 def test_a_post_whose_record_is_not_found(
     age: int, event_age: int, is_sent: bool, said: str, log: Any, guest: Visitor, services: BoardServices
 ) -> None:
@@ -263,6 +268,7 @@ def test_the_outbox_names_a_database_that_the_log_does_not_agree_with(log: Any, 
     assert "데이터베이스와 맞지 않습니다: web." in page and "모두 보냈습니다" not in page
 
 
+@pytest.mark.full
 def test_every_part_of_the_map_follows_the_look_and_the_language(seen: See, guest: Visitor) -> None:
     """Parts of it are remembered."""
     before = guest.get("/console").text
@@ -281,6 +287,7 @@ def test_every_part_of_the_map_follows_the_look_and_the_language(seen: See, gues
     assert "Brokers 1/2" in english and "꺼짐" not in english
 
 
+@pytest.mark.full
 def test_a_thousand_partitions_and_a_hundred_groups(seen: See, guest: Visitor) -> None:
     partitions = {("large", index): Partition("large", index, None, 1, (1,), (), (), 0, index) for index in range(1000)}
     groups = {name: Group(name, "Empty", 1) for name in (f"group-{number:02}" for number in range(99))}
@@ -295,12 +302,14 @@ def test_a_thousand_partitions_and_a_hundred_groups(seen: See, guest: Visitor) -
 
 
 @pytest.mark.parametrize("path", ["?topic=", "/topics?topic=", "/groups?group="])
+@pytest.mark.full
 def test_a_filter_that_finds_nothing_says_so_and_keeps_the_moment(path: str, log: Any, guest: Visitor) -> None:
     page = guest.get(f"/console{path}%22%3E%3Cem%3E&at=-1000")
     assert "일치하는 이름이 없습니다" in page.text and 'name="at"' in page.html and "<em>" not in page.html
     assert "일치하는 이름이 없습니다" not in guest.get(f"/console{path}").text
 
 
+@pytest.mark.full
 def test_a_group_may_have_any_name(seen: See, guest: Visitor) -> None:
     name, path = "team/a?b#c", "/console/groups/team%2Fa%3Fb%23c"
     seen(groups={name: Group(name, "Empty", 1, (), (Position(name, "article-topic", 0, 0, 0),))})
@@ -310,6 +319,7 @@ def test_a_group_may_have_any_name(seen: See, guest: Visitor) -> None:
 
 
 @pytest.mark.parametrize("path", ["/topics", "/topics/article-topic", "/groups?at=-1000"])
+@pytest.mark.full
 def test_an_old_picture_says_its_time(path: str, seen: See, guest: Visitor) -> None:
     assert " 기준" not in guest.get(f"/console{path}").text
     seen(brokers={})
@@ -342,6 +352,7 @@ def letter(log: Any) -> str:
     return f"/console/dead-letters/article-topic.read-view.dlt/0/{offset}"
 
 
+@pytest.mark.full
 def test_staff_let_a_group_handle_a_record_again(
     letter: str, join: Callable[..., Visitor], services: BoardServices, guest: Visitor
 ) -> None:
@@ -355,6 +366,7 @@ def test_staff_let_a_group_handle_a_record_again(
     assert (decision.action, decision.by.name) == ("replay", "cheolsu")
 
 
+@pytest.mark.full
 def test_what_fails_again_stays(letter: str, join: Callable[..., Visitor], services: BoardServices) -> None:
     staff = join("cheolsu", is_staff=True)
     services.replay_status = 409
@@ -369,6 +381,7 @@ def test_what_fails_again_stays(letter: str, join: Callable[..., Visitor], servi
     assert "cheolsu" in staff.get("/console/dead-letters").text
 
 
+@pytest.mark.full
 def test_letters_of_a_topic_that_was_created_again_are_open(letter: str, seen: See, join: Callable[..., Visitor]) -> None:
     staff = join("cheolsu", is_staff=True)
     staff.post(letter, "/console/dead-letters", action="drop")
@@ -378,6 +391,7 @@ def test_letters_of_a_topic_that_was_created_again_are_open(letter: str, seen: S
     assert letter in staff.get("/console/dead-letters").html
 
 
+@pytest.mark.full
 def test_older_letters_follow_when_newer_ones_are_done(
     letter: str, log: Any, join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -391,6 +405,7 @@ def test_older_letters_follow_when_newer_ones_are_done(
     assert letters.counts(snapshots.shown(HttpRequest()).cluster) == {"read-view": before - 1}
 
 
+@pytest.mark.full
 def test_only_staff_decide(letter: str, join: Callable[..., Visitor], services: BoardServices, guest: Visitor) -> None:
     assert letter not in guest.get("/console/dead-letters").html
     assert join("younghee").post(letter, "/settings", action="drop").status == 403

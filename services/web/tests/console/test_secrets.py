@@ -125,6 +125,7 @@ def test_a_deleted_comment(story: Callable[[], Story], newest: Callable[[str], s
     assert said not in newest("comment-topic")
 
 
+@pytest.mark.full
 def test_a_hidden_comment(story: Callable[[], Story], newest: Callable[[str], set[str]], join: Callable[..., Any]) -> None:
     comment = story().comment()
     comment["hidden_reason"] = "욕설"
@@ -134,6 +135,7 @@ def test_a_hidden_comment(story: Callable[[], Story], newest: Callable[[str], se
     assert comment["content"] in newest("comment-topic")
 
 
+@pytest.mark.full
 def test_what_is_no_event_of_the_board(log: Any, newest: Callable[[str], set[str]], join: Callable[..., Any]) -> None:
     """Anything may be in keys, headers and values."""
     written = [secret() for _ in range(9)]
@@ -173,6 +175,7 @@ def test_without_the_services_nothing_is_shown(
     assert bool(newest("article-topic") & one.texts) == ("article" not in down)
 
 
+@pytest.mark.full
 def test_a_reason_may_quote_a_text(log: Any, guest: Any, join: Callable[..., Any]) -> None:
     reason = secret()
     headers = {

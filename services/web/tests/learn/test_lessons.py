@@ -92,6 +92,7 @@ def test_the_function_can_be_read_with_the_result(join: Any, control: ControlPor
     assert "def changes_without(" in staff.get("/learn/12").text
 
 
+@pytest.mark.full
 def test_the_verdict_is_what_was_measured_not_what_the_text_claims(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     press(staff, HARDLY_STOPS)
@@ -105,6 +106,7 @@ def test_the_verdict_is_what_was_measured_not_what_the_text_claims(join: Any, co
     assert "세 답 모두 맞지 않았습니다" in page.text and "예상과 같" not in page.text
 
 
+@pytest.mark.full
 def test_a_run_with_one_replica_has_no_grade_and_an_explanation_of_its_own(join: Any, control: ControlPort) -> None:
     staff = join("minji", is_staff=True)
     press(staff, HARDLY_STOPS)

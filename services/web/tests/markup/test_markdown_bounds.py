@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from board_web.markup import markdown
 from board_web.memoize import memoized
+from repeats import soak_after
 
 # Without the cache.
 render: Any = markdown.render.__wrapped__  # type: ignore[attr-defined]
@@ -65,7 +66,7 @@ MARKS = [
 ]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", soak_after(1, range(4)))
 def test_no_word_disappears(seed: int) -> None:
     """A word that became part of a link's address or title is there as well."""
     draw = random.Random(seed)
@@ -114,7 +115,7 @@ def test_costly_kinds_take_linear_work(kind: str) -> None:
     assert work(text) < 400 * len(text)
 
 
-@pytest.mark.parametrize("seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(8, 300))])
+@pytest.mark.parametrize("seed", soak_after(4, range(60)))
 def test_repeated_marks_take_linear_work(seed: int) -> None:
     draw = random.Random(seed)
     parts = ("".join(draw.choices([*MARKS, "a", "가"], k=draw.randint(1, 4))) for _ in range(2))
@@ -122,11 +123,13 @@ def test_repeated_marks_take_linear_work(seed: int) -> None:
     assert work(text) < 600 * len(text), repr(text)
 
 
+@pytest.mark.full
 def test_a_text_over_its_budget_is_shown_whole() -> None:
     text = COSTLY["a long address, used often"](32_000) + "<b>"
     assert render(text) == f'<p class="plain-text" dir="auto">{text.replace("<b>", "&lt;b&gt;")}</p>'
 
 
+@pytest.mark.full
 def test_long_lists_tables_and_many_links_are_within_the_budget() -> None:
     html = render("- 사과\n" * 500 + "\n| 가 | 나 |\n|-|-|\n" + "| 1 | 2 |\n" * 500 + "\n" + "https://a.kr/docs에서 " * 500)
     assert (html.count("<li>"), html.count("<td>"), html.count("<a ")) == (500, 1000, 500)

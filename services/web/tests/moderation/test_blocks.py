@@ -43,6 +43,7 @@ def test_what_a_blocked_person_writes_is_left_out(guest: Visitor, join: Join, se
     assert "You have not blocked anybody" in member.get(undone.location).text and "Noise" in member.get("/b/free").text
 
 
+@pytest.mark.full
 def test_blocks_are_bounded(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blocks, "BLOCKS_MAX", 1)
     member, _, _ = join("minji", language="en"), join("pest"), join("other")

@@ -109,6 +109,7 @@ def test_the_authors_deletion_closes_no_report(
     assert INSULT in queue and GONE in queue and "look" in queue and ("troll" in queue) == (way != "account")
 
 
+@pytest.mark.full
 def test_a_report_has_what_the_form_showed(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -174,6 +175,7 @@ def test_a_decision_that_is_tried_again_leaves_a_later_report_open(
     assert [one.text.content for one in Report.objects.filter(is_open=True)] == [INSULT]
 
 
+@pytest.mark.full
 def test_a_long_copy_has_a_page_of_its_own(staff: Visitor, author: Visitor, member: Visitor, services: BoardServices) -> None:
     report(member, services.article(writer_id=author.id, content="word " * 1000 + INSULT))
     (path,) = re.findall(r'href="(/mod/copy/\d+)"', staff.get("/mod").html)
@@ -181,6 +183,7 @@ def test_a_long_copy_has_a_page_of_its_own(staff: Visitor, author: Visitor, memb
     assert {one.get(page).status for one in (author, member) for page in (path, "/mod/closed")} == {403}
 
 
+@pytest.mark.full
 def test_the_copy_is_erased_30_days_after_its_last_report_was_closed(
     staff: Visitor, author: Visitor, member: Visitor, services: BoardServices
 ) -> None:

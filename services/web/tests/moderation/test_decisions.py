@@ -58,6 +58,7 @@ def test_pinned_posts_stand_above_the_first_page(guest: Visitor, join: Join, ser
     assert "Unpin one first" in join("olga", is_staff=True, language="en").post(f"/mod/article/{others[0]}", action="pin").text
 
 
+@pytest.mark.full
 def test_a_locked_post_and_hidden_things_say_so(guest: Visitor, join: Join, services: BoardServices) -> None:
     author = join("minji", language="en")
     post = services.article(writer_id=author.id, locked=True)["id"]

@@ -87,6 +87,7 @@ def test_a_new_comment_is_marked_although_another_was_deleted(
     assert marks(minji) == ["1"]
 
 
+@pytest.mark.full
 def test_new_comments_on_a_later_page_stay_new_on_the_way_there(join: Join, post: str, write: Write) -> None:
     minji, first = join("minji"), write()
     for _ in range(120):

@@ -64,6 +64,7 @@ def test_a_draft_belongs_to_its_writer(join: Join) -> None:
     assert f'data-user="{minji.id}"' in minji.get("/b/free/new").html
 
 
+@pytest.mark.full
 def test_guessing_ends_after_ten_tries(guest: Any, join: Join) -> None:
     join("minji")
     for _ in range(10):
@@ -72,6 +73,7 @@ def test_guessing_ends_after_ten_tries(guest: Any, join: Join) -> None:
     assert page.status == 422 and "분 후에 다시" in page.text
 
 
+@pytest.mark.full
 def test_a_new_password_ends_other_sessions(join: Join, guest: Any) -> None:
     minji, new = join("minji"), "a new and longer one"
     guest.post("/login", name="minji", password=PASSWORD)

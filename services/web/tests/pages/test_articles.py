@@ -46,6 +46,7 @@ def test_a_long_thread_goes_on_by_cursor(guest: Any, services: BoardServices) ->
     assert "댓글 119." in guest.get(f"/a/{article['id']}{more[1]}").text
 
 
+@pytest.mark.full
 def test_an_article_asks_twice_however_long_its_thread_is(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     for number in range(100):
@@ -57,6 +58,7 @@ def test_an_article_asks_twice_however_long_its_thread_is(join: Join, services: 
     assert len(queries) <= 5
 
 
+@pytest.mark.full
 def test_notices_are_written_by_staff(join: Join, services: BoardServices) -> None:
     """The page does not offer it to others, and their form has the other boards."""
     minji, boss = join("minji"), join("boss", is_staff=True)
@@ -112,6 +114,7 @@ def test_the_comments_of_others_outlast_a_post(join: Join, guest: Any, services:
 
 
 @pytest.mark.parametrize("is_answered", [False, True])
+@pytest.mark.full
 def test_all_pages_of_a_thread_decide_whether_a_post_is_kept(
     join: Join, guest: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch, is_answered: bool
 ) -> None:
@@ -158,6 +161,7 @@ def test_a_preview_saves_nothing(join: Join, services: BoardServices) -> None:
     assert "<em>다르게</em>" in page.html and article["version"] == 1
 
 
+@pytest.mark.full
 def test_two_clicks_are_one_post(join: Join, services: BoardServices) -> None:
     key = "0b5f1f64-6d0c-4a4e-9d3b-0f2f4c0e7a11"
     minji = join("minji")
@@ -248,6 +252,7 @@ def test_saving_twice_is_no_conflict(join: Join, services: BoardServices) -> Non
     assert [page.status for page in sent] == [303, 303] and sent[1].location == path
 
 
+@pytest.mark.full
 def test_a_hidden_post_is_its_authors_still(join: Join, services: BoardServices) -> None:
     minji, staff, other = join("minji"), join("mod", is_staff=True), join("jun_h")
     article = services.article(writer_id=minji.id, content="숨긴 글", hidden_reason="광고")

@@ -30,6 +30,7 @@ def test_a_new_board_is_in_every_menu_before_all_else(join: Join, guest: Visitor
 
 
 @pytest.mark.parametrize("names", [["산"] * 9, ["가" * 19] * 2], ids=["many", "long"])
+@pytest.mark.full
 def test_boards_that_do_not_fit_in_a_row_are_behind_a_button(join: Join, guest: Visitor, names: list[str]) -> None:
     staff, row = join("olga", is_staff=True), guest.get("/b/free").html
     assert "popover" not in row and "menu-says-it" in row

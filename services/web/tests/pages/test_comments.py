@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
+import pytest
 from board_services import BoardServices
 
 Join = Callable[..., Any]
@@ -137,6 +138,7 @@ def test_a_page_whose_comments_are_gone_leads_to_the_last_one(guest: Any, servic
     assert follow(guest, guest.get(guest.get(page).location).location) == f"/a/{article['id']}#c{last['id']}"
 
 
+@pytest.mark.full
 def test_a_long_thread_is_read_both_ways(guest: Any, services: BoardServices) -> None:
     """Whichever comment a page begins with."""
     article = services.article()
@@ -156,6 +158,7 @@ def test_a_long_thread_is_read_both_ways(guest: Any, services: BoardServices) ->
     assert follow(guest, f"/c/{comments[0]}/before") == f"{path}#comments"
 
 
+@pytest.mark.full
 def test_edit_ones_own_comment(join: Join, services: BoardServices) -> None:
     minji, staff, article = join("minji"), join("mod", is_staff=True), services.article()
     comment = services.comment(article["id"], writer_id=minji.id, content="실수")
@@ -176,6 +179,7 @@ def test_edit_ones_own_comment(join: Join, services: BoardServices) -> None:
     assert minji.get(path).status == 404
 
 
+@pytest.mark.full
 def test_two_devices_do_not_overwrite_each_other(join: Join, services: BoardServices) -> None:
     minji, article = join("minji"), services.article()
     path = f"/c/{services.comment(article['id'], writer_id=minji.id)['id']}"

@@ -66,6 +66,7 @@ def test_any_text_stays_text(guest: Visitor, services: BoardServices) -> None:
 
 
 @pytest.mark.parametrize("path", DOCUMENTS)
+@pytest.mark.full
 def test_a_document_is_sent_again_only_when_it_has_changed(guest: Visitor, services: BoardServices, path: str) -> None:
     hidden = services.article(like_count=1)
     services.article(like_count=1)
@@ -87,6 +88,7 @@ def test_a_feed_that_changes_all_the_time_has_no_date_in_the_future(guest: Visit
     assert given == sorted(set(given)) and given[-1] <= time.time()
 
 
+@pytest.mark.full
 def test_they_have_nothing_that_guests_may_not_read(join: Join, services: BoardServices) -> None:
     boss, minji = join("boss", is_staff=True), join("minji")
     hidden = services.article(title="secret", content="secret", hidden_reason="spam", writer_id=boss.id, like_count=1)

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+import pytest
 from board_services import BoardServices
 from page_visitor import Visitor
 
@@ -18,6 +19,7 @@ def test_its_author_and_staff_read_a_hidden_post(join: Callable[..., Visitor], s
     assert refused.status == 403 and "긴 글</textarea>" in refused.html and len(services.now.comments[post]) == 1
 
 
+@pytest.mark.full
 def test_no_page_has_the_comments_for_others(join: Callable[..., Visitor], services: BoardServices) -> None:
     member = join("jun")
     hidden, deleted = services.article(hidden_reason="광고")["id"], services.article()["id"]

@@ -134,6 +134,7 @@ def test_popular_has_a_page_for_each_of_seven_days(guest: Any, services: BoardSe
 
 
 @pytest.mark.parametrize(("path", "questions"), [("/", 2), ("/b/free", 1), ("/popular", 1)])
+@pytest.mark.full
 def test_a_list_of_any_length_asks_little(path: str, questions: int, join: Callable[..., Any], services: BoardServices) -> None:
     """Two calls to other services at most, and five queries, whoever wrote the articles."""
     minji = join("minji")

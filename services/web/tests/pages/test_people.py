@@ -61,6 +61,7 @@ def test_comments_go_with_a_post_that_staff_delete(guest: Any, join: Join, servi
 
 
 @pytest.mark.parametrize("spelling", ["김Minji", "김minji", "\u1100\u1175\u11b7MINJI", "김\uff2dinji"])
+@pytest.mark.full
 def test_a_name_is_found_however_it_is_spelled(spelling: str, guest: Any, join: Join) -> None:
     join("김Minji")
     assert "<h1>김Minji</h1>" in guest.get(f"/u/{quote(spelling)}").html

@@ -119,6 +119,7 @@ def test_a_proxy_that_does_not_say_https_causes_no_endless_redirect(
 
 
 @pytest.mark.usefixtures("public")
+@pytest.mark.full
 def test_members_find_nothing_about_kafka(join: Join, guest: Visitor) -> None:
     member, staff = join("mina"), join("olga", is_staff=True)
     assert "./board" not in guest.get("/").text

@@ -28,6 +28,7 @@ def test_a_post_is_saved_once_for_one_member(join: Join, guest: Visitor, service
     assert save(minji, "99").status == 404 and not SavedPost.objects.exists()
 
 
+@pytest.mark.full
 def test_what_cannot_be_read_loses_its_title_and_can_be_removed(join: Join, services: BoardServices) -> None:
     minji, pest = join("minji", language="en"), join("pest")
     hidden, deleted, _ = saved = [services.article(title="secret", writer_id=one) for one in (7, 7, pest.id)]
@@ -44,6 +45,7 @@ def test_what_cannot_be_read_loses_its_title_and_can_be_removed(join: Join, serv
     assert (page.text.count("secret"), page.text.count("deleted or hidden")) == (1, 1)
 
 
+@pytest.mark.full
 def test_the_list_has_pages_and_a_bound(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(views, "ROWS", 2)
     monkeypatch.setattr(posts, "SAVED_MAX", 3)
@@ -57,6 +59,7 @@ def test_the_list_has_pages_and_a_bound(join: Join, services: BoardServices, mon
     assert minji.get(older).location == "/saved" and minji.get("/saved?before=x").status == 404
 
 
+@pytest.mark.full
 def test_they_go_with_the_account(join: Join, services: BoardServices) -> None:
     minji, jun, post = join("minji"), join("jun"), services.article()["id"]
     save(minji, post)

@@ -56,11 +56,13 @@ def test_filters_are_passed_on_by_id(guest: Visitor, join: Join, services: Board
 
 
 @pytest.mark.parametrize(("query", "said"), [("in=no", "no such board"), ("by=no", "Nobody has"), ("since=no", "no such period")])
+@pytest.mark.full
 def test_a_filter_that_names_nothing_is_explained(join: Join, services: BoardServices, query: str, said: str) -> None:
     page = join("minji", language="en").get(f"/search?q=kept&{query}")
     assert (page.status, services.searched) == (200, []) and said in page.text and 'value="kept"' in page.html
 
 
+@pytest.mark.full
 def test_nothing_is_shown_of_blocked_people_and_of_those_who_have_left(
     guest: Visitor, join: Join, services: BoardServices
 ) -> None:

@@ -56,6 +56,7 @@ def test_members_change_nothing(join: Join, guest: Visitor) -> None:
 
 
 @pytest.mark.parametrize("change", [{"site_name": " "}, {"site_name": "가" * 41}, {"content": "x" * (RULES_MAX + 1)}])
+@pytest.mark.full
 def test_a_refused_form_keeps_its_text(join: Join, change: dict[str, str]) -> None:
     page = join("olga", is_staff=True).post("/mod/site", **GIVEN | change)
     assert page.status == 422 and GIVEN["tagline"] in page.html and f'id="id_{next(iter(change))}_error"' in page.html

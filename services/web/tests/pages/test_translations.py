@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from babel.messages.catalog import Catalog
 from babel.messages.mofile import read_mo
 from board_web.pages.management.commands import messages
@@ -30,5 +31,6 @@ def test_every_text_is_translated_and_none_is_left_over() -> None:
             assert texts(read_mo(file)) == translated, "run manage.py messages"
 
 
+@pytest.mark.full
 def test_no_particle_follows_a_variable() -> None:
     assert [text for text in texts(messages.updated("ko")).values() if PARTICLE.search(text)] == []

@@ -52,6 +52,7 @@ def test_a_file_is_written_once_and_is_only_its_owners(join: Join, guest: Visito
     assert [path.stat().st_mode & 0o777 for path in directory.iterdir()] == [0o600]
 
 
+@pytest.mark.full
 def test_a_person_has_one_file_and_may_not_ask_for_ever(join: Join, directory: Path) -> None:
     minji = join("minji")
     for _ in range(limits.DOWNLOADS_PER_ACCOUNT):
@@ -60,6 +61,7 @@ def test_a_person_has_one_file_and_may_not_ask_for_ever(join: Join, directory: P
     assert len(list(directory.iterdir())) == 1
 
 
+@pytest.mark.full
 def test_a_file_goes_after_a_day_with_a_purge_and_with_its_account(join: Join, directory: Path) -> None:
     minji = prepared(join("minji"))
     Export.objects.update(created_at=now() - export_files.RETENTION)

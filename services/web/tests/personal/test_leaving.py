@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+import pytest
 from board_rules.decisions.models import Decision
 from board_services import BoardServices
 from board_web.accounts import standing
@@ -44,6 +45,7 @@ def test_an_account_goes_with_its_name_and_address(join: Join) -> None:
     assert join("minji").id != minji.id
 
 
+@pytest.mark.full
 def test_pages_show_nothing_of_who_has_left_while_the_services_still_have_it(join: Join, services: BoardServices) -> None:
     minji, jun = join("minji"), join("jun", language="en")
     post = services.article(writer_id=minji.id, title="secret title", content="secret text")
@@ -60,6 +62,7 @@ def test_pages_show_nothing_of_who_has_left_while_the_services_still_have_it(joi
     assert "secret" not in jun.get(f"/c/{comment['id']}/reply").html + jun.get(f"/c/{reply['id']}/reply").html
 
 
+@pytest.mark.full
 def test_staff_delete_the_account_of_a_suspended_member(join: Join) -> None:
     olga, minji, jun = join("olga", is_staff=True), join("minji"), join("jun")
     join("tom", is_staff=True)
@@ -73,6 +76,7 @@ def test_staff_delete_the_account_of_a_suspended_member(join: Join) -> None:
     assert (decision.subject_id, decision.staff_id, decision.reason) == (int(minji.id), int(olga.id), "본인 요청")
 
 
+@pytest.mark.full
 def test_the_last_of_the_staff_stays_and_no_newcomer_inherits(join: Join, database: Any) -> None:
     olga, tom = join("olga", is_staff=True), join("tom", is_staff=True)
     assert tom.post("/settings/delete", password=PASSWORD).status == 303

@@ -208,6 +208,7 @@ def ask(text: str, language: str = "ko") -> Page:
     return visitor.post("/forgot", name_or_email=text)
 
 
+@pytest.mark.full
 def test_who_gave_an_address_gets_a_link_in_their_language(guest: Visitor, mailbox: Mailbox) -> None:
     assert guest.post("/signup", name="민지", password=PASSWORD, email="민지@example.org").status == 422
     assert guest.post("/signup", name="민지", password=PASSWORD, email=" Minji@example.org ").status == 303
@@ -226,6 +227,7 @@ def test_who_gave_an_address_gets_a_link_in_their_language(guest: Visitor, mailb
     ("url", "host"),
     [(f"{SITE}:8443", "board.example.org"), ("http://10.0.0.2", "[10.0.0.2]"), ("http://[fd00::2]:81", "[IPv6:fd00::2]")],
 )
+@pytest.mark.full
 def test_a_mail_names_the_board(
     join: Join, mailbox: Mailbox, settings: Any, monkeypatch: pytest.MonkeyPatch, url: str, host: str
 ) -> None:
@@ -239,6 +241,7 @@ def test_a_mail_names_the_board(
     assert mailbox.greeting == host and message["Message-ID"].endswith(f"@{host}>")
 
 
+@pytest.mark.full
 def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mailbox: Mailbox) -> None:
     minji = join("minji")
     assert minji.post("/settings/email", email="a@example.org", password="wrong").status == 422
@@ -254,6 +257,7 @@ def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mail
     assert mailbox.take() == [] and use(path_in(message.get_content())).location == "/reset/ended"
 
 
+@pytest.mark.full
 def test_all_get_one_answer_and_mail_is_limited(join: Join, mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "RESET_REQUESTS_PER_NETWORK", 6)
     monkeypatch.setattr(limits, "MAILS_PER_ADDRESS", 2)
@@ -310,6 +314,7 @@ def test_a_mail_is_retried_ever_later_counts_once_and_is_sent_once(join: Join, m
     assert use(path_in(message.get_content())).location == "/reset/done"
 
 
+@pytest.mark.full
 def test_a_mail_ends_with_a_final_refusal_its_account_or_a_day(join: Join, mailbox: Mailbox) -> None:
     for name, answer in (("refused", "550 no such person"), ("leaver", "451 later"), ("late", "451 later")):
         give_address(join(name), f"{name}@example.org")

@@ -149,6 +149,7 @@ def test_an_animation_keeps_its_frames_and_times(kind: str) -> None:
     assert made.info["loop"] == 0
 
 
+@pytest.mark.full
 def test_animations_are_bounded() -> None:
     frames = [Image.new("L", (2, 2), number % 2 * 255) for number in range(picture_sizes.FRAMES_MAX + 1)]
     many = encoded(frames[0], "GIF", save_all=True, append_images=frames[1:])

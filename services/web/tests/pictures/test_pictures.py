@@ -83,6 +83,7 @@ def test_a_text_shows_a_picture_with_its_size_and_description() -> None:
     assert "<img" not in render(f"![a](//other.example{address.path}) ![a](/logout) `{address.markdown('a')}`")
 
 
+@pytest.mark.full
 def test_a_form_without_javascript_posts_pictures(mina: Visitor, guest: Visitor) -> None:
     assert 'enctype="multipart/form-data"' in mina.get("/b/free/new").html
     pictures = [file(photo((2688, 400))), file(encoded(scene(), "PNG"))]
@@ -105,6 +106,7 @@ def test_a_picture_alone_is_a_comment_and_one_when_sent_twice(mina: Visitor, ser
     assert comment["content"] == f"![Picture]({path})"
 
 
+@pytest.mark.full
 def test_edits_and_previews_take_pictures(mina: Visitor, services: BoardServices) -> None:
     article = services.article(writer_id=mina.id)
     comment = services.comment(article["id"], writer_id=mina.id)
@@ -115,6 +117,7 @@ def test_edits_and_previews_take_pictures(mina: Visitor, services: BoardServices
     assert f"댓글\n\n![Picture]({path})</textarea>" in preview.html and statuses(path, mina) == [200]
 
 
+@pytest.mark.full
 def test_a_refused_file_costs_neither_the_text_nor_the_other_files(mina: Visitor, services: BoardServices) -> None:
     page = mina.post("/b/free/new", board="free", title="산", content="긴 글", pictures=[file(SVG, "<a>.png"), file()])
     assert page.status == 422 and "&lt;a&gt;.png: This is not a picture" in page.html and not services.now.articles
@@ -230,6 +233,7 @@ def test_staff_see_a_picture_when_they_decide(join: Join, services: BoardService
     assert f'<img src="{address.path}"' in join("boss", is_staff=True).get(f"/mod/article/{article['id']}").html
 
 
+@pytest.mark.full
 def test_a_picture_follows_its_comment_and_the_post_above(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
     picture, article = upload(mina).json(), services.article()
     comment = services.comment(article["id"], writer_id=mina.id, content=picture["markdown"])
@@ -242,6 +246,7 @@ def test_a_picture_follows_its_comment_and_the_post_above(mina: Visitor, guest: 
     assert statuses(picture["url"], guest, mina) == [404, 404]
 
 
+@pytest.mark.full
 def test_only_browsers_cache_and_revalidation_costs_one_question(mina: Visitor, guest: Visitor, services: BoardServices) -> None:
     path = upload(mina).json()["url"]
     services.article(writer_id=mina.id, content=path)
@@ -262,6 +267,7 @@ def test_only_browsers_cache_and_revalidation_costs_one_question(mina: Visitor, 
     assert fetch(guest.client, path, **{"If-None-Match": first["ETag"]})[0] == 503
 
 
+@pytest.mark.full
 def test_the_quota_has_room_again_when_a_post_is_deleted(mina: Visitor, services: BoardServices, settings: Any) -> None:
     settings.PICTURE_QUOTA_MB = 1
     mina.post("/b/free/new", board="free", title="산", content="", pictures=file())
@@ -272,6 +278,7 @@ def test_the_quota_has_room_again_when_a_post_is_deleted(mina: Visitor, services
     assert upload(mina).status_code == 201 and Picture.objects.count() == 1
 
 
+@pytest.mark.full
 def test_unused_pictures_go_after_two_days_and_in_a_purge(
     mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -293,6 +300,7 @@ def test_unused_pictures_go_after_two_days_and_in_a_purge(
     assert stored(uploads / "pictures" / mina.id) == {hidden} and Picture.objects.count() == 1 and len(stored(unknown)) == 3
 
 
+@pytest.mark.full
 def test_nothing_goes_while_a_service_cannot_tell(
     mina: Visitor, services: BoardServices, uploads: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -308,6 +316,7 @@ def test_nothing_goes_while_a_service_cannot_tell(
     assert stored(uploads) == {path}
 
 
+@pytest.mark.full
 def test_they_are_exported_and_erased_with_the_account(
     mina: Visitor, guest: Visitor, services: BoardServices, uploads: Path
 ) -> None:
@@ -323,6 +332,7 @@ def test_they_are_exported_and_erased_with_the_account(
     assert not stored(uploads) and not Picture.objects.exists()
 
 
+@pytest.mark.full
 def test_two_uploads_cannot_share_the_last_room(
     mina: Visitor, uploads: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -333,6 +343,7 @@ def test_two_uploads_cannot_share_the_last_room(
     assert upload(mina).json()["code"] == "over_quota" and stored(uploads) == {path}
 
 
+@pytest.mark.full
 def test_a_download_makes_no_copy_of_the_pictures(mina: Visitor, uploads: Path) -> None:
     path = upload(mina).json()["url"]
     response = program(mina).get("/v1/accounts/me/data")

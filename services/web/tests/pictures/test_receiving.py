@@ -75,6 +75,7 @@ def test_a_member_sends_more_than_other_requests_may_have(join: Callable[..., Vi
     ("options", "reason"),
     [({"declared": 10**9}, "may have 100 MB"), ({}, "may have 100 MB"), ({"places": 0}, "busy with other pictures")],
 )
+@pytest.mark.full
 def test_a_form_that_is_cut_off_comes_back_early_with_its_text(
     join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch, options: dict[str, int], reason: str
 ) -> None:

@@ -38,6 +38,7 @@ def test_only_the_newest_list_has_own_posts_on_top(minji: Any, services: BoardSe
     assert rows(minji.get("/b/free?sort=active")) == ["먼저 있던 글"]
 
 
+@pytest.mark.full
 def test_a_new_post_is_on_top_of_its_list_and_marked(minji: Any, guest: Any, services: BoardServices) -> None:
     services.article(title="먼저 있던 글")
     services.hold()
@@ -65,6 +66,7 @@ def test_after_five_seconds_a_sentence_says_why(minji: Any, services: BoardServi
     assert "글이 저장되었습니다. 다른 사람에게는 조금 늦게" in minji.get("/b/free").text
 
 
+@pytest.mark.full
 def test_what_staff_took_away_is_not_on_its_way(minji: Any, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     hidden, moved = (services.now.articles[write(minji, title).removeprefix("/a/")] for title in ("숨긴 글", "옮긴 글"))
     hidden.update(hidden_reason="광고", version=2)
@@ -75,6 +77,7 @@ def test_what_staff_took_away_is_not_on_its_way(minji: Any, services: BoardServi
         assert set(rows(page)) == set(titles) and "반영 중" not in page.text
 
 
+@pytest.mark.full
 def test_an_edit_is_visible_at_once(minji: Any, guest: Any, services: BoardServices) -> None:
     path = write(minji, "처음 제목")
     services.hold()

@@ -133,6 +133,7 @@ def test_in_doubt_only_staff_read(join: Join, guest: Visitor, reading: Reading, 
     assert "the minutes" in join("olga", is_staff=True).get("/").text
 
 
+@pytest.mark.full
 def test_staff_make_a_board_private_and_it_is_marked(join: Join, services: BoardServices, minutes: str) -> None:
     staff = join("olga", is_staff=True, language="en")
     assert staff.post("/mod/boards/free", name_en="Board", reading="nobody").status == 422

@@ -106,6 +106,7 @@ def test_a_long_reader_is_waited_for_and_named(
 
 
 @pytest.mark.parametrize("settings", ["PRAGMA auto_vacuum=FULL; PRAGMA journal_mode=WAL", "PRAGMA journal_mode=DELETE"])
+@pytest.mark.full
 def test_a_database_of_another_kind_is_left_alone(path: Path, settings: str) -> None:
     with closing(sqlite3.connect(path)) as database:
         database.executescript(f"{settings}; CREATE TABLE post (text)")
