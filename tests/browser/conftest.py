@@ -6,10 +6,16 @@ from typing import Any
 
 import pytest
 from browser.visitor import BrowserMissing, Visitor, open_chromium
+from ordering import run_last
 from playwright.sync_api import Browser
 from running_board import EmbeddedBoard, embedded_board
 
 NewVisitor = Callable[..., Visitor]
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    run_last(items, "board")
 
 
 @pytest.fixture(scope="session")

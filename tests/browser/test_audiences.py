@@ -110,7 +110,7 @@ def test_each_tab_gets_its_own_draft_back(visitor: NewVisitor, club: Club) -> No
 
 def test_a_duplicated_tab_has_a_draft_of_its_own_for_comments_and_edits(visitor: NewVisitor) -> None:
     writer = visitor()
-    writer.sign_up()
+    writer.join()
     post = writer.write("글", board="show")
     for path in (post, f"{post}/edit"):
         original = write(writer.open(path), "original")
@@ -172,8 +172,8 @@ def test_a_draft_notices_that_its_board_has_got_more_readers(visitor: NewVisitor
 
 def test_the_next_account_in_a_browser_gets_no_draft(visitor: NewVisitor) -> None:
     first, second = visitor(), visitor()
-    first.sign_up()
-    second.sign_up()
+    first.join()
+    second.join()
     page = write(first.open("/b/free/new"), "mine")
     first.open("/b/free")
     first.is_also(second)
@@ -185,7 +185,7 @@ def test_the_next_account_in_a_browser_gets_no_draft(visitor: NewVisitor) -> Non
 
 def test_the_writer_is_warned_while_typing_and_before_the_text_is_published(visitor: NewVisitor, club: Club) -> None:
     colleague, writer, member = club.staff(visitor(script=False), "colleague"), club.staff(visitor(width=360)), visitor()
-    member.sign_up()
+    member.join()
     page = colleague.open(f"/b/{club.committee}/new")
     page.get_by_label("제목").fill("예산")
     page.get_by_label("내용").fill(f"@{member.name}")

@@ -4,10 +4,10 @@ import re
 from collections.abc import Iterator
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from board_cli.services import GROUPS
+from browser.accessibility import violations
 from browser.conftest import NewVisitor
-from browser.test_quality import RULES, transfers
+from browser.test_quality import transfers
 from browser.visitor import Theme, Visitor
 from playwright.sync_api import Locator, expect
 from redis import Redis
@@ -44,8 +44,7 @@ def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: The
         page = one.open(path)
         for details in page.locator("details").all()[:3]:
             details.locator("summary").click()
-        found = Axe().run(page, options={"runOnly": RULES})
-        assert found.violations_count == 0, f"{path}: {found.generate_report()}"
+        assert violations(page) == [], path
         assert page.evaluate("document.documentElement.scrollWidth") <= width, path
 
 
@@ -60,7 +59,7 @@ def test_a_first_visit_is_light(visitor: NewVisitor) -> None:
 @pytest.mark.parametrize("script", [True, False])
 def test_a_post_leads_to_its_record_and_back(visitor: NewVisitor, script: bool) -> None:
     one = visitor(script=script)
-    one.sign_up()
+    one.join()
     title = f"기록 {one.name}"
     path = one.write(title)
     address = one.page.get_by_role("link", name=re.compile("article-topic·"))
@@ -106,7 +105,7 @@ def event_of(board: EmbeddedBoard, article_id: str) -> dict[str, int]:
 @pytest.fixture
 def staff(visitor: NewVisitor, board: EmbeddedBoard) -> Visitor:
     one = visitor()
-    one.sign_up()
+    one.join()
     board.must("token", one.name, "--staff", "--existing")
     return one
 

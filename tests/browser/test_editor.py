@@ -21,7 +21,7 @@ MARKED = (
 
 def test_marks_can_be_undone_and_keep_a_syllable_that_is_being_composed(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     one.write("글", "본문")
     page, box = one.page, one.page.locator("#composer textarea")
     for button, before, after in MARKED:

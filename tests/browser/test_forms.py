@@ -12,7 +12,7 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 
 def test_a_like_moves_nothing(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     one.write("긴 글", "\n\n".join(f"{number}번째 문단" for number in range(60)))
     one.page.get_by_role("button", name="좋아요 0").scroll_into_view_if_needed()
     address, place = one.page.url, one.page.evaluate("scrollY")
@@ -23,7 +23,7 @@ def test_a_like_moves_nothing(visitor: NewVisitor) -> None:
 
 def test_a_reply_says_whom_it_answers_and_can_be_taken_back(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     one.comment(one.write("글"), "첫 댓글")
     reply = one.page.get_by_role("link", name="답글")
     reply.click()
@@ -40,7 +40,7 @@ def test_a_reply_says_whom_it_answers_and_can_be_taken_back(visitor: NewVisitor)
 def test_a_draft_is_kept_until_it_is_sent(visitor: NewVisitor) -> None:
     """Also when the page is left at once, and when the session has expired by the time that it is sent."""
     one = visitor()
-    one.sign_up()
+    one.join()
     path = one.write("글")
     one.page.get_by_label("댓글 쓰기").press_sequentially("급히 쓴 댓글")
     one.open("/b/free")
@@ -59,7 +59,7 @@ def test_a_draft_is_kept_until_it_is_sent(visitor: NewVisitor) -> None:
 def test_a_draft_stands_in_nobodys_way(visitor: NewVisitor) -> None:
     """Tab and a space are what people type on with, and what they have typed cannot be replaced."""
     one = visitor()
-    one.sign_up()
+    one.join()
     one.open("/b/free/new").get_by_label("내용").fill("지난번에 쓰던 글")
     one.open("/b/free")
     page = one.open("/b/free/new")
@@ -85,7 +85,7 @@ def test_a_draft_stands_in_nobodys_way(visitor: NewVisitor) -> None:
 
 def test_back_brings_everything_back_without_a_question(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     page = one.open("/b/free/new")
     page.get_by_role("combobox").select_option("kafka")
     page.get_by_label("제목").fill("반쯤 쓴 글")
@@ -102,7 +102,7 @@ def test_back_brings_everything_back_without_a_question(visitor: NewVisitor) -> 
 def test_a_draft_that_was_passed_over_is_not_lost(visitor: NewVisitor) -> None:
     """Neither it nor what was typed instead."""
     one = visitor()
-    one.sign_up()
+    one.join()
     one.open("/b/free/new").get_by_label("내용").fill("오래 쓴 글")
     one.open("/b/free")
     one.open("/b/free/new").get_by_label("내용").fill("짧은 글")
@@ -118,7 +118,7 @@ def test_a_draft_that_was_passed_over_is_not_lost(visitor: NewVisitor) -> None:
 
 def test_a_reload_brings_back_no_draft_that_was_passed_over(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     path = one.write("글", "지금의 본문")
     one.open(f"{path}/edit").get_by_label("내용").fill("그만둔 생각")
     one.open(path)
@@ -130,7 +130,7 @@ def test_a_reload_brings_back_no_draft_that_was_passed_over(visitor: NewVisitor)
 
 def test_a_preview_leaves_nothing_in_the_address(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     page = one.open("/b/free/new")
     page.get_by_label("제목").fill("글")
     page.get_by_label("내용").fill("**굵게**")

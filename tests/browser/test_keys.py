@@ -23,7 +23,7 @@ def press(one: Visitor, code: str, *, composing: bool = False) -> None:
 
 def test_read_like_and_reply_with_hangul_on(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     one.open("/b/free")
     titles = one.page.locator(".posts .t a:first-child")
     press(one, "KeyJ")
@@ -47,7 +47,7 @@ def test_read_like_and_reply_with_hangul_on(visitor: NewVisitor) -> None:
 
 def test_collapsed_comments_are_passed_over(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     path = one.write("글")
     one.comment(path, "첫 댓글")
     press(one, "KeyJ")
@@ -67,7 +67,7 @@ def test_collapsed_comments_are_passed_over(visitor: NewVisitor) -> None:
 
 def test_write_without_a_mouse(visitor: NewVisitor) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     one.open("/b/free")
     press(one, "KeyC")
     one.page.get_by_label("제목").focus()

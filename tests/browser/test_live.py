@@ -21,7 +21,7 @@ def watching(one: Visitor, path: str) -> Page:
 
 def test_numbers_change_in_another_browser(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
-    writer.sign_up()
+    writer.join()
     title = f"글 {writer.name}"
     path = writer.write(title)
     row = watching(reader, "/b/free").locator(".posts li", has_text=title)
@@ -35,13 +35,13 @@ def test_numbers_change_in_another_browser(visitor: NewVisitor) -> None:
 
 def test_a_comment_appears_where_somebody_reads_and_loses_nothing_there(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
-    writer.sign_up()
+    writer.join()
     path = writer.write(f"글 {writer.name}")
     writer.comment(path, "먼저")
     writer.page.get_by_label("댓글 쓰기").fill("- 하나\n- 둘")
     writer.press("등록")
     writer.comment_of("하나").wait_for()
-    reader.sign_up()
+    reader.join()
     page = watching(reader, path)
     reader.comment_of("먼저").get_by_role("link", name="답글").click()
     page.get_by_label(re.compile("답글")).fill("아직 쓰는 중")
@@ -58,7 +58,7 @@ def test_a_comment_appears_where_somebody_reads_and_loses_nothing_there(visitor:
 
 def test_a_text_that_somebody_reads_is_edited_and_deleted(visitor: NewVisitor) -> None:
     writer, reader, guest = visitor(), visitor(), visitor()
-    writer.sign_up()
+    writer.join()
     title = f"글 {writer.name}"
     path = writer.write(title)
     page, row = watching(reader, path), watching(guest, "/b/free").locator(".posts li", has_text=title)
@@ -74,7 +74,7 @@ def test_a_text_that_somebody_reads_is_edited_and_deleted(visitor: NewVisitor) -
 
 def test_a_comment_that_somebody_reads_is_edited_and_deleted(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
-    writer.sign_up()
+    writer.join()
     path = writer.write(f"글 {writer.name}")
     writer.comment(path, "먼저")
     writer.comment_of("먼저").get_by_role("link", name="답글").click()
@@ -94,7 +94,7 @@ def test_a_comment_that_somebody_reads_is_edited_and_deleted(visitor: NewVisitor
 
 def test_new_posts_are_announced_and_nothing_moves(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
-    writer.sign_up()
+    writer.join()
     page = watching(reader, "/b/free")
     first = page.locator(".posts li").first
     before = first.bounding_box()
@@ -112,7 +112,7 @@ def test_new_posts_are_announced_and_nothing_moves(visitor: NewVisitor) -> None:
 def test_a_page_that_was_away_catches_up(visitor: NewVisitor) -> None:
     """Its stream ends, and what happens meanwhile is told when it is back."""
     writer, reader = visitor(), visitor()
-    writer.sign_up()
+    writer.join()
     path = writer.write(f"글 {writer.name}")
     page = watching(reader, path)
     page.evaluate("rest()")
@@ -125,7 +125,7 @@ def test_a_page_that_was_away_catches_up(visitor: NewVisitor) -> None:
 
 def test_a_page_that_cannot_be_made_right_now_is_looked_at_again(visitor: NewVisitor) -> None:
     writer, reader = visitor(), visitor()
-    writer.sign_up()
+    writer.join()
     path = writer.write(f"글 {writer.name}")
     page = watching(reader, path)
     page.route(f"**{path}", lambda route: route.fulfill(status=503), times=1)
@@ -136,7 +136,7 @@ def test_a_page_that_cannot_be_made_right_now_is_looked_at_again(visitor: NewVis
 def test_one_stream_is_enough_for_all_windows_of_a_browser(visitor: NewVisitor) -> None:
     """A browser has six connections to a server."""
     writer, reader = visitor(), visitor()
-    writer.sign_up()
+    writer.join()
     pages = [reader.page.context.new_page() for _ in range(8)]
     for page in pages:
         page.goto("/b/free")

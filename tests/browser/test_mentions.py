@@ -1,9 +1,8 @@
 """Completing a mention with the keyboard and with a Korean input method."""
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
+from browser.accessibility import violations
 from browser.conftest import NewVisitor
-from browser.test_quality import RULES
 from browser.visitor import PASSWORD
 from playwright.sync_api import expect
 
@@ -15,7 +14,7 @@ def test_a_completed_name_is_linked_and_notified(visitor: NewVisitor) -> None:
     for name in ("탁지훈", "탁지훈(총무)", "Zoë O'Brien"):
         assert named.page.request.post("/v1/accounts", data={"name": name, "password": PASSWORD}).ok
     named.log_in("Zoë O'Brien", PASSWORD)
-    writer.sign_up()
+    writer.join()
     writer.write(f"글 {writer.name}")
     page = writer.page
     page.wait_for_load_state()
@@ -24,8 +23,7 @@ def test_a_completed_name_is_linked_and_notified(visitor: NewVisitor) -> None:
     input_method = page.context.new_cdp_session(page)
     input_method.send("Input.imeSetComposition", {"text": "짛", "selectionStart": 1, "selectionEnd": 1})
     expect(options).to_have_text(["탁지훈", "탁지훈(총무)"])
-    found = Axe().run(page, options={"runOnly": RULES})
-    assert found.violations_count == 0, found.generate_report()
+    assert violations(page) == []
     options.last.click()
     expect(field).to_have_value("@탁지훈(총무) ")
 

@@ -12,9 +12,9 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     member, spammer, staff = visitor(), visitor(script=False), visitor(script=False, width=360)
     # First, because the first person of a board is staff in any case.
-    board.must("token", staff.sign_up(), "--staff", "--existing")
-    member.sign_up()
-    spam = f"싸게 팝니다 {spammer.sign_up()}"
+    board.must("token", staff.join(), "--staff", "--existing")
+    member.join()
+    spam = f"싸게 팝니다 {spammer.join()}"
     path = member.write(f"모임 안내 {member.name}")
     spammer.comment(path, spam)
 

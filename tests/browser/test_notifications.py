@@ -1,9 +1,8 @@
 """The badge of an open page, the list of notifications, and the way to new comments."""
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
+from browser.accessibility import violations
 from browser.conftest import NewVisitor
-from browser.test_quality import RULES
 from playwright.sync_api import expect
 from waiting import wait_until
 
@@ -12,12 +11,12 @@ pytestmark = pytest.mark.timeout(600)  # the first test also starts the board an
 
 def test_an_answer_shows_in_its_authors_badge_and_keys_lead_to_the_new_comments(visitor: NewVisitor) -> None:
     author, other = visitor(width=360), visitor(script=False)
-    author.sign_up()
+    author.join()
     title = f"글 {author.name}"
     path = author.write(title)
     page = author.open("/rules")
     place = page.locator(".bell").bounding_box()
-    other.sign_up()
+    other.join()
     other.comment(path, "첫 댓글")
     other.comment(path, f"@{author.name}님 둘째 댓글")
     expect(page.locator("[data-unseen]")).to_have_text("2")
@@ -27,8 +26,7 @@ def test_an_answer_shows_in_its_authors_badge_and_keys_lead_to_the_new_comments(
     page.get_by_role("link", name="알림 2").click()
     expect(page.locator(".notes b")).to_have_text(["나를 언급 1회", "내 글에 댓글 1개"])
     expect(page.locator("[data-unseen]")).to_be_empty()
-    found = Axe().run(page, options={"runOnly": RULES})
-    assert found.violations_count == 0, found.generate_report()
+    assert violations(page) == []
     page.locator(".me .person").evaluate("name => name.textContent = '가'.repeat(20)")
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
 

@@ -27,7 +27,7 @@ def late(request: pytest.FixtureRequest, board: EmbeddedBoard) -> Iterator[Abstr
 
 def test_a_new_post_is_in_the_list_and_on_its_way(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     with late:
         title = f"방금 쓴 글 {one.name}"
         path = one.write(title)
@@ -45,7 +45,7 @@ def test_a_new_post_is_in_the_list_and_on_its_way(visitor: NewVisitor, late: Abs
 
 def test_a_late_post_says_so_until_its_event_comes(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     with late:
         path = one.write(f"늦는 글 {one.name}")
         saved = one.page.get_by_text("글이 저장되었습니다.")
@@ -61,7 +61,7 @@ def test_a_late_post_says_so_until_its_event_comes(visitor: NewVisitor, late: Ab
 
 def test_a_deleted_post_is_out_of_the_list(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     title = f"곧 지울 글 {one.name}"
     path = one.write(title)
     with late:
@@ -72,7 +72,7 @@ def test_a_deleted_post_is_out_of_the_list(visitor: NewVisitor, late: AbstractCo
 
 def test_a_comment_and_a_like_count_at_once(visitor: NewVisitor, late: AbstractContextManager[None]) -> None:
     one = visitor()
-    one.sign_up()
+    one.join()
     path = one.write(f"글 {one.name}")
     with late:
         one.comment(path, "내 댓글")

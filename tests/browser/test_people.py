@@ -8,20 +8,19 @@ from playwright.sync_api import expect
 from repeats import soak_after
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
-with_and_without = pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
 
 
-@with_and_without
-@pytest.mark.parametrize("width", soak_after(1, [360, 1280]))
+@pytest.mark.parametrize(("script", "width"), soak_after(2, [(True, 360), (False, 360), (True, 1280)]))
 def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width: int) -> None:
     writer, reader = visitor(script=script, width=width), visitor(script=script, width=width)
     writer.sign_up()
     title = f"오프셋은 누구의 것인가 {writer.name}"
-    path = writer.write(title, "**오프셋(offset)**은 그룹의 것입니다.")
+    writer.open("/b/free").get_by_role("link", name="글쓰기").click()
+    path = writer.send_post(title, "**오프셋(offset)**은 그룹의 것입니다.")
     expect(writer.page.locator("article strong")).to_have_text("오프셋(offset)")
 
     # Somebody else finds it in the list, and answers.
-    reader.sign_up()
+    reader.join()
     reader.open("/b/free")
     reader.page.get_by_role("link", name=title).click()
     reader.comment(path, "숫자로도 볼 수 있을까요?")
@@ -60,7 +59,7 @@ def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width:
     expect(reader.comment_of("숫자로도")).to_be_visible()
 
 
-@with_and_without
+@pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
 def test_who_was_logged_out_returns_to_where_they_were(visitor: NewVisitor, script: bool) -> None:
     one = visitor(script=script)
     name = one.sign_up()

@@ -38,7 +38,7 @@ def shown(one: Visitor, board: EmbeddedBoard, alt: str) -> None:
 
 def test_a_photo_is_chosen_pasted_and_dropped(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     one = visitor(width=360)
-    one.sign_up()
+    one.join()
     one.write("산에 다녀왔습니다", board=BOARD)
     page, text = one.page, one.page.get_by_label("댓글 쓰기")
     text.fill("저도요")
@@ -72,7 +72,7 @@ class SlowLine:
     """A member who writes a post, and whose uploads wait until the test lets each one go on."""
 
     def __init__(self, one: Visitor) -> None:
-        one.sign_up()
+        one.join()
         self.page = one.open(f"/b/{BOARD}/new")
         self.text, self.status = self.page.get_by_label("내용"), self.page.locator(".attach [aria-live=polite]")
         self._held: list[Route] = []
@@ -168,7 +168,7 @@ def test_without_javascript_a_file_that_is_too_large_costs_no_text(
     visitor: NewVisitor, board: EmbeddedBoard, tmp_path: Path
 ) -> None:
     one = visitor(script=False, width=360)
-    one.sign_up()
+    one.join()
     with (tmp_path / "film.jpg").open("wb") as film:
         film.truncate(110 * 10**6)
     page = one.open(f"/b/{BOARD}/new")
@@ -217,7 +217,7 @@ def test_an_album_with_minutes_has_thumbnails_a_viewer_and_a_download(visitor: N
 def test_a_file_and_a_description_keep_their_punctuation(visitor: NewVisitor, script: bool) -> None:
     name, description = ".회의 [최종] a\\b *x* _y_ <&amp;> \"q\" 'r' #1 100%41; | `c` @jun 👨\u200d👩.pdf", "[a] \\ *b* `c` <d>"
     writer = visitor(script=script)
-    writer.sign_up()
+    writer.join()
     page = writer.open(f"/b/{BOARD}/new")
     page.get_by_label("제목").fill("파일")
     page.locator("[name=files]").set_input_files(FilePayload(name=name, mimeType="application/pdf", buffer=b"%PDF"))

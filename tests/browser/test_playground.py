@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
+from browser.accessibility import RULES
 from browser.page_with_brokers import GUEST, build, served
-from browser.test_quality import RULES
 from browser.visitor import Theme, Visitor
 from playwright.sync_api import Browser, Page, expect
 from simulation.scenario import run

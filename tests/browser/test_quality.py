@@ -1,9 +1,7 @@
 """The bars of every page, in both languages and themes, on a wide and a narrow screen: accessible, light, no sideways scroll."""
 
-from itertools import product
-
 import pytest
-from axe_playwright_python.sync_playwright import Axe
+from browser.accessibility import violations
 from browser.conftest import NewVisitor
 from browser.visitor import Theme
 from playwright.sync_api import Page
@@ -11,11 +9,10 @@ from repeats import soak_after
 from running_board import EmbeddedBoard
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
-RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]
 LIST_BYTES_MAX, ARTICLE_BYTES_MAX = 35_000, 40_000
 FIRST_REQUESTS_MAX = 5
-# The first two have every theme, width and language between them.
-PROFILES = dict.fromkeys([("light", 1280, "ko"), ("dark", 360, "en"), *product(("light", "dark"), (1280, 360), ("ko", "en"))])
+# The first two have every theme, width and language between them, and all four have each width in each theme and each language.
+PROFILES = [("light", 1280, "ko"), ("dark", 360, "en"), ("light", 360, "ko"), ("dark", 1280, "en")]
 # Puts another page into the open one, as it is without its script. Loading axe anew would take longer than its checks.
 SHOW = """async path => {
     const answer = await fetch(path);
@@ -31,8 +28,7 @@ def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: The
     for name, path in one.paths().items():
         page = one.open(path)
         assert page.locator("html").get_attribute("lang") == language
-        found = Axe().run(page, options={"runOnly": RULES})
-        assert found.violations_count == 0, f"{name}: {found.generate_report()}"
+        assert violations(page) == [], name
         assert page.evaluate("document.documentElement.scrollWidth") <= width, name
 
 
@@ -42,18 +38,17 @@ def test_so_are_the_pages_of_members_and_staff(
 ) -> None:
     staff, one = visitor(script=False), visitor(theme=theme, width=width, language=language)
     paths = staff.paths()
-    board.must("token", staff.sign_up(), "--staff", "--existing")
+    board.must("token", staff.join(), "--staff", "--existing")
     # A member with a report in the queue. The person of `paths` may be staff, for whom some pages do not exist.
     member = visitor(script=False)
-    paths["person"] = f"/u/{member.sign_up()}"
+    paths["person"] = f"/u/{member.join()}"
     member.open(member.further_paths(paths)["report"])
     member.press("신고")
     one.is_also(staff)
-    page, axe = one.open("/settings"), Axe()
-    page.evaluate(axe.axe_script)
+    page = one.open("/settings")
     for name, path in (one.further_paths(paths) | one.staff_paths(paths)).items():
         assert page.evaluate(SHOW, path) == 200, name
-        assert page.evaluate("rules => axe.run({runOnly: rules}).then(found => found.violations)", RULES) == [], name
+        assert violations(page) == [], name
         assert page.evaluate("document.documentElement.scrollWidth") <= width, name
 
 

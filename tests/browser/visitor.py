@@ -5,6 +5,7 @@ time: Playwright waits until what is asked for is there.
 """
 
 import os
+import re
 import secrets
 import shutil
 from collections.abc import Iterator
@@ -113,6 +114,15 @@ class Visitor:
         self.page.get_by_role("button", name="로그아웃").wait_for()
         return self.name
 
+    def join(self) -> str:
+        """As `sign_up`, for tests of something else: it sends the form without showing a page."""
+        self.name, request = f"방문자{secrets.token_hex(4)}", self._context.request
+        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', request.get("/signup").text())[0]
+        form = {"csrfmiddlewaretoken": token, "name": self.name, "password": PASSWORD}
+        response = request.post("/signup", form=form, max_redirects=0)
+        assert response.status == 303, response.text()
+        return self.name
+
     def log_in(self, name: str, password: str) -> None:
         self.name = name
         self.open("/login")
@@ -127,8 +137,11 @@ class Visitor:
 
     def write(self, title: str, content: str = "본문입니다.", board: str = "free") -> str:
         """A new post; its path."""
-        self.open(f"/b/{board}")
-        self.page.get_by_role("link", name="글쓰기").click()
+        self.open(f"/b/{board}/new")
+        return self.send_post(title, content)
+
+    def send_post(self, title: str, content: str) -> str:
+        """Fill in and send the open form for a new post; the post's path."""
         self.page.get_by_label("제목").fill(title)
         self.page.get_by_label("내용").fill(content)
         self.press("등록")
