@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from board_cli.services import ROOT, SERVICES
+from ordering import run_last_in_file
 from running_board import NO_LIMITS, RunningBoard
 from tinykraft.testing.ports import free_ports
 
@@ -82,6 +83,11 @@ class Project:
         outputs = [self._call(["docker", *kind, "--quiet", "--filter", label]) for kind in kinds]
         assert all(output.returncode == 0 for output in outputs)
         return [line for output in outputs for line in output.stdout.split()]
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    run_last_in_file(items, "test_a_board_is_switched_and_stays_secured")
 
 
 @pytest.fixture(scope="session")

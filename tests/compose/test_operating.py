@@ -1,4 +1,4 @@
-"""The procedures of docs/operating.md under Compose: erasing, a public address, and a backup that becomes another project."""
+"""The procedures of docs/operating.md under Compose: erasing, a public address, a backup in another project, and securing."""
 
 import re
 import subprocess
@@ -12,6 +12,13 @@ from waiting import TIMEOUT_SECONDS, wait_until
 from .conftest import BROKERS, COMMAND_TIMEOUT_SECONDS, Project
 
 pytestmark = [pytest.mark.soak, pytest.mark.timeout(3000)]
+WRITE = """
+from confluent_kafka import Producer
+from tinykraft_wire.client.client_file import ClientFile
+producer = Producer({"bootstrap.servers": "broker-1:19092", **ClientFile.read("/secrets/client.properties").for_producer()})
+producer.produce("article-topic", b"{}", on_delivery=lambda error, _: print(error and error.name()))
+producer.flush(60)
+"""
 
 
 def piped(project: Project, *words: str, given: bytes = b"") -> "subprocess.CompletedProcess[bytes]":
@@ -82,3 +89,20 @@ def test_a_backup_becomes_another_project(project: Project, tmp_path: Path) -> N
     finally:
         copy.run("down", "--volumes", "--timeout", "15")
         project.run("up", "--wait")
+
+
+def test_a_board_is_switched_and_stays_secured(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    board = project.addresses()
+    assert project.inside("valkey", "valkey-cli", "PING") == "PONG"
+    article_id = board.post()["id"]
+    with monkeypatch.context() as patch:
+        patch.setenv("BOARD_SECURE", "on")
+        project.run("up", "--wait")
+        assert "NOAUTH" in project.inside("valkey", "valkey-cli", "PING")
+    project.run("up", "--wait")
+    assert "NOAUTH" in project.inside("valkey", "valkey-cli", "PING")
+    assert project.inside("popular-worker", "python3", "-c", WRITE) == "TOPIC_AUTHORIZATION_FAILED"
+    assert project.inside("popular-worker", "stat", "--format=%a", "/secrets/client.properties") == "600"
+    board.comment(article_id)
+    project.board("purge")
+    assert project.board("verify").endswith("no difference\n")

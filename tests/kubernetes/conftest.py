@@ -15,9 +15,15 @@ import pytest
 from board_cli import __version__
 from board_cli.services import ROOT, SERVICES
 from kubernetes.release import TIMEOUT, Release, run
+from ordering import run_last_in_file
 from peers.fixtures import jars  # noqa: F401 - a fixture
 
 IMAGES = [f"board/{name}" for name in (*SERVICES, "broker", "valkey")]
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    run_last_in_file(items, "test_a_site_for_members_shows_a_guest_nothing")
 
 
 @pytest.fixture(scope="session", autouse=True)

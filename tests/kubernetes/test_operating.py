@@ -53,10 +53,6 @@ def brokers_with_replicas(release: Release) -> set[int]:
     return {int(broker) for one in partitions for broker in one.split(",")}
 
 
-def test_helm_test_passes_on_both_replicas(release: Release) -> None:
-    assert release.helm("test", "board", "--logs").count("serves the picture") == 2
-
-
 def test_a_rolling_upgrade_refuses_no_request_and_keeps_the_secrets(release: Release) -> None:
     def secrets() -> list[object]:
         return [one["data"] for one in release.get("secret", "board-keys", "board-passwords")["items"]]
@@ -99,12 +95,12 @@ def test_web_workers_and_brokers_scale_up_and_down(release: Release) -> None:
     assert "is not registered" in release.inside("tinykraft", "decommission", "3", BOOTSTRAP, "--dry-run")
 
 
-def test_the_purge_job_erases_a_deleted_post_from_the_brokers(release: Release) -> None:
+def test_helm_test_passes_on_both_replicas_and_the_purge_job_erases_its_post(release: Release) -> None:
     def files_with_the_post() -> list[str]:
         command = "grep -rlaE 'helm test[0-9a-f]{12}' /var/lib/kafka/data || true"
         return [release.kubectl("exec", pod, "--", "sh", "-c", command) for pod in release.pods("broker")]
 
-    release.helm("test", "board")
+    assert release.helm("test", "board", "--logs").count("serves the picture") == 2
     assert all(files_with_the_post())
     assert "purged in" in release.run_cron_job("purge")
     assert not any(files_with_the_post())
