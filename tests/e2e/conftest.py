@@ -4,11 +4,17 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
+from ordering import run_last
 from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 from peers.java import PeerMissing
 from repeats import soak_after
 from running_board import EmbeddedBoard, RunningBoard, embedded_board, given_board
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    run_last(items, "own_board", "apache_kafka_board")
 
 
 @pytest.fixture(scope="session")

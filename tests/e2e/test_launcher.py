@@ -6,8 +6,8 @@ from board_cli.services import GROUPS
 from board_topics import READERS_OF_USERS
 from peers.apache_kafka import tool
 from peers.java import PeerMissing
-from running_board import EmbeddedBoard, given_board
-from waiting import TIMEOUT_SECONDS
+from running_board import ORIGINS, EmbeddedBoard, given_board
+from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board that runs is not the launcher's")
 
@@ -15,7 +15,9 @@ pytestmark = pytest.mark.skipif(given_board() is not None, reason="the board tha
 @pytest.fixture(scope="module")
 def quiet_board(own_board: EmbeddedBoard) -> EmbeddedBoard:
     """With a few posts, all of them taken."""
-    own_board.must("seed", "--small")
+    for _ in range(5):
+        own_board.comment(own_board.post()["id"])
+    wait_until(lambda: not any(own_board.made(name, "GET", "outbox")["unsent"] for name in ORIGINS), "empty outboxes")
     assert wait_for_groups(own_board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
     return own_board
 
@@ -24,11 +26,6 @@ def rows(table: str) -> set[tuple[str, ...]]:
     """Group, topic, partition, committed, log end, lag; of the services that read events, since jobs come when they like."""
     lines = [line.split() for line in table.splitlines()]
     return {tuple(words[:6]) for words in lines if words and words[0] in GROUPS}
-
-
-def test_all_is_healthy_and_nothing_differs(quiet_board: EmbeddedBoard) -> None:
-    assert quiet_board.must("status").splitlines()[-1] == "healthy"
-    assert "no difference" in quiet_board.must("verify")
 
 
 def test_kafkas_own_tool_shows_the_same_offsets(quiet_board: EmbeddedBoard) -> None:

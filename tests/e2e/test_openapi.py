@@ -12,6 +12,7 @@ import pytest
 from board_cli.clients.groups import wait_for_groups
 from board_cli.services import GROUPS, SERVICES
 from running_board import ANSWER_TIMEOUT_SECONDS, COMMAND_TIMEOUT_SECONDS, EmbeddedBoard, given_board
+from suites import SOAK
 from waiting import TIMEOUT_SECONDS
 
 pytestmark = [
@@ -19,11 +20,24 @@ pytestmark = [
     pytest.mark.timeout(600),  # the first one also starts the board
 ]
 SEED = 9
-# In addition to the requests that it derives from each field's bounds.
+# In addition to the requests that it derives from each field's bounds. The full tier has random requests only in sequences.
 EXAMPLES_PER_OPERATION = 5
 
 
+@pytest.fixture(scope="module")
+def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Where Schemathesis keeps its findings, and tables of Unicode that take seconds to compute."""
+    return tmp_path_factory.mktemp("schemathesis")
+
+
 @pytest.fixture(scope="module", autouse=True)
+def _nothing_differs_afterwards(own_board: EmbeddedBoard, _boards_as_they_were: None) -> Iterator[None]:
+    yield
+    assert wait_for_groups(own_board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
+    assert own_board.must("verify").endswith("no difference\n")
+
+
+@pytest.fixture(scope="module")
 def _boards_as_they_were(own_board: EmbeddedBoard) -> Iterator[None]:
     """It renames and closes them as well, and later tests write there."""
     before = own_board.made("article", "GET", "boards")["items"]
@@ -46,21 +60,26 @@ def _public_again(own_board: EmbeddedBoard, name: str) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("name", SERVICES)
-def test_every_answer_is_as_the_document_says(own_board: EmbeddedBoard, name: str, tmp_path: Path) -> None:
+def test_every_answer_is_as_the_document_says(
+    own_board: EmbeddedBoard, name: str, directory: Path, pytestconfig: pytest.Config
+) -> None:
+    # Requests to web may end the tokens of their own account.
+    token = own_board.must("token", "schemathesis", "--staff").strip() if name == "web" else own_board.staff_token()
     done = subprocess.run(
         [
             str(Path(sys.executable).with_name("schemathesis")),
             "run",
             f"{own_board.urls[name]}/v1/openapi",
-            f"--header=Authorization: Bearer {own_board.staff_token()}",
+            f"--header=Authorization: Bearer {token}",
             f"--seed={SEED}",
             f"--max-examples={EXAMPLES_PER_OPERATION}",
             f"--request-timeout={ANSWER_TIMEOUT_SECONDS}",
             "--no-color",
+            *([] if pytestconfig.option.tier == SOAK else ["--phases=examples,coverage,stateful"]),
             # Its only DELETEs switch a mute or a follow off, and a GET then says so with 200 rather than 404.
             *(["--exclude-checks=use_after_free"] if name == "notification" else []),
         ],
-        cwd=tmp_path,  # where it keeps its findings
+        cwd=directory,
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
@@ -68,6 +87,3 @@ def test_every_answer_is_as_the_document_says(own_board: EmbeddedBoard, name: st
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
-    if SERVICES[name].topics:
-        assert wait_for_groups(own_board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == []
-        assert own_board.must("verify").endswith("no difference\n")

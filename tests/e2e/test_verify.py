@@ -80,48 +80,26 @@ def changed(valkey: "Redis", key: str, change: Any) -> Iterator[None]:
         valkey.set(key, before)
 
 
-def test_a_wrong_like_count_in_valkey(board: EmbeddedBoard, valkey: "Redis") -> None:
-    article_id = board.post()["id"]
-    board.like(article_id, 1)
-    shown(board, article_id, likes=1)
-
-    def one_more(document: dict[str, Any]) -> dict[str, Any]:
-        return {**document, "likes": {**document["likes"], "count": 2}}
-
-    with changed(valkey, key_of(valkey, article_id), one_more):
-        assert f"read-view, article {article_id}, like_count: expected 1, found 2" in differences(board)
-
-
-def test_an_article_that_is_missing_in_the_view(board: EmbeddedBoard, valkey: "Redis") -> None:
-    """The fallback would show it all the same, and says that it is one."""
-    article_id = shown(board, board.post()["id"])
-    with changed(valkey, key_of(valkey, article_id), lambda document: None):
-        assert f"article {article_id}, X-Source: expected 'projection'" in differences(board)
-
-
-def test_a_wrong_popular_list(board: EmbeddedBoard, valkey: "Redis") -> None:
+@contextmanager
+def without_most_popular(valkey: "Redis") -> Iterator[None]:
     index = max(str(key) for key in valkey.scan_iter("popular:*:index:day:*") if valkey.zcard(key))
     (member, points) = valkey.zrevrange(index, 0, 0, withscores=True)[0]
     valkey.zrem(index, member)
     try:
-        assert "popular, list of " in differences(board)
+        yield
     finally:
         valkey.zadd(index, {member: points})
 
 
-def test_a_like_that_its_origin_has_lost(board: EmbeddedBoard) -> None:
-    """Promised with a 2xx, and no longer in the table: the ledger tells."""
-    article_id = board.post()["id"]
-    board.like(article_id, 77)
+@contextmanager
+def promised_like(board: EmbeddedBoard, article_id: str, user_id: str) -> Iterator[None]:
+    """The ledger says meanwhile that this like got a 2xx."""
     ledger = Ledger(board.layout.ledger_directory / "99999999-planted.jsonl")
     ledger.add(Entry("create", article_id, version=1))
-    user_id, _ = board.person(77)
     ledger.add(Entry("like", article_id, user_id=user_id))
     ledger.close()
-    board.must("verify")
-    board.like(article_id, 77, "DELETE")
     try:
-        assert f"article {article_id}, like of user {user_id}: expected True, found False" in differences(board)
+        yield
     finally:
         ledger.path.unlink()
 
@@ -144,19 +122,41 @@ def changed_row(board: EmbeddedBoard, article_id: str, statement: str) -> Iterat
         database.close()
 
 
-def test_an_article_that_its_origin_has_lost(board: EmbeddedBoard) -> None:
-    article_id = shown(board, board.post()["id"])
-    with changed_row(board, article_id, "DELETE FROM article"):
-        assert f"read-view shows article {article_id}, which its origin has not" in differences(board)
+def test_wrong_values_in_valkey_are_found(board: EmbeddedBoard, valkey: "Redis") -> None:
+    """The fallback would show the missing article all the same, and says that it is one."""
+    liked, missing = board.post()["id"], board.post()["id"]
+    board.like(liked, 1)
+    shown(board, liked, likes=1)
+    shown(board, missing)
 
+    def one_more(document: dict[str, Any]) -> dict[str, Any]:
+        return {**document, "likes": {**document["likes"], "count": 2}}
 
-def test_a_change_without_its_event(board: EmbeddedBoard) -> None:
-    """The projection and the log agree with each other, not with the origin."""
-    article_id = shown(board, board.post()["id"])
-    with changed_row(board, article_id, "UPDATE article SET version = 2, title = 'silent'"):
+    with (
+        changed(valkey, key_of(valkey, liked), one_more),
+        changed(valkey, key_of(valkey, missing), lambda document: None),
+        without_most_popular(valkey),
+    ):
         found = differences(board)
-    assert f"log, article {article_id}, version: expected 2, found 1" in found
-    assert f"read-view, article {article_id}, title: expected 'silent'" in found
+    assert f"read-view, article {liked}, like_count: expected 1, found 2" in found
+    assert f"article {missing}, X-Source: expected 'projection'" in found
+    assert "popular, list of " in found
+
+
+def test_a_lost_like_a_lost_article_and_a_change_without_its_event_are_found(board: EmbeddedBoard) -> None:
+    """The projection and the log agree with each other, not with the origin or the ledger."""
+    unliked, lost, edited = (shown(board, board.post()["id"]) for _ in range(3))
+    user_id, _ = board.person(77)
+    with (
+        promised_like(board, unliked, user_id),
+        changed_row(board, lost, "DELETE FROM article"),
+        changed_row(board, edited, "UPDATE article SET version = 2, title = 'silent'"),
+    ):
+        found = differences(board)
+    assert f"article {unliked}, like of user {user_id}: expected True, found False" in found
+    assert f"read-view shows article {lost}, which its origin has not" in found
+    assert f"log, article {edited}, version: expected 2, found 1" in found
+    assert f"read-view, article {edited}, title: expected 'silent'" in found
 
 
 def test_a_wrong_search_index_which_a_rebuild_mends(board: EmbeddedBoard) -> None:

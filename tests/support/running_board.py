@@ -13,6 +13,7 @@ import secrets
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -33,6 +34,8 @@ NO_LIMITS = {"BOARD_POSTING_LIMITS": "off"}
 ANSWER_TIMEOUT_SECONDS = 30.0
 # Only tests that ask for more time than others reach it: three JVMs start slowly.
 COMMAND_TIMEOUT_SECONDS = 900.0
+# A token is valid for an hour.
+TOKEN_REUSE_SECONDS = 600.0
 # Below the ports of outgoing connections (`tinykraft.testing.ports`).
 PORT_BASES = range(15_000, 31_500, 30)
 
@@ -148,9 +151,12 @@ class EmbeddedBoard(RunningBoard):
         self.environment = {**os.environ, "BOARD_VENV": sys.prefix, **NO_LIMITS, **(environment or {})}
         if external_broker:
             self.environment["BOARD_BOOTSTRAP_SERVERS"] = external_broker
+        self._staff_token, self._reuse_token_until = "", 0.0
 
     def run(self, command: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
         """`./board COMMAND --data … ARGUMENTS` to its end, whatever that is."""
+        if command == "up":  # the accounts or the keys may be others now
+            self._reuse_token_until = 0.0
         return subprocess.run(
             self.command(command, *arguments),
             env=self.environment,
@@ -177,7 +183,11 @@ class EmbeddedBoard(RunningBoard):
         self.must("down")
 
     def staff_token(self) -> str:
-        return self.must("token", "tester-staff", "--staff").strip()
+        """It is reused for a while, because the command starts two Python programs."""
+        if time.monotonic() >= self._reuse_token_until:
+            self._staff_token = self.must("token", "tester-staff", "--staff").strip()
+            self._reuse_token_until = time.monotonic() + TOKEN_REUSE_SECONDS
+        return self._staff_token
 
     def supervisor_pid(self) -> int:
         return int(json.loads(self.layout.state_file.read_text())["pid"])
