@@ -12,7 +12,7 @@ from tinykraft.clock.simulated import NodeClock, SimulatedClock
 from tinykraft.clock.slices import Slices
 from tinykraft.config import BrokerConfig
 from tinykraft.coordinator.journal import NO_PRODUCER, Producer
-from tinykraft.group.classic_group import ClassicGroup
+from tinykraft.group.classic_group import ClassicGroup, GroupState
 from tinykraft.group.manager import GroupManager
 from tinykraft.group.membership import Client
 from tinykraft.group.records import OffsetRecord, decode
@@ -103,8 +103,21 @@ class GroupStage:
         self._trace.append(f"after {passed / 1000:g}s: {line}" if passed else line)
 
     def _said(self) -> list[str]:
+        self._check_timers()
         said, self._trace = self._trace, []
         return said
+
+    def _check_timers(self) -> None:
+        """The timers that run are exactly those that a present group, phase or member has, so none is left behind."""
+        for coordinator in self.manager.runtime.machines.values():
+            known = set()
+            for group in coordinator.shard.groups.values():
+                known |= {*group.pending_members.values(), *(member.session_timer for member in group.members.values())}
+                known |= {group.join_timer, group.sync_timer}
+                assert (group.join_timer is not None) == (group.state is GroupState.PREPARING_REBALANCE)
+                assert group.pending_sync.keys() <= group.members.keys()
+                assert all(member.session_timer or member.is_waiting for member in group.members.values())
+            assert set(coordinator.shard.journal._timers) == known - {None}
 
     # Commands: members.
 

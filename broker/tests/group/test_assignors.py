@@ -114,3 +114,22 @@ def test_a_large_group_takes_many_steps_and_their_number_is_linear(name):
 @pytest.mark.parametrize("name", ASSIGNORS)
 def test_a_group_without_members_gets_nothing(name):
     assert assign(name, {}, {A: 3}) == {}
+
+
+def test_uniform_balances_again_when_one_topic_has_unbalanced_another():
+    """The third member can only relieve the second, which only then can relieve the first. Neighbours differ by one at most."""
+    six = frozenset(range(6))
+    members = {
+        "first": Subscriber(frozenset({A}), {A: six}),
+        "second": Subscriber(frozenset({A, B}), {B: six}),
+        "third": Subscriber(frozenset({B}), {}),
+    }
+    assert [len(flat(target)) for target in assign("uniform", members, {A: 6, B: 6}).values()] == [5, 4, 3]
+
+
+@pytest.mark.parametrize("name", ASSIGNORS)
+@pytest.mark.parametrize(("members", "partitions"), [(60, 60), (60, 1)])
+def test_many_members_are_assigned_in_steps(name, members, partitions, monkeypatch):
+    monkeypatch.setattr("tinykraft.group.assignors.WORK_PER_STEP", 10)
+    steps = ASSIGNORS[name]({str(number): Subscriber(frozenset({A}), {}) for number in range(members)}, {A: partitions})
+    assert 6 <= len(list(steps)) <= 48

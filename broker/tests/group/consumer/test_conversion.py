@@ -14,7 +14,7 @@ from tinykraft_wire.protocol.messages.join_group import JoinGroupRequest, JoinGr
 from tinykraft_wire.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 
-from .scene import CLIENT, REBALANCE_MS, SESSION_MS, Scene, error, partitions
+from .scene import CLIENT, REBALANCE_MS, SESSION_MS, Scene, T, error, partitions
 
 ALL = {0, 1, 2, 3}
 OWN_SESSION_MS = 20_000
@@ -344,3 +344,152 @@ def test_however_members_come_and_go_each_partition_has_one_reader_at_most_and_i
         step()
     assert set().union(*(member.reads for member in members)) == ALL
     assert all(member.reads for member in members)
+
+
+def timers(scene: Scene) -> int:
+    return len(scene.coordinator.shard.journal._timers)
+
+
+def join_as(scene: Scene, version: int = 3, **fields: Any) -> Any:
+    protocols = [JoinGroupRequestProtocol(name=fields.pop("assignor", "range"), metadata=encode_subscription(["t"], []))]
+    usual = {"group_id": "g", "session_timeout_ms": OWN_SESSION_MS, "protocol_type": "consumer", "protocols": protocols}
+    responses: list[Any] = []
+    scene.manager.join_group(JoinGroupRequest(**usual | fields), version, CLIENT, responses.append)
+    (response,) = responses
+    return response
+
+
+@pytest.mark.parametrize(
+    ("version", "fields", "expected"),
+    [
+        (3, {"session_timeout_ms": 1}, "INVALID_SESSION_TIMEOUT"),
+        (3, {"protocol_type": "connect"}, "INCONSISTENT_GROUP_PROTOCOL"),
+        (3, {"assignor": "roundrobin"}, "INCONSISTENT_GROUP_PROTOCOL"),
+        (4, {}, "MEMBER_ID_REQUIRED"),
+        (5, {"member_id": "x", "group_instance_id": "i"}, "UNKNOWN_MEMBER_ID"),
+        (5, {"member_id": "x"}, "NONE"),
+        (5, {"group_instance_id": "i"}, "NONE"),
+    ],
+)
+def test_who_may_join_a_consumer_group_with_the_classic_protocol(version: int, fields: dict[str, Any], expected: str) -> None:
+    scene = new_scene(group_consumer_max_size="3")
+    mixed(scene)
+    response = join_as(scene, version, **fields)
+    assert (error(response), len(scene.group.members)) == (expected, 3 if expected == "NONE" else 2)
+    assert bool(response.member_id) or expected != "MEMBER_ID_REQUIRED"
+    assert error(join_as(scene)) == ("GROUP_MAX_SIZE_REACHED" if expected == "NONE" else "NONE")
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"protocol_type": "consumer", "protocol_name": "range"}, "NONE"),
+        ({"protocol_type": "connect"}, "INCONSISTENT_GROUP_PROTOCOL"),
+        ({"protocol_name": "roundrobin"}, "INCONSISTENT_GROUP_PROTOCOL"),
+        ({"generation_id": 1}, "ILLEGAL_GENERATION"),
+        ({"member_id": "a"}, "UNKNOWN_MEMBER_ID"),
+    ],
+)
+def test_only_a_valid_sync_of_a_classic_member_renews_its_session(fields: dict[str, Any], expected: str) -> None:
+    scene = new_scene()
+    classic, responses = mixed(scene), []
+    scene.wait(1)
+    usual = {"group_id": "g", "member_id": classic.member_id, "generation_id": 2}
+    scene.manager.sync_group(SyncGroupRequest(**usual | fields), responses.append)
+    scene.wait(OWN_SESSION_MS - 1)
+    assert (error(*responses), classic.member_id in scene.group.members) == (expected, expected == "NONE")
+
+
+def test_a_classic_member_that_joins_and_does_not_sync_is_removed() -> None:
+    scene = new_scene()
+    classic = mixed(scene)
+    classic.join()
+    scene.wait(REBALANCE_MS)
+    assert (list(scene.group.members), timers(scene)) == (["a"], 1)
+
+
+def test_a_sync_that_a_new_assignment_has_overtaken_calls_the_member_to_join_again() -> None:
+    scene = new_scene()
+    classic = mixed(scene)
+    classic.join()
+    scene.join("b")
+    assert error(*classic.sync()) == REBALANCE
+
+
+def test_a_classic_member_that_waits_for_partitions_is_called_when_all_are_free() -> None:
+    scene, answers = new_scene(), []
+    scene.pair()
+    scene.topic("t", T, 6)
+    owned = {"a": partitions(scene.beat("a", 3)), "b": partitions(scene.beat("b", 3))}
+    classic = Classic(scene)
+    assert classic.rejoin() == set()
+    for member_id in owned:
+        answers.append(classic.heartbeat())
+        scene.beat(member_id, 4, partitions(scene.beat(member_id, 4)))
+    assert [*answers, classic.heartbeat()] == ["NONE", "NONE", REBALANCE]
+
+
+def test_an_administrator_removes_a_member_by_its_instance_id() -> None:
+    scene, responses = new_scene(), []
+    scene.pair(instance_id="i")
+    members = [MemberIdentity(group_instance_id="i"), MemberIdentity(member_id="nobody")]
+    scene.manager.leave_group(LeaveGroupRequest(group_id="g", members=members), 3, responses.append)
+    scene.manager.leave_group(LeaveGroupRequest(group_id="g", member_id="nobody"), 2, responses.append)
+    assert [error(result) for result in (*responses[0].members, responses[1])] == ["NONE", *["UNKNOWN_MEMBER_ID"] * 2]
+    assert list(scene.group.members) == ["b"]
+
+
+@pytest.mark.parametrize(
+    ("protocol_type", "assignor", "assignment", "reason"),
+    [
+        ("connect", "range", b"", "the group does not use the consumer embedded protocol"),
+        ("consumer", "range", b"\0\0\xff", "the embedded consumer protocol is malformed"),
+        ("consumer", "custom", bytes(6) + b"\0\0\0\1x", "an unsupported custom assignor is in use"),
+        ("consumer", "cooperative-sticky", bytes(6) + b"\0\0\0\1x", None),
+    ],
+)
+def test_a_group_is_not_upgraded_if_something_would_be_lost(
+    protocol_type: str, assignor: str, assignment: bytes, reason: str | None
+) -> None:
+    scene = new_scene()
+    member = leader(scene)
+    scene.group.protocol_type, scene.group.protocol_name = protocol_type, assignor
+    scene.group.members[member.member_id].assignment = assignment
+    response = scene.join("a")
+    assert error(response) == ("GROUP_ID_NOT_FOUND" if reason else "NONE")
+    assert not reason or response.error_message.startswith(f"Cannot upgrade classic group g to consumer group because {reason}")
+
+
+def test_only_a_join_upgrades_and_only_a_group_that_fits() -> None:
+    scene = new_scene(group_consumer_max_size="1")
+    leader(scene)
+    Classic(scene).join()
+    assert scene.beat("a", 1).error_message == "Group g is not a consumer group."
+    assert "exceeds the consumer group maximum size" in scene.join("a").error_message
+
+
+def test_a_conversion_leaves_one_session_for_each_member_and_no_other_timer() -> None:
+    scene = new_scene()
+    classic = leader(scene)
+    Classic(scene).join(version=4)
+    scene.join("a")
+    assert timers(scene) == 2
+    scene.beat("a", -1)
+    classic.join()
+    classic.sync({classic.member_id: ALL})
+    assert timers(scene) == 1
+
+
+def test_a_static_member_that_upgrades_a_settled_group_changes_no_epoch() -> None:
+    scene = new_scene()
+    leader(scene, "i")
+    joined = scene.join("a", instance_id="i")
+    assert (joined.member_epoch, partitions(joined), timers(scene)) == (1, ALL, 1)
+
+
+def test_an_empty_consumer_group_stays_if_it_cannot_be_replaced() -> None:
+    scene = new_scene()
+    scene.beat(scene.join("a").member_id, -1)
+    with scene.outage():
+        assert error(join_as(scene)) == "COORDINATOR_NOT_AVAILABLE"
+    assert scene.group.type == "consumer"

@@ -123,3 +123,26 @@ def test_an_invalid_pattern_is_refused_with_the_reason(regex: str, why: str) -> 
         check_heartbeat(request, 1, ["uniform"])
     assert refused.value.code is ErrorCode.INVALID_REGULAR_EXPRESSION
     assert why in refused.value.message[:1000]
+
+
+def test_matches_that_could_not_be_written_are_matched_again_after_a_second(caplog: pytest.LogCaptureFixture) -> None:
+    scene = Scene()
+    join(scene, "a", "t.*")
+    scene.topic("t2", V, 1)
+    with scene.outage():
+        assert beat_later(scene) == {T}
+    assert caplog.messages == ["failed to write the 2 topics of 't.*' for group 'g': COORDINATOR_NOT_AVAILABLE"]
+    assert [beat_later(scene, waited_ms) for waited_ms in (MIN_INTERVAL_MS - 1, 1)] == [{T}, {T, V}]
+
+
+def test_a_second_pattern_is_matched_after_a_second_and_forgotten_with_its_member() -> None:
+    scene = Scene()
+    scene.wait(5000)
+    join(scene, "a", "t")
+    assert join(scene, "b", "u").heartbeat_interval_ms == WAITING_INTERVAL_MS
+    beat_later(scene)
+    scene.wait(0)
+    assert (scene.group.subscribed_topics, scene.manager.rebalances) == ({"t", "u"}, {"consumer": 2})
+    assert (beat_later(scene, 0), scene.group.epoch) == ({T}, 3), "the hash that came with the matches holds"
+    scene.beat("b", -1)
+    assert (list(scene.group.resolved_regexes), scene.group.subscribed_topics) == (["t"], {"t"})

@@ -1,6 +1,7 @@
 """The assignor of share groups: its invariants after any history of joins, leaves and growing topics."""
 
 from collections import Counter
+from itertools import product
 from uuid import UUID
 
 import pytest
@@ -43,3 +44,17 @@ def test_a_new_member_takes_only_what_evens_the_group_out() -> None:
     before = assign(members, {A: 12}, {})
     after = assign(members | {"d": frozenset({A})}, {A: 12}, before)
     assert all(after[name][A] < before[name][A] for name in members)
+
+
+def test_every_way_to_own_three_partitions_ends_evenly_shared_among_four_members() -> None:
+    """With such targets a member is offered a partition that it has already, and has to trade with another."""
+    earlier = [{A: frozenset(owned)} for owned in ((), (0,), (1, 2), (2, 3))]
+    for targets in product(earlier, repeat=4):
+        result = assign(dict.fromkeys("abcd", frozenset({A})), {A: 3}, dict(zip("abcd", targets, strict=True)))
+        assert Counter(index for target in result.values() for index in target[A]) == dict.fromkeys(range(3), 2)
+        assert sorted(len(target[A]) for target in result.values()) == [1, 1, 2, 2]
+
+
+def test_members_that_subscribe_alike_are_evened_out_over_all_topics() -> None:
+    result = assign(dict.fromkeys("ab", frozenset({A, B, UUID(int=3)})), {A: 1, B: 1}, {})
+    assert result == {"a": {A: {0}}, "b": {B: {0}}}
