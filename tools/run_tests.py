@@ -4,7 +4,8 @@ First come the suites that only compute, then those that wait for real processes
 share no port (`tinykraft.testing.ports`), directory or database. No test is ever run a second time.
 
 A suite without a directory or without a test is a failure. With BOARD_REQUIRE_ALL=1 (set by .ci/run) so is every test that did
-not run. Not here: which suites there are (`suites`), which tests a tier has (`tiers`), the summary (`reports`).
+not run. Not here: which suites there are (`suites`), which tests a tier has (`tiers`), the summary (`reports`), and the
+record that lets a soak continue (`soak_results`).
 """
 
 import contextlib
@@ -16,11 +17,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from dataclasses import dataclass, field
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import reports
 from board_cli.services import ROOT
+from soak_results import GitError, Result, SoakResults
 from suites import FULL, QUICK, SOAK, SUITES, TIERS, Suite
 
 USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's options]
@@ -28,12 +31,15 @@ USAGE = """usage: ./board test [--quick | --full | --soak] [SUITE…] [pytest's 
   --quick   the default: every part once, with nothing but Python; at most 5 minutes on two cores
   --full    every distinct check; about 30 minutes. Needs Java, PostgreSQL, browsers, Node.js and Docker, and reports
             what lacks them as not run. The default when a suite or, by -k, a test is named
-  --soak    all that, the remaining seeds and long runs, in random order and with a fresh seed; it takes hours.
-            BOARD_SEED=N repeats one
+  --soak    all that, the remaining seeds and long runs, in random order and with a fresh seed; BOARD_SEED=N
+            repeats one. Each suite's result is recorded for the commit in dist/soak, and a run that was stopped
+            continues with the suites that have not passed. A suite that is named always runs
+    --again          run all suites, whatever is recorded
+    --since=COMMIT   also count the results of COMMIT and later commits; for continuing after a fix
 
 What each suite said, and the time of every test, is kept in dist/tests.
 """
-SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, FULL: 45 * 60, SOAK: 6 * 60 * 60}
+SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, FULL: 45 * 60, SOAK: 2 * 60 * 60}
 END_SECONDS = 30
 POLL_SECONDS = 0.1
 # Between two lines of progress where they cannot replace each other, as in a log.
@@ -57,6 +63,9 @@ class Plan:
     pytest_options: list[str]
     # Of everything that tests draw by chance; with 0 each takes its own fixed one.
     seed: int
+    # Whether suites that are recorded as passed are left out, and the earliest commit whose results count.
+    resume: bool = False
+    since: str | None = None
 
     @property
     def live(self) -> bool:
@@ -107,7 +116,8 @@ class Progress:
         print(f"\r\033[K{text}" if self._terminal else text, flush=True)
 
 
-def run_suites(plan: Plan, directory: Path) -> list[reports.Outcome]:
+def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Outcome], None]) -> list[reports.Outcome]:
+    """Run the suites of the plan, and call `on_end` as soon as each has ended."""
     waiting, running = sorted(plan.suites, key=lambda suite: not suite.cpu_bound), list[Run]()
     outcomes: list[reports.Outcome] = []
     progress = Progress(len(waiting))
@@ -119,6 +129,7 @@ def run_suites(plan: Plan, directory: Path) -> list[reports.Outcome]:
             for run in [run for run in running if is_over(run, plan)]:
                 running.remove(run)
                 outcomes.append(judge(run, plan))
+                on_end(run.suite, outcomes[-1])
                 if outcomes[-1].failures and not plan.live:
                     progress.say(f"\n== {run.suite.name} ==\n{run.output.read_text('utf-8', 'replace')}")
                 progress.say(reports.line(run.suite, outcomes[-1]))
@@ -134,7 +145,7 @@ def may_begin(suite: Suite, running: list[Suite], plan: Plan) -> bool:
 
 def lanes(suites: list[Suite], plan: Plan) -> int:
     """How many suites may run at a time, when these are among them."""
-    if plan.live:
+    if plan.live or any(suite.alone for suite in suites):
         return 1
     if suites[0].cpu_bound:
         return max(2, os.cpu_count() or 1)
@@ -210,7 +221,8 @@ def parse(argv: list[str]) -> Plan:
     """The last tier named counts; all from the first other option on is pytest's. Ends the process on wrong words."""
     flags = {f"--{tier}": tier for tier in TIERS}
     tiers = [flags[word] for word in argv if word in flags]
-    words = [word for word in argv if word not in flags]
+    since = [word.removeprefix("--since=") for word in argv if word.startswith("--since=")]
+    words = [word for word in argv if word not in (*flags, "--again") and not word.startswith("--since=")]
     first_option = next((index for index, word in enumerate(words) if word.startswith("-")), len(words))
     names, options = words[:first_option], words[first_option:]
     unknown = sorted(set(names) - {word for suite in SUITES for word in suite.words})
@@ -224,7 +236,43 @@ def parse(argv: list[str]) -> Plan:
         sys.exit(0)
     tier = tiers[-1] if tiers else FULL if names or "-k" in options else QUICK
     suites = [suite for suite in SUITES if not names or not suite.words.isdisjoint(names)]
-    return Plan(tier, suites, options, int(seed) or (1 + secrets.randbelow(10**9) if tier == SOAK else 0))
+    if "--since" in options or "" in since:
+        refuse("--since needs a commit, as in --since=HEAD~2")
+    if tier != SOAK and (since or "--again" in argv):
+        refuse("--again and --since are options of --soak")
+    resume = tier == SOAK and not names and not options and "--again" not in argv
+    chosen_seed = int(seed) or (1 + secrets.randbelow(10**9) if tier == SOAK else 0)
+    return Plan(tier, suites, options, chosen_seed, resume, since[-1] if since else None)
+
+
+def open_results(plan: Plan) -> SoakResults | None:
+    """None unless the plan runs whole suites of the soak tier in a git checkout that can be written to."""
+    if plan.tier != SOAK or plan.pytest_options or not os.access(ROOT, os.W_OK):
+        return None
+    try:
+        return SoakResults(ROOT, plan.since)
+    except GitError as error:
+        if plan.since:
+            refuse(f"--since={plan.since}: {error}")
+        print(f"no result is recorded, because the commit is unknown: {error}")
+        return None
+
+
+def continued(plan: Plan, latest: dict[str, Result], *, require_all: bool) -> tuple[Plan, list[reports.Outcome]]:
+    """The plan without the suites that have passed, and their outcomes. It keeps the seed of the run that it continues."""
+    if int(os.environ.get("BOARD_SEED") or 0):
+        latest = {name: result for name, result in latest.items() if result.seed == plan.seed}
+    waiting, passed = list[Suite](), list[reports.Outcome]()
+    for suite in plan.suites:
+        result = latest.get(suite.name)
+        if result is None or result.outcome.failures or (require_all and result.outcome.not_run):
+            waiting.append(suite)
+        else:
+            passed.append(result.outcome)
+            print(f"{reports.line(suite, result.outcome)}  recorded for {result.version[:8]} with BOARD_SEED={result.seed}")
+    if not waiting:
+        print("every suite has passed; ./board test --soak --again runs them with a new seed")
+    return replace(plan, suites=waiting, seed=[*latest.values()][-1].seed if latest else plan.seed), passed
 
 
 def usage() -> str:
@@ -244,12 +292,21 @@ def main(argv: list[str]) -> int:
     signal.signal(signal.SIGINT, signal.default_int_handler)
     directory = ROOT / "dist" / "tests" if os.access(ROOT, os.W_OK) else Path(tempfile.mkdtemp(prefix="board-tests-"))
     directory.mkdir(parents=True, exist_ok=True)
+    require_all = os.environ.get("BOARD_REQUIRE_ALL") == "1"
+    results, outcomes = open_results(plan), list[reports.Outcome]()
+    if results and plan.resume:
+        plan, outcomes = continued(plan, results.latest(), require_all=require_all)
+
+    def record(suite: Suite, outcome: reports.Outcome) -> None:
+        if results:
+            results.add(suite.name, plan.seed, outcome)
+
     what = f"the {plan.tier} tier" + (f" with BOARD_SEED={plan.seed}" if plan.seed else "")
     print(f"running {what}; ./board test --help shows the others", flush=True)
     began = time.monotonic()
-    outcomes = run_suites(plan, directory)
+    outcomes += run_suites(plan, directory, record)
     remark = f"{what} took {time.monotonic() - began:.0f} s; the times of all tests are in {directory}"
-    return 0 if reports.summarize(outcomes, remark, require_all=os.environ.get("BOARD_REQUIRE_ALL") == "1") else 1
+    return 0 if reports.summarize(outcomes, remark, require_all=require_all) else 1
 
 
 if __name__ == "__main__":

@@ -221,6 +221,12 @@ def test_suites_that_compute_never_run_beside_those_that_wait(runner: types.Modu
     assert not runner.may_begin(compose, [waits, waits], runner.parse(["--full"]))
 
 
+def test_no_suite_runs_beside_one_that_needs_the_whole_machine(runner: types.ModuleType) -> None:
+    other, alone, plan = Suite("other", "", ""), Suite("alone", "", "", alone=True), runner.parse(["--soak"])
+    assert runner.may_begin(alone, [], plan)
+    assert not runner.may_begin(alone, [other], plan) and not runner.may_begin(other, [alone], plan)
+
+
 @pytest.mark.full
 def test_a_suite_that_hangs_is_ended(
     runner: types.ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
