@@ -29,6 +29,8 @@ class Suite:
     without: tuple[str, ...] = ()
     # Names that chose it in earlier releases, and still do.
     former_names: tuple[str, ...] = ()
+    # It needs the whole machine, so no other suite runs beside it.
+    alone: bool = False
 
     @property
     def words(self) -> set[str]:
@@ -94,6 +96,7 @@ SUITES = (
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     *(Suite(name, "services", f"services/{name}") for name in SERVICES if name != "web"),
     Suite("cluster", "unit", "libs/cluster/tests"),
+    Suite("python", "python", "tests/python", SOAK, alone=True),
     Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL),
     # It comes last and runs nearly alone: beside other suites, its thirty containers miss their timeouts on two slow cores.
     Suite("compose", "compose", "tests/compose", FULL),

@@ -41,7 +41,8 @@ def test_bad_values_are_named_with_what_is_allowed(arguments: list[str], said: s
     with pytest.raises(SystemExit) as raised:
         main(arguments)
     assert raised.value.code == 2
-    assert said in capsys.readouterr().err
+    # From Python 3.14 on, argparse puts a number that is no valid choice in quotes.
+    assert said in capsys.readouterr().err.replace("invalid choice: '2'", "invalid choice: 2")
 
 
 @pytest.mark.parametrize("command", ["status", "groups", "jobs", "seed", "load", "verify", "purge", "drill leader-dies"])
