@@ -29,9 +29,9 @@ from waiting import TIMEOUT_SECONDS, wait_until
 
 pytestmark = pytest.mark.full
 ROOT = Path(__file__).resolve().parents[2]
-# The first two pass through all migrations, format 7 has data in every service, and the last has private boards.
+# The first passes through all migrations, format 7 has data in every service, and the last has private boards.
 # The others are left to the soak.
-FIRST = ("format-1", "format-2", "format-7", "format-11-private")
+FIRST = ("format-1", "format-7", "format-12")
 FORMATS = soak_after(len(FIRST), [*FIRST, *sorted({path.stem for path in TESTDATA.glob("format-*.json")} - set(FIRST))])
 Json = dict[str, Any]
 
