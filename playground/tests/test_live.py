@@ -3,6 +3,7 @@
 import pytest
 from playground.live import GROUPS, PACE, PARTITIONS, TOPIC, Live
 from playground.values import Values
+from repeats import soak_after
 
 NO_BUDGET = float("inf")
 COMMITS_RETAINED = 20
@@ -106,7 +107,7 @@ def brief(monkeypatch: pytest.MonkeyPatch) -> Live:
     return live
 
 
-@pytest.mark.parametrize("off", [None, 3])
+@pytest.mark.parametrize("off", soak_after(1, [3, None]))
 @pytest.mark.full
 def test_it_can_stay_open_for_hours(brief: Live, off: int | None) -> None:
     """What retention has deleted is forgotten by everybody who checks, also while a broker is off."""

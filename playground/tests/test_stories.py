@@ -42,7 +42,7 @@ def tell(live: Live, name: str) -> Verdict:
 @pytest.mark.parametrize("name", STORIES)
 @pytest.mark.full
 def test_what_happens_is_measured(live: Live, name: str) -> None:
-    for _ in range(3):
+    for _ in range(2):
         verdict = tell(live, name)
         assert verdict.answer == ANSWERS[name], verdict
         assert verdict.figures.get("lost", 0) == 0

@@ -82,6 +82,7 @@ def test_a_command_logs_in(run: Run, secured: Secured, command: str) -> None:
     assert (done.status, done.err) == (0, "")
 
 
+@pytest.mark.full
 def test_the_console_clients_take_kafkas_flags(run: Run, secured: Secured) -> None:
     sent = run("console-producer", "--producer.config", secured.java(), "--topic", "t", stdin=b"one\n", server=secured.address)
     assert sent.status == 0

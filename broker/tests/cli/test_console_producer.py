@@ -125,6 +125,7 @@ def test_records_that_are_refused_are_told(run: Run, make_topic: MakeTopic) -> N
     assert consume(run, topic, 2) == ["short", "short"]
 
 
+@pytest.mark.full
 def test_lines_are_sent_while_the_input_is_open(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
     """After linger.ms, not at the end of the input only."""
     topic = make_topic()

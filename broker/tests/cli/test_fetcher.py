@@ -113,6 +113,7 @@ def test_a_partition_that_is_gone_is_given_up_after_a_while(
         poll_often(fetcher)
 
 
+@pytest.mark.full
 def test_leaders_that_are_away_are_waited_for(cluster: Cluster, topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
     fetcher = Fetcher(cluster, EARLIEST)
     fetcher.assign({(topic, 0): 0})

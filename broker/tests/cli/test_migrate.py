@@ -72,6 +72,7 @@ def test_a_default_of_groups_with_which_apache_kafka_does_not_start(run: Run, tm
 
 
 @pytest.mark.parametrize(("prefix", "status"), [("#", 1), ("", 1), ("listener.name.plaintext.oauthbearer.", 0)])
+@pytest.mark.full
 def test_a_listener_that_would_accept_unsigned_tokens_on_apache_kafka(run: Run, tmp_path: Path, prefix: str, status: int) -> None:
     handler = (
         "sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
@@ -124,6 +125,7 @@ def test_a_topic_that_cannot_do_without_a_node_is_named(minimum: str) -> None:
     ],
     ids=["broker", "controller"],
 )
+@pytest.mark.full
 def test_the_file_of_a_node_with_one_role_serves_both_ways(run: Run, tmp_path: Path, role: str, quorum: str) -> None:
     file = tmp_path / "server.properties"
     file.write_text(f"{role}\ncontroller.quorum.{quorum}\ncontroller.listener.names=CONTROLLER\nlog.dirs={tmp_path}/data\n")

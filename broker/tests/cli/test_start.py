@@ -126,6 +126,7 @@ def test_it_says_when_it_is_ready_and_ends_by_signal(tmp_path: Path, number: sig
         assert process.returncode == 0
 
 
+@pytest.mark.full
 def test_metrics_are_served_where_the_option_says(tmp_path: Path) -> None:
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--metrics", "127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
@@ -166,6 +167,7 @@ def test_a_broker_that_cannot_start_gives_its_address_for_metrics_back(tmp_path:
     assert "ResourceWarning" not in done.stderr
 
 
+@pytest.mark.full
 def test_a_taken_address_for_metrics_is_named(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"

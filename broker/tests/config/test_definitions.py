@@ -218,7 +218,7 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     elsewhere = [path for root in (SOURCES, wire / "tls", wire / "client") for path in root.rglob("*.py") if path not in tables]
     text = "\n".join(path.read_text(encoding="utf-8") for path in elsewhere)
     # What Kafka's shipped file says is not read by being written down.
-    text = re.sub(r"SHIPPED = \{.*?\n\}", "", text, flags=re.DOTALL)
+    text = _without_annotations(re.sub(r"SHIPPED = \{.*?\n\}", "", text, flags=re.DOTALL))
     readme = (SOURCES.parents[1] / "README.md").read_text(encoding="utf-8")
     table = readme.partition("### Settings without effect")[2].partition("###")[0]
     listed = dict(re.findall(r"^\| `(.+?)` \| (.+?) \|$", table, flags=re.MULTILINE))
@@ -227,7 +227,8 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
         names = {setting.name, attribute(setting.name)} | ({attribute(setting.topic)} if setting.topic else set())
         if setting.name in BOUNDED:  # read under the name that it has for a group, or with the kind of group left open
             names |= {setting.name.removeprefix("group."), setting.name.split(".", 2)[2]}
-        is_read = any(re.search(rf"[\"._]{re.escape(name)}\b", _without_annotations(text)) for name in names)
+        # A pattern that begins with the name is found many times faster than one that begins with a choice of characters.
+        is_read = any(re.search(rf"{name}\b(?<=[\"._]{name})", text) for name in map(re.escape, names))
         is_read |= any(one.coarser == setting.name for one in BROKER_SETTINGS)
         is_read |= any(setting.name in bound_names(name) for name in BOUNDED)
         # Their choices are the classes that are built in.

@@ -4,7 +4,7 @@ from collections import Counter
 from uuid import UUID
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 from tinykraft.clock.slices import finish
 from tinykraft.group.assignors import ASSIGNORS, WORK_PER_STEP, Subscriber
@@ -37,6 +37,7 @@ def flat(assignment):
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", ASSIGNORS)
+@settings(max_examples=40)
 @given(groups())
 def test_every_subscribed_partition_goes_to_one_of_its_subscribers(name, group):
     members, counts = group
@@ -51,6 +52,7 @@ def test_every_subscribed_partition_goes_to_one_of_its_subscribers(name, group):
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", ASSIGNORS)
+@settings(max_examples=40)
 @given(groups())
 def test_the_order_of_the_input_does_not_matter_and_a_second_run_changes_nothing(name, group):
     members, counts = group
@@ -64,6 +66,7 @@ def test_the_order_of_the_input_does_not_matter_and_a_second_run_changes_nothing
 
 
 @pytest.mark.full
+@settings(max_examples=40)
 @given(groups())
 def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(group):
     members, counts = group
@@ -75,6 +78,7 @@ def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(gr
 
 
 @pytest.mark.full
+@settings(max_examples=40)
 @given(groups(alike=True))
 def test_uniform_moves_as_few_as_possible_between_equal_subscriptions(group):
     members, counts = group

@@ -9,6 +9,7 @@ from collections import Counter
 from typing import Any
 
 import pytest
+from repeats import soak_after
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import NodeClock, SimulatedClock
 from tinykraft.clock.slices import Slices
@@ -205,7 +206,7 @@ class Walk:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", soak_after(20, range(60)))
 def test_walk(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(STEPS):

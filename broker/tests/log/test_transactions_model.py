@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 import pytest
+from repeats import soak_after
 from tinykraft.storage.simulated import NodeDied
 from tinykraft_wire.record.batch import BatchHeader, Buffer
 from tinykraft_wire.record.markers import read_marker
@@ -159,7 +160,7 @@ def play(seed: int) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", soak_after(4, range(12)))
 def test_a_consumer_sees_what_a_scan_finds(seed: int) -> None:
     play(seed)
 

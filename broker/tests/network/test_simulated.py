@@ -8,7 +8,6 @@ import pytest
 from repeats import soak_after
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.network.simulated import (
-    BACKLOG,
     CONNECT_TIMEOUT_MS,
     SYN_RETRANSMIT_MS,
     SimulatedListener,
@@ -286,15 +285,16 @@ def test_a_full_backlog_does_not_answer_and_does_not_refuse(lab: Lab) -> None:
     assert (len(lab.accepted), client.lost) == (1, [])
 
 
-@pytest.mark.full
-def test_a_paused_node_takes_as_many_connections_as_its_backlog_has_room_for(lab: Lab) -> None:
+def test_a_paused_node_takes_as_many_connections_as_its_backlog_has_room_for(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    backlog = 8
+    monkeypatch.setattr("tinykraft.network.simulated.BACKLOG", backlog)
     lab.two.pause()
-    clients = [lab.connect() for _ in range(BACKLOG + 1)]
+    clients = [lab.connect() for _ in range(backlog + 1)]
     lab.run(SYN_RETRANSMIT_MS // 2)
     assert [hasattr(client, "transport") for client in clients].count(False) == 1
     lab.two.resume()
     lab.run(2 * SYN_RETRANSMIT_MS)
-    assert len(lab.accepted) == BACKLOG + 1
+    assert len(lab.accepted) == backlog + 1
 
 
 def test_a_machine_without_power_refuses_nothing(lab: Lab) -> None:

@@ -296,6 +296,7 @@ def test_leaders_move_away_before_a_node_stops(three: Three, number: int) -> Non
     three.wait(lambda: number in three.nodes[others[0]].metadata.image.topics["t"].partitions[0].isr)
 
 
+@pytest.mark.full
 def test_all_nodes_may_stop_at_once_and_come_back(three: Three) -> None:
     create(three, "t", [1, 2, 3])
     stopped: list[int] = []

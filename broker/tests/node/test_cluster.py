@@ -3,6 +3,7 @@
 from itertools import permutations
 
 import pytest
+from repeats import soak_after
 from tinykraft.metadata.image import EndpointImage
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -25,7 +26,7 @@ REPLICA_FETCH_WAIT_MS = 500
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", soak_after(2, range(5)))
 def test_a_cluster_starts_at_once(seed: int) -> None:
     made = Machines(seed)
     began = made.time.now_ms

@@ -115,6 +115,7 @@ def test_without_a_controller_the_requests_own_time_counts(machines: Machines, r
     assert [one.error_code for one in parts] == [ErrorCode.REQUEST_TIMED_OUT]
 
 
+@pytest.mark.full
 def test_a_broker_hears_at_once_that_nobody_decides(machines: Machines) -> None:
     machines[2].kill()
     machines[3].kill()

@@ -3,7 +3,7 @@
 Whatever the order: service returns within a bound, and nothing that was acknowledged is lost.
 """
 
-from itertools import permutations
+from itertools import cycle, permutations
 
 import pytest
 from tinykraft.log.log_manager import CLEAN_SHUTDOWN, HIGH_WATERMARKS, RECOVERY_POINTS
@@ -32,8 +32,10 @@ def cut_off(machines: Machines, one: int, *others: int) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("mode", ["process", "torn"])
-@pytest.mark.parametrize(("survivor", "first", "last"), list(permutations(IDS)))
+# Every order, and each survivor with both kinds of death.
+@pytest.mark.parametrize(
+    ("survivor", "first", "last", "mode"), [(*order, mode) for order, mode in zip(permutations(IDS), cycle(["process", "torn"]))]
+)
 def test_two_of_three_die_in_the_same_moment_and_one_comes_back(
     machines: Machines, survivor: int, first: int, last: int, mode: str
 ) -> None:

@@ -38,6 +38,7 @@ def described(machines: Machines, node_id: int, name: str) -> tuple[str, int]:
     return entry.value, entry.config_source
 
 
+@pytest.mark.full
 def test_the_backoff_of_the_cleaner(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     cleaned: list[LogManager] = []
     monkeypatch.setattr(LogCleaner, "clean", lambda self, high_watermark_of: cleaned.append(self._logs))

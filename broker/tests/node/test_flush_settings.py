@@ -67,6 +67,7 @@ def test_a_record_is_acknowledged_after_the_fsyncs(machines: Machines, slow: int
     assert took_ms < SLOW_MS + 100, "nobody waits for a fetch to time out"
 
 
+@pytest.mark.full
 def test_a_power_cut_of_all_loses_nothing_with_the_setting_of_the_broker() -> None:
     machines = Machines(log_flush_interval_messages="1")
     machines.start()

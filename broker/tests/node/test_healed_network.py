@@ -3,6 +3,7 @@
 from itertools import permutations
 
 import pytest
+from repeats import soak_after
 
 from .machines import IDS, Machines
 
@@ -15,7 +16,7 @@ def fenced(machines: Machines) -> set[int]:
 
 @pytest.mark.full
 @pytest.mark.parametrize("connections", ["hang", "end"])
-@pytest.mark.parametrize("apart_ms", [1200, 4000, 5300, 6600, 8000])
+@pytest.mark.parametrize("apart_ms", soak_after(2, [1200, 5300, 4000, 6600, 8000]))
 def test_nobody_is_fenced_after_all_were_cut_off(machines: Machines, apart_ms: int, connections: str) -> None:
     for one, other in permutations(IDS, 2):
         machines.wires.part(machines[one].host, machines[other].host)

@@ -4,6 +4,7 @@ import posixpath
 import random
 
 import pytest
+from repeats import soak_after
 from tinykraft.storage.simulated import SimulatedStorage
 from tinykraft_wire.protocol.errors import ErrorCode
 
@@ -71,7 +72,7 @@ def test_a_new_cluster_does_not_wait_for_all_voters() -> None:
     assert who_knows(machines, "t") == [1, 2, 3]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", soak_after(2, range(4)))
 def test_a_power_cut_right_after_the_first_vote_does_not_leave_an_empty_voter(seed: int) -> None:
     """Node 3 is never started, so a voter that had lost its vote would wait for it for ever."""
     machines = Machines()
@@ -106,7 +107,7 @@ def test_an_empty_voter_elects_nobody_who_may_lack_metadata(
     assert who_knows(machines, "kept") == [1, 2, 3]
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", soak_after(1, range(3)))
 def test_two_empty_voters_elect_the_one_that_runs(seed: int) -> None:
     machines = Machines(seed)
     machines.start()

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from repeats import soak_after
 from tinykraft.config import ConfigError
 from tinykraft.metrics import Summary
 from tinykraft.node.failover import REACH_AGAIN_MS
@@ -62,7 +63,7 @@ def test_writes_resume_at_once_after_the_leader_is_killed(shape: str) -> None:
     machines.wait_until_in_sync()
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", soak_after(2, range(4)))
 def test_the_leader_and_the_active_controller_die_together(seed: int) -> None:
     machines = running(shaped("bbbccc", seed))
     assert failover_ms(machines, 1, machines.controller) < 1000

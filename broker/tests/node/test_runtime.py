@@ -151,6 +151,7 @@ def while_it_stops(broker: Broker, stop: asyncio.Event) -> None:
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
+@pytest.mark.full
 def test_an_unexpected_exception_ends_it_and_says_where(
     tmp_path: Path, failing: Callable[[Broker, asyncio.Event], None], place: str, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -58,6 +58,7 @@ class Scene:
 
 
 @pytest.mark.parametrize("is_local", [False, True])
+@pytest.mark.full
 def test_writes_that_queue_up_become_one_and_end_in_order(is_local: bool) -> None:
     scene, ended = Scene(), []
     scene.asker = scene.coordinator if is_local else scene.asker
@@ -130,6 +131,7 @@ def test_a_busy_log_stays_short_and_loses_nothing(monkeypatch: pytest.MonkeyPatc
     assert scene.read().batches == [(offset, offset, 2, 1) for offset in range(100, 200, 2)]
 
 
+@pytest.mark.full
 def test_a_quiet_log_is_trimmed_to_its_snapshots_and_then_left_alone() -> None:
     scene = Scene(
         share_coordinator_cold_partition_snapshot_interval_ms="1000", share_coordinator_state_topic_prune_interval_ms="1000"

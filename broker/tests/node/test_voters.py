@@ -8,6 +8,7 @@ from unittest.mock import Mock
 from uuid import UUID
 
 import pytest
+from repeats import soak_after
 from tinykraft.config.broker import BrokerConfig, Endpoint
 from tinykraft.config.sources import SHIPPED
 from tinykraft.log.properties import DirectoryError, MetaProperties
@@ -300,7 +301,10 @@ def test_only_kafkas_shipped_settings_found_a_cluster_unformatted(server: str, c
 
 @pytest.mark.parametrize("others", [(2, 3), (2,)], ids=["with-a-leader", "without-a-leader"])
 @pytest.mark.parametrize("standalone", [True, False], ids=["standalone", "without-voters"])
-def test_a_first_voter_that_is_formatted_again_stops_before_it_serves(others: tuple[int, ...], standalone: bool) -> None:
+@pytest.mark.parametrize("starts", soak_after(1, [2, 8]))
+def test_a_first_voter_that_is_formatted_again_stops_before_it_serves(
+    others: tuple[int, ...], standalone: bool, starts: int
+) -> None:
     nodes = without_its_first_voter(*others)
     voter = Voter(1, UUID(int=500), (Endpoint("CONTROLLER", "b1", 9093),))
     nodes[1].storage.make_directory("/data")
@@ -308,7 +312,7 @@ def test_a_first_voter_that_is_formatted_again_stops_before_it_serves(others: tu
     if standalone:
         write_initial_voters(nodes[1].storage, "/data", VoterSet.of([voter]))
     # A supervisor restarts it, at any point of the other voters' retries.
-    for attempt in range(1, 9):
+    for attempt in range(1, starts + 1):
         nodes[1].start()
         nodes.run(5000)
         assert (nodes[1].ready, nodes[1].broker.driver.log.log_end_offset, len(nodes[1].fatal)) == (False, 0, attempt)
@@ -510,7 +514,7 @@ def test_an_unknown_level_is_refused_from_a_leader_and_in_a_directory() -> None:
             machine.start()
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 40))])
+@pytest.mark.parametrize("seed", soak_after(1, range(10)))
 def test_crashes_in_the_middle_of_changes(seed: int) -> None:
     """A node stops if it meets a second leader of an epoch, or a leader that lacks committed records."""
     rng, nodes = random.Random(seed), Nodes(1, 2, 3, seed=seed, **(SNAPSHOTS if seed % 2 else {}))

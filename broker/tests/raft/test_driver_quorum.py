@@ -4,6 +4,7 @@ import errno
 import random
 
 import pytest
+from repeats import soak_after
 from tinykraft.client import ClientConnection
 from tinykraft.log.file_names import DELETED
 from tinykraft.raft.messages import EpochEnd
@@ -107,7 +108,7 @@ def test_without_a_majority_nothing_is_answered_and_the_leader_gives_up() -> Non
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", soak_after(3, range(10)))
 def test_a_dead_leader_is_replaced_and_nothing_answered_is_lost(seed: int) -> None:
     quorum = Quorum(3, seed)
     quorum.start()
@@ -131,7 +132,7 @@ def test_a_dead_leader_is_replaced_and_nothing_answered_is_lost(seed: int) -> No
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", soak_after(6, range(20)))
 def test_a_failed_probe_makes_it_quick(seed: int) -> None:
     quorum = Quorum(3, seed)
     quorum.start()
@@ -360,7 +361,7 @@ def test_a_snapshot_that_is_not_there_is_not_given() -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", soak_after(2, range(6)))
 def test_whatever_dies_in_whatever_order_everything_answered_is_kept(seed: int) -> None:
     """At most one machine at a time loses what was not fsynced; any number of processes die."""
     quorum = Quorum(3, seed, SMALL)

@@ -47,6 +47,7 @@ def test_it_tells_what_it_looks_like(cluster: Cluster) -> None:
     assert len(cluster.bootstrap_servers.split(",")) == 3
 
 
+@pytest.mark.full
 def test_what_does_not_exist_is_named(cluster: Cluster) -> None:
     with pytest.raises(LookupError, match=r"partition 0 of topic 'typo' does not exist"):
         cluster.leader_of("typo", 0, timeout_s=0)

@@ -127,6 +127,7 @@ def test_a_fetch_in_a_session_is_made_to_name_its_topic(faults, topic, connectio
 
 
 @pytest.mark.parametrize("protocol", [{"heartbeat.interval.ms": 50}, {"group.protocol": "consumer"}])
+@pytest.mark.full
 def test_a_group_rebalances(broker, faults, topic, protocol) -> None:
     group, events = secrets.token_hex(4), []
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group, **protocol}

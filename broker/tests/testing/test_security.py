@@ -68,6 +68,7 @@ def test_only_a_user_with_the_right_writes(broker: BrokerThread, send: Any) -> N
         send(broker.client("guest"), topic)
 
 
+@pytest.mark.full
 def test_the_properties_file_serves_a_command(broker: BrokerThread, capsys: pytest.CaptureFixture[str]) -> None:
     topic = new_topic(broker)
     for user, is_seen in (("shop", True), ("guest", False)):
@@ -115,6 +116,7 @@ def test_brokers_and_clients_log_in_with_unsigned_tokens() -> None:
             producer.send("orders-1", b"x").get(WAIT_S)
 
 
+@pytest.mark.full
 def test_a_plain_broker_has_settings_but_no_users() -> None:
     with BrokerThread() as broker:
         for send in (with_confluent_kafka, with_kafka_python, with_aiokafka):

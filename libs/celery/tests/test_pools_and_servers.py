@@ -20,6 +20,12 @@ from wheels import install_into
 pytestmark = pytest.mark.full
 
 
+@pytest.fixture
+def bootstrap(ours):
+    """Pools and servers meet only the client library, so Apache Kafka would add nothing."""
+    return ours.bootstrap_servers
+
+
 @pytest.fixture(scope="session")
 def packages(tmp_path_factory):
     return install_into(tmp_path_factory.mktemp("pools") / "packages", "eventlet", "gevent", "pyuwsgi")

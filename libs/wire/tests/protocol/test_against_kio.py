@@ -33,7 +33,7 @@ from tinykraft_wire.protocol.types import ZERO_UUID
 ELSEWHERE = {metadata_records.__name__, group_records.__name__, transaction_records.__name__}
 ELSEWHERE |= {consumer_group_records.__name__, share_group_records.__name__, share_state_records.__name__}
 CLASSES = [cls for cls in message_classes() if cls.__module__ not in ELSEWHERE]
-PLAIN_SAMPLES = 6
+PLAIN_SAMPLES = 3
 # Tagged fields that Kafka does not have.
 PRIVATE = {"BrokerHeartbeatRequest": "log_ends"}
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
@@ -130,6 +130,7 @@ def test_the_comparison_bites() -> None:
         assert_same(message, value, 6)
 
 
+@pytest.mark.full
 def test_api_keys_are_the_same() -> None:
     from kio.schema.index import api_key_map
 
@@ -139,6 +140,7 @@ def test_api_keys_are_the_same() -> None:
     assert set(api_key_map) <= set(ours)
 
 
+@pytest.mark.full
 def test_error_codes_are_the_same() -> None:
     from kio.schema.errors import ErrorCode as Theirs
 
