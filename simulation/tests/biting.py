@@ -16,11 +16,7 @@ Plant = Callable[[pytest.MonkeyPatch], None]
 
 def with_seeds(bugs: Iterable[tuple[Plant, str, str]]) -> list[Any]:
     """Parameters (plant, script, invariant, seed). A script finds its bug with any seed."""
-    return [
-        one
-        for plant, script, invariant in bugs
-        for one in seeds(plant.__name__, plant, script, invariant, quick=0, full=1, soak=3, fresh=2)
-    ]
+    return [case for plant, script, invariant in bugs for case in seeds(plant.__name__, plant, script, invariant)]
 
 
 def assert_found(script: str, seed: int, invariant: str) -> None:

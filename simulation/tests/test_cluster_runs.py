@@ -3,32 +3,21 @@
 from statistics import median
 
 import pytest
+from simulation.cluster import KINDS
 from simulation.scenario import Outcome, run
 
-from .seeds import seeds
+from .seeds import FIXED_SEED, outcome_of, seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
-SEEDS = {
-    "cluster": 80,
-    "cluster-pipelined": 30,
-    "cluster-compacted": 30,
-    "cluster-disk": 80,
-    "cluster-beyond": 20,
-    "cluster-flushed": 40,
-    "cluster-wiped": 20,
-    "cluster-five": 20,
-}
-# The full tier has time for only one run of each of these.
-SLOW = ("cluster-wiped", "cluster-five")
-RUNS = [
-    one for kind, count in SEEDS.items() for one in seeds(kind, kind, quick=int(kind == "cluster"), full=1, soak=count, fresh=8)
-]
+# These have all faults that stay within the disk budget. Scripts and the shorter runs of the full tier also use the other kinds.
+FULL = ("cluster-pipelined", "cluster-disk", "cluster-five")
+RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier="full" if kind in FULL else "soak")]
 # Records with acks=all. Most runs have thousands; one whose ISRs were too small for most of the time goes on until it has enough.
 ACKNOWLEDGED_MIN, ACKNOWLEDGED_MEDIAN_MIN = 500, 1500
 
 
 def checked_run(kind: str, seed: int) -> Outcome:
-    outcome = run(seed, kind)
+    outcome = outcome_of(kind, seed)
     assert outcome.simulated_ms >= 60_000
     assert outcome.acknowledged + outcome.lost >= ACKNOWLEDGED_MIN
     assert outcome.beyond_budget or outcome.lost == 0
@@ -40,7 +29,7 @@ def checked_run(kind: str, seed: int) -> Outcome:
 def test_what_was_promised_holds(kind: str, seed: int) -> None:
     outcome = checked_run(kind, seed)
     # It was a run worth the name; a fresh seed may happen to be a quiet one.
-    if seed < SEEDS[kind]:
+    if seed == FIXED_SEED:
         assert sum(outcome.struck.values()) >= 10
         assert outcome.written >= 500
         assert outcome.commits >= 20
@@ -49,11 +38,9 @@ def test_what_was_promised_holds(kind: str, seed: int) -> None:
 
 
 @pytest.mark.timeout(900)  # on a busy machine
-@pytest.mark.parametrize("each", [pytest.param(1, marks=pytest.mark.full), pytest.param(6, marks=pytest.mark.soak)])
-def test_most_runs_have_many_records_that_must_not_be_lost(each: int) -> None:
-    """With seeds that no other test runs."""
-    firsts = {kind: first for kind, first in SEEDS.items() if kind not in SLOW}
-    outcomes = [checked_run(kind, seed) for kind, first in firsts.items() for seed in range(first, first + each)]
+@pytest.mark.soak  # a median needs many runs
+def test_most_runs_have_many_records_that_must_not_be_lost() -> None:
+    outcomes = [checked_run(*case.values) for case in RUNS if case.values[1] == FIXED_SEED]
     assert median(outcome.acknowledged for outcome in outcomes) >= ACKNOWLEDGED_MEDIAN_MIN
 
 

@@ -9,6 +9,7 @@ from simulation.consumer import Consumer
 from simulation.oracle import Oracle
 from simulation.producer import Producer
 from simulation.script import Script
+from simulation.scripted.scenario import ScriptedScenario
 from simulation.world import Host, Simulation
 from tinykraft_wire.protocol.errors import ErrorCode
 
@@ -39,6 +40,7 @@ class Lab:
             topic_id=topic_id,
             partitions=1,
             idempotent=True,
+            pace=ScriptedScenario.pace,
         )
         topics = {"article-topic": (topic_id, 1)}
         self.consumer = Consumer(self.simulation, self.oracle, "consumer", BROKER, group="mail", topics=topics)
@@ -116,6 +118,7 @@ def test_a_partition_without_room_is_made_when_there_is_some() -> None:
         topic_id=lab.made["comment-topic"],
         partitions=1,
         idempotent=False,
+        pace=ScriptedScenario.pace,
     )
     lab.run(5 * SECOND_MS)
     assert set(producer.refused) == {ErrorCode.KAFKA_STORAGE_ERROR}

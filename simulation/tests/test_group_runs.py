@@ -1,20 +1,14 @@
 """Consumer groups and share groups under faults, seed by seed: everything that was promised holds (`simulation.groups`)."""
 
-from collections import Counter
-
 import pytest
 from simulation.groups.kinds import CONSUMER_GROUPS, KINDS, SHARE_GROUPS
-from simulation.scenario import run
+from simulation.scenario import Outcome
 
-from .seeds import seeds
+from .seeds import never_occurred, outcome_of, seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
-SEEDS = 25
-RUNS = [
-    one
-    for kind in KINDS
-    for one in seeds(kind, kind, quick=int(kind in (CONSUMER_GROUPS, SHARE_GROUPS)), full=1, soak=SEEDS, fresh=4)
-]
+SEEDS_MAX = 10
+RUNS = [case for kind in KINDS for case in seeds(kind, kind, tier="quick" if kind in (CONSUMER_GROUPS, SHARE_GROUPS) else "full")]
 DANGEROUS = (
     *("coordinator move", "truncation by epoch", "__consumer_offsets compacted", "response lost", "topic grown"),
     *("partitions revoked", "classic member assigned", "member superseded"),
@@ -25,21 +19,21 @@ DANGEROUS = (
 )
 
 
-@pytest.mark.parametrize(("kind", "seed"), RUNS)
-def test_what_was_promised_holds(kind: str, seed: int) -> None:
-    outcome = run(seed, kind)
+def checked_run(kind: str, seed: int) -> Outcome:
+    outcome = outcome_of(kind, seed)
     assert outcome.acknowledged
     assert outcome.occurrences["coordinator reloaded"]
     assert sum(outcome.struck.values()) >= 5
     assert (outcome.lost, outcome.beyond_budget) == (0, False)
+    return outcome
+
+
+@pytest.mark.parametrize(("kind", "seed"), RUNS)
+def test_what_was_promised_holds(kind: str, seed: int) -> None:
+    checked_run(kind, seed)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(900)  # on a busy machine
 def test_the_runs_meet_what_is_dangerous() -> None:
-    """With seeds that no other test runs."""
-    occurred: Counter[str] = Counter()
-    for kind in KINDS:
-        for seed in range(SEEDS, SEEDS + 10):
-            occurred.update(run(seed, kind).occurrences)
-    assert [name for name in DANGEROUS if not occurred[name]] == []
+    assert never_occurred(DANGEROUS, KINDS, SEEDS_MAX, checked_run) == []

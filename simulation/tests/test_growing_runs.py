@@ -1,15 +1,14 @@
 """Replicas move and voters change under faults, seed by seed: everything that was promised holds (`simulation.growing`)."""
 
-from collections import Counter
-
 import pytest
 from simulation.growing.kinds import KINDS, Quorum
-from simulation.scripted import RANDOM_SCRIPTS, run
+from simulation.scenario import Outcome
+from simulation.scripted import RANDOM_SCRIPTS
 
-from .seeds import seeds
+from .seeds import never_occurred, outcome_of, seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
-SEEDS = 10
+SEEDS_MAX = 10
 # Every shape, and every kind of clients.
 FULL = (
     "growing-3-4",
@@ -18,9 +17,7 @@ FULL = (
     "growing-1-3-share-groups",
     "commands-run-under-faults",
 )
-RUNS = [
-    one for kind in (*KINDS, *RANDOM_SCRIPTS) for one in seeds(kind, kind, quick=0, full=int(kind in FULL), soak=SEEDS, fresh=2)
-]
+RUNS = [case for kind in (*KINDS, *RANDOM_SCRIPTS) for case in seeds(kind, kind, tier="full" if kind in FULL else "soak")]
 DANGEROUS = (
     *("move completed", "move cancelled", "move given a new target", "leader moved away", "disk replaced"),
     *(f"{topic} moved" for topic in ("__consumer_offsets", "__transaction_state", "__share_group_state", "compacted", "latest")),
@@ -32,20 +29,20 @@ DANGEROUS = (
 )
 
 
-@pytest.mark.parametrize(("kind", "seed"), RUNS)
-def test_what_was_promised_holds(kind: str, seed: int) -> None:
-    outcome = run(seed, kind)
+def checked_run(kind: str, seed: int) -> Outcome:
+    outcome = outcome_of(kind, seed)
     assert outcome.acknowledged
     assert outcome.struck
     assert (outcome.lost, outcome.beyond_budget) == (0, False)
+    return outcome
+
+
+@pytest.mark.parametrize(("kind", "seed"), RUNS)
+def test_what_was_promised_holds(kind: str, seed: int) -> None:
+    checked_run(kind, seed)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(900)  # on a busy machine
 def test_the_runs_meet_what_is_dangerous() -> None:
-    """With seeds that no other test runs."""
-    occurred: Counter[str] = Counter()
-    for kind in (*KINDS, *RANDOM_SCRIPTS):
-        for seed in range(SEEDS, SEEDS + 4):
-            occurred.update(run(seed, kind).occurrences)
-    assert [name for name in DANGEROUS if not occurred[name]] == []
+    assert never_occurred(DANGEROUS, (*RANDOM_SCRIPTS, *KINDS), SEEDS_MAX, checked_run) == []

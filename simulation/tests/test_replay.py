@@ -4,12 +4,14 @@ import os
 import subprocess
 import sys
 import tempfile
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from simulation.scenario import Scenario
 
-pytestmark = pytest.mark.full
+from .seeds import FIXED_SEED, outcome_of
+
+pytestmark = [pytest.mark.full, pytest.mark.usefixtures("as_in_a_worker")]
 ROOT = Path(__file__).resolve().parents[2]
 TIMEOUT_S = 250
 
@@ -24,21 +26,33 @@ def digest(kind: str, seed: int, hash_seed: str) -> str:
     return done.stdout.partition("digest ")[2].split()[0]
 
 
-def test_a_seed_is_a_run() -> None:
-    runs = [("everything", 1, "1"), ("everything", 1, "2"), ("everything", 1, "random"), ("everything", 2, "1")]
-    with ThreadPoolExecutor(2) as pool:
-        first, again, once_more, other = pool.map(lambda one: digest(*one), runs)
-    assert len(first) == 64
-    assert first == again == once_more
-    assert first != other
+def digest_of_the_beginning(kind: str, seed: int) -> str:
+    simulation = Scenario(seed, kind).simulation
+    simulation.run_until(100)
+    return simulation.trace.digest
 
 
-def test_kinds_of_runs_have_seeds_of_their_own() -> None:
-    assert digest("process", 1, "1") != digest("pipelined", 1, "1")
+def test_other_seeds_and_other_kinds_give_other_runs() -> None:
+    """Neither faults nor producers have begun yet, so only the random numbers can make a difference."""
+    first = digest_of_the_beginning("process", 1)
+    assert first == digest_of_the_beginning("process", 1)
+    assert first != digest_of_the_beginning("process", 2)
+    assert first != digest_of_the_beginning("pipelined", 1)
 
 
-@pytest.mark.parametrize("kind", ["cluster-disk", "transactions-disk", "consumer-groups-disk", "share-groups-disk"])
-def test_a_cluster_is_the_same_in_every_process(kind: str) -> None:
-    with ThreadPoolExecutor(2) as pool:
-        first, again = pool.map(lambda hash_seed: digest(kind, 1, hash_seed), ("1", "2"))
-    assert first == again
+@pytest.mark.parametrize(
+    "kind",
+    [
+        "everything",
+        "transactions-disk",
+        "consumer-groups-disk",
+        "share-groups-disk",
+        # It has the clients of the first, and the faults of the others.
+        pytest.param("cluster-disk", marks=pytest.mark.soak),
+    ],
+)
+def test_a_run_is_the_same_in_every_process(kind: str) -> None:
+    other_hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
+    found = digest(kind, FIXED_SEED, other_hash_seed)
+    assert len(found) == 64
+    assert found == outcome_of(kind, FIXED_SEED).digest

@@ -4,15 +4,12 @@ import pytest
 from simulation.faults import MACHINE_DEATHS
 from simulation.scenario import run
 
-from .seeds import seeds
+from .seeds import FIXED_SEED, seeds
 
 pytestmark = pytest.mark.usefixtures("as_in_a_worker")
-SEEDS = {"process": 8, "pipelined": 6, "machine": 10, "disk": 8, "everything": 12}
-RUNS = [
-    one
-    for kind, count in SEEDS.items()
-    for one in seeds(kind, kind, quick=int(kind == "everything"), full=1, soak=count, fresh=4)
-]
+# The faults of "machine" and "disk" are among those of "everything".
+TIERS = {"process": "full", "pipelined": "full", "machine": "soak", "disk": "soak", "everything": "quick"}
+RUNS = [case for kind, tier in TIERS.items() for case in seeds(kind, kind, tier=tier)]
 
 
 @pytest.mark.parametrize(("kind", "seed"), RUNS)
@@ -22,7 +19,7 @@ def test_what_was_promised_holds(kind: str, seed: int) -> None:
     if not set(outcome.struck) & set(MACHINE_DEATHS):
         assert outcome.lost == 0
     # It was a run worth the name; a fresh seed may happen to be a quiet one.
-    if seed < SEEDS[kind]:
+    if seed == FIXED_SEED:
         assert sum(outcome.struck.values()) >= 4
         assert outcome.lives >= 3
         assert outcome.acknowledged >= 200

@@ -64,7 +64,7 @@ MAY_LOSE = "power-fails"
 QUICK = "leader-is-cut-off"
 # test_growing_runs.py has the others.
 FIXED = [name for name in SCRIPTS if name not in RANDOM_SCRIPTS]
-RUNS = [one for name in FIXED for one in seeds(name, name, quick=int(name == QUICK), full=1, soak=3, fresh=2)]
+RUNS = [case for name in FIXED for case in seeds(name, name, tier="quick" if name == QUICK else "full")]
 
 
 @pytest.mark.parametrize(("script", "seed"), RUNS)

@@ -23,6 +23,7 @@ from simulation import workers
 
 ROOT = Path(__file__).resolve().parents[2]
 SEEDS_MAX = 4
+SHORTEST_KINDS = ("consumer-groups-alone", "share-groups-alone")
 FAILED = r"^FAILED  process, seed (\d+): (group .* stands at .*)\n +replay it: (.*)\n +what happened: (.*)$"
 
 
@@ -193,7 +194,7 @@ def test_a_place_that_cannot_be_used_is_named(tmp_path: Path, capsys: pytest.Cap
 @pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.soak)])
 def test_it_ends_at_once_when_asked_and_goes_on_where_it_was(tmp_path: Path, number: signal.Signals) -> None:
-    process = start(tmp_path, "--minutes", "10", "--kind", "process", "everything")
+    process = start(tmp_path, "--minutes", "10", "--kind", *SHORTEST_KINDS)
     wait_until(lambda: process.poll() is not None or kept(tmp_path).version.total.runs >= 2, "two runs")
     asked = time.monotonic()
     os.killpg(process.pid, number)  # as Ctrl-C does: all of its processes
@@ -203,7 +204,7 @@ def test_it_ends_at_once_when_asked_and_goes_on_where_it_was(tmp_path: Path, num
     before = kept(tmp_path).version.total.runs
     assert re.search(rf"^all +{before} +0 ", out, re.M)
     assert f": {before} runs, " in out.splitlines()[-1]
-    done = start(tmp_path, "--runs", "3", "--kind", "process", "everything")
+    done = start(tmp_path, "--runs", "3", "--kind", *SHORTEST_KINDS)
     out, error = done.communicate(timeout=250)
     assert (done.returncode, error) == (0, "")
     sums = kept(tmp_path)

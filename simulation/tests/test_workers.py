@@ -11,11 +11,13 @@ from typing import Any
 
 import pytest
 from simulation.oracle import InvariantBroken
-from simulation.scenario import Outcome, Scenario, run
+from simulation.scenario import Outcome, Scenario
 from simulation.workers import Crew, Report, Task
 from waiting import wait_until
 
 from simulation import workers
+
+from .seeds import outcome_of
 
 TIMEOUT_SECONDS = 120.0
 Prepare = Callable[[Scenario], None]
@@ -61,7 +63,7 @@ def test_every_seed_comes_back_once(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 def test_a_run_in_a_worker_is_the_run_of_its_seed(tmp_path: Path) -> None:
     """Also when the worker has run others before."""
     found = reports(tmp_path, [1, 0], count=1)
-    assert found[0].outcome == run(0, "process")
+    assert found[0].outcome == outcome_of("process", 0)
     assert found[0].simulated_ms == found[0].outcome.simulated_ms > 18_000
 
 
