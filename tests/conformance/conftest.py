@@ -17,6 +17,7 @@ from waiting import wait_until
 
 OVERRIDES = {
     "group.initial.rebalance.delay.ms": "0",
+    "group.min.session.timeout.ms": "3000",
     "offsets.topic.num.partitions": "5",
     "transaction.state.log.num.partitions": "5",
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
@@ -29,6 +30,8 @@ OVERRIDES = {
     "group.share.min.record.lock.duration.ms": "1000",
 }
 SESSION_TIMEOUT_MS = 6000
+# For a member whose session the test waits out.
+SHORT_SESSION_MS = 3000
 
 
 @dataclass

@@ -3,15 +3,18 @@
 Output is compared line by line, with runs of blanks as one and without empty lines; what one tool writes, the other reads.
 """
 
+import io
 import json
 import re
 import subprocess
 import sys
 from collections.abc import Callable
+from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
 import pytest
 from peers.apache_kafka import tool
+from tinykraft.cli import main as cli
 
 from .conftest import Target
 from .consumer_members import Group, fresh_group  # noqa: F401 - the fixture group
@@ -29,8 +32,14 @@ EVERY_COLUMN = [
 
 
 def ours(name: str, target: Target, *arguments: str, stdin: str = "") -> Done:
-    command = [sys.executable, "-m", "tinykraft.cli.main", name, "--bootstrap-server", target.bootstrap_servers, *arguments]
-    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120, check=False)
+    """The console clients use file descriptors and signals, so they get a process. The others are much faster in this one."""
+    words = [name, "--bootstrap-server", target.bootstrap_servers, *arguments]
+    if name.startswith("console-"):
+        command = [sys.executable, "-m", "tinykraft.cli.main", *words]
+        return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120, check=False)
+    with redirect_stdout(io.StringIO()) as printed, redirect_stderr(io.StringIO()) as errors:
+        status = cli.main(words)
+    return subprocess.CompletedProcess(words, status, printed.getvalue(), errors.getvalue())
 
 
 def theirs(name: str, target: Target, *arguments: str, stdin: str = "") -> Done:

@@ -15,7 +15,8 @@ from tinykraft.config.sources import from_environment
 
 from .test_confluent_kafka import eventually
 
-pytestmark = pytest.mark.timeout(300)
+# Only Apache Kafka runs here, so no change of our broker can alter the result.
+pytestmark = [pytest.mark.soak, pytest.mark.timeout(300)]
 ROOT = Path(__file__).resolve().parents[2]
 BROKERS = ("broker-1", "broker-2", "broker-3")
 # What says where something is.

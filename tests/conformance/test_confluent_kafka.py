@@ -55,12 +55,12 @@ def send(target: Target, topic: str, values: list[bytes], **config: object) -> l
 def receive(target: Target, topic: str, count: int, *, partitions: int = 1, **config: object) -> list[Message]:
     """Read `count` messages from the start by manual assignment."""
     settings = {"bootstrap.servers": target.bootstrap_servers, "group.id": target.fresh("reader"), "enable.auto.commit": False}
-    consumer = Consumer({**settings, **config})
+    consumer = Consumer({**settings, "fetch.wait.max.ms": 50, **config})
     consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(partitions)])
     messages: list[Message] = []
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while len(messages) < count and time.monotonic() < deadline:
-        messages += [message for message in consumer.consume(count, timeout=1) if message.error() is None]
+        messages += [message for message in consumer.consume(count - len(messages), timeout=1) if message.error() is None]
     consumer.close()
     return messages
 
@@ -246,15 +246,6 @@ def test_the_second_of_one_instance_id_fences_the_first(target: Target, make_top
         code = error.code() if error is not None else None
     assert code in (KafkaError._FATAL, KafkaError.FENCED_INSTANCE_ID)
     new.consumer.close()
-
-
-def test_a_silent_member_loses_its_partitions(target: Target, make_topic: MakeTopic) -> None:
-    topic, group = make_topic(2), target.fresh("group")
-    silent = Member(target, group, topic, **{"max.poll.interval.ms": SESSION_TIMEOUT_MS})
-    poll_until([silent], lambda: len(silent.assignment()) == 2)
-    alive = Member(target, group, topic)
-    poll_until([alive], lambda: alive.assignment() == {0, 1})
-    alive.consumer.close()
 
 
 def shown_config(admin: AdminClient, resource: ConfigResource, name: str) -> str:

@@ -12,7 +12,7 @@ import pytest
 from confluent_kafka import OFFSET_INVALID, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from .conftest import SESSION_TIMEOUT_MS, Target
+from .conftest import SESSION_TIMEOUT_MS, SHORT_SESSION_MS, Target
 
 TIMEOUT_SECONDS = 30
 MakeTopic = Callable[..., str]
@@ -180,12 +180,12 @@ def in_a_process(target: Target, group: str, topic: str, **config: object) -> It
 def test_the_partitions_of_a_killed_member_move(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
     with joined(target, group, topic) as alive:
-        with in_a_process(target, group, topic) as dying:
+        with in_a_process(target, group, topic, **{"session.timeout.ms": SHORT_SESSION_MS}) as dying:
             poll_until([alive], lambda: dying.held == len(alive.assignment()) == 1)
         killed = time.monotonic()
         poll_until([alive], lambda: alive.assignment() == {0, 1})
         # It sent no LeaveGroup: its session had to run out (the last heartbeat may be as old as its interval).
-        assert time.monotonic() - killed > SESSION_TIMEOUT_MS / 1000 - 1
+        assert time.monotonic() - killed > SHORT_SESSION_MS / 1000 - 1
 
 
 def test_a_killed_static_member_is_back_before_anybody_noticed(target: Target, make_topic: MakeTopic) -> None:
@@ -204,7 +204,7 @@ def test_a_killed_static_member_is_back_before_anybody_noticed(target: Target, m
 def test_a_member_that_does_not_poll_is_out_and_comes_back(target: Target, make_topic: MakeTopic) -> None:
     topic, group = make_topic(2), target.fresh("group")
     with (
-        joined(target, group, topic, **{"max.poll.interval.ms": SESSION_TIMEOUT_MS}) as slow,
+        joined(target, group, topic, **dict.fromkeys(("session.timeout.ms", "max.poll.interval.ms"), SHORT_SESSION_MS)) as slow,
         joined(target, group, topic) as quick,
     ):
         poll_until([slow, quick], lambda: len(slow.assignment()) == len(quick.assignment()) == 1)

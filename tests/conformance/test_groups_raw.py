@@ -26,7 +26,7 @@ from tinykraft_wire.protocol.messages.offset_delete import (
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
 from tinykraft_wire.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 
-from .conftest import SESSION_TIMEOUT_MS, Target
+from .conftest import SESSION_TIMEOUT_MS, SHORT_SESSION_MS, Target
 from .raw import TIMEOUT_SECONDS, Raw
 
 MakeTopic = Callable[..., str]
@@ -253,7 +253,7 @@ def test_who_may_join(member: NewMember) -> None:
         ({"protocol_type": "connect"}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
         ({"protocols": []}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
         ({"protocols": [JoinGroupRequestProtocol(name="other", metadata=b"")]}, ErrorCode.INCONSISTENT_GROUP_PROTOCOL),
-        ({"session_timeout_ms": 5999}, ErrorCode.INVALID_SESSION_TIMEOUT),
+        ({"session_timeout_ms": SHORT_SESSION_MS - 1}, ErrorCode.INVALID_SESSION_TIMEOUT),
         ({"session_timeout_ms": 1_800_001}, ErrorCode.INVALID_SESSION_TIMEOUT),
         ({"group_id": ""}, ErrorCode.INVALID_GROUP_ID),
         ({"member_id": "made-up"}, ErrorCode.UNKNOWN_MEMBER_ID),

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from uuid import UUID
 
+import uvloop
 from sample_messages import message_classes, request_frame
 from tinykraft.testing import BrokerProcess
 from tinykraft_wire.protocol.codec import decode
@@ -53,7 +54,7 @@ def send_each(port: int, payloads: Sequence[bytes]) -> list[bytes]:
         gate = asyncio.Semaphore(CONCURRENT)
         return await asyncio.gather(*(_exchange(port, payload, gate) for payload in payloads))
 
-    return asyncio.run(run())
+    return uvloop.run(run())
 
 
 def answers_in(data: bytes) -> list[bytes]:

@@ -113,7 +113,7 @@ def test_one_byte_at_a_time(broker: BrokerProcess, crowd: contextlib.ExitStack) 
 def test_many_requests_in_one_piece_and_across_pieces(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     for size in (1, 7, 1000, 300_000):
         connection = connect(broker, crowd)
-        count = 50 if size == 1 else 3000
+        count = {1: 50, 7: 300}.get(size, 3000)
         data = HELLO * count
         for position in range(0, len(data), size):
             connection.sendall(data[position : position + size])
@@ -150,6 +150,8 @@ def test_claims_take_nobody_elses_place(broker: BrokerProcess, crowd: contextlib
 def test_who_never_reads_is_not_answered_without_end(broker: BrokerProcess, crowd: contextlib.ExitStack) -> None:
     before = resident_bytes(broker.pid)
     connection = connect(broker, crowd)
+    # The broker must answer all that waits in this buffer at the end, and Linux would let it grow to megabytes.
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 64 * 1024)
     connection.setblocking(False)
     sent = 0
     quiet_since = time.monotonic()

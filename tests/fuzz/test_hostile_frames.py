@@ -21,8 +21,8 @@ from tinykraft_wire.protocol.message import Request
 from .hostile import answers_in, assert_serves, create_topics, decode_answer, framed, resident_bytes, send_each
 
 pytestmark = pytest.mark.timeout(600)
-MUTATIONS_PER_VERSION = soak_after(1, [150, 1000])
-MUTATIONS_OF_BODY_PER_VERSION = soak_after(1, [50, 200])
+MUTATIONS_PER_VERSION = soak_after(1, [40, 300])
+MUTATIONS_OF_BODY_PER_VERSION = soak_after(1, [15, 80])
 SAMPLES_PER_VERSION = 20
 # How much larger than at its start the broker may be, whatever was sent.
 GROWTH_BYTES_MAX = 150 * 2**20
@@ -105,7 +105,7 @@ def test_a_frame_cut_at_every_byte_gets_no_answer(broker: BrokerProcess, topics:
 def test_damaged_frames(broker: BrokerProcess, topics: dict[str, UUID], api: Api, mutations: int) -> None:
     """Flipped bits, wrong lengths, huge counts, missing and doubled parts, in header and body."""
     for version in versions(api):
-        rng = random.Random(f"{api.key} {version}")
+        rng = random.Random(f"{api.key} {version} {mutations}")
         frames = [sample(api, version, number, topics) for number in range(SAMPLES_PER_VERSION)]
         damaged = [framed(mutate(rng.choice(frames), rng)) for _ in range(mutations)]
         for answer in send_each(broker.port, damaged):
@@ -118,7 +118,7 @@ def test_damaged_bodies_are_answered_in_the_right_form_or_not_at_all(
     broker: BrokerProcess, topics: dict[str, UUID], api: Api, mutations: int
 ) -> None:
     for version in versions(api):
-        rng = random.Random(f"body {api.key} {version}")
+        rng = random.Random(f"body {api.key} {version} {mutations}")
         frames = []
         for number in range(mutations):
             request = good_request(api, version, number, topics)

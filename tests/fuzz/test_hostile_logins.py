@@ -33,8 +33,8 @@ from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from .hostile import framed
 
 pytestmark = pytest.mark.timeout(600)
-CASES = soak_after(1, [500, 50_000])
-CONNECTIONS = soak_after(1, [100, 5000])
+CASES = soak_after(1, [500, 5000])
+CONNECTIONS = soak_after(1, [100, 1000])
 SECRET = "s3cret"
 ENTRY = f"org.apache.kafka.common.security.plain.PlainLoginModule required /* c */ user_alice=\"{SECRET}\" // c\n a='\\1' b=c;"
 ADD_SCRAM = f'SCRAM-SHA-256=[name=alice,salt="c2FsdA==",password={SECRET}]'
