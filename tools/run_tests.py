@@ -151,7 +151,7 @@ def lanes(suites: list[Suite], plan: Plan) -> int:
         return max(2, os.cpu_count() or 1)
     if plan.tier != QUICK and any(suite.kind == "compose" for suite in suites):
         return LANES_BESIDE_COMPOSE
-    return LANES_OF_SYSTEMS if plan.tier != QUICK and sum(suite.tier == FULL for suite in suites) > 1 else LANES
+    return LANES_OF_SYSTEMS if plan.tier != QUICK and sum(suite.tier != QUICK for suite in suites) > 1 else LANES
 
 
 def is_over(run: Run, plan: Plan) -> bool:
