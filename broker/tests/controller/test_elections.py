@@ -3,6 +3,7 @@
 import uuid
 from collections.abc import Iterable
 
+from tinykraft.controller.assignment import Assignment
 from tinykraft.controller.elections import RECOVERED, RECOVERING, Election, PartitionChange
 from tinykraft.metadata.image import NO_LEADER, MetadataImage, PartitionImage, TopicImage
 from tinykraft_wire.protocol.messages.metadata_records import PartitionRecord, TopicRecord
@@ -146,3 +147,11 @@ def test_the_minimum_is_not_more_than_the_replicas() -> None:
     found = after(partition((1,), replicas=(1,)), set(), isr=(), minimum=2)
     assert (found.leader, found.isr, found.elr) == (NO_LEADER, (), (1,))
     assert after(found, {1}).leader == 1
+
+
+def test_without_the_elr_a_cancellation_that_drops_the_whole_isr_puts_the_first_replica_into_it() -> None:
+    before = partition((3,), 3)
+    change = PartitionChange(before, 1, lambda replica: False, with_elr=False, assignment=Assignment((1, 2)))
+    record = change.record(TopicImage("t", TOPIC_ID, {0: before}), 0)
+    assert record is not None
+    assert (record.replicas, record.isr, record.leader) == ([1, 2], [1], NO_LEADER)

@@ -1,5 +1,7 @@
 """Which brokers are alive: heard by this controller, given time by it, or silent for a whole session."""
 
+from dataclasses import replace
+
 from tinykraft.controller.sessions import BrokerSessions
 from tinykraft.metadata.image import BrokerImage, MetadataImage
 from tinykraft_wire.protocol.types import UUID
@@ -98,3 +100,16 @@ def test_a_response_to_an_incarnation_that_is_over_says_nothing_about_the_next()
     sessions.open(1, 6, 0)
     sessions.response_sent(held, TIMEOUT_MS)
     assert sessions.expired(TIMEOUT_MS) == [1]
+
+
+def test_only_another_unfenced_broker_with_a_recent_unconfirmed_session_is_awaited() -> None:
+    brokers = {1: broker(1), 2: broker(2), 3: broker(3, fenced=True)}
+    image = replace(MetadataImage(), brokers=brokers)
+    sessions = BrokerSessions(TIMEOUT_MS)
+    sessions.begin(brokers.values(), 1000)
+    sessions.touch(1, 5, 0, 1100)
+    assert sessions.awaits_any(image, but=1, since_ms=999)
+    assert not sessions.awaits_any(image, but=1, since_ms=1000), "the session of broker 2 is too old"
+    assert not sessions.awaits_any(image, but=2, since_ms=999), "broker 1 was heard, and broker 3 is fenced"
+    sessions.close(2)
+    assert not sessions.awaits_any(image, but=1, since_ms=999)
