@@ -1,0 +1,97 @@
+"""Draws mutants uniformly from all that mutmut's operators, and the removal of a statement, can make of some files."""
+
+import random
+from collections.abc import Iterator
+from dataclasses import dataclass
+from fnmatch import fnmatch
+from pathlib import Path
+from typing import Any
+
+# What may be replaced by `pass` inside a function.
+REMOVABLE = ("Assign", "AnnAssign", "AugAssign", "Expr", "Return", "Raise", "Break", "Continue", "Del", "Assert")
+
+
+@dataclass(frozen=True)
+class Mutant:
+    """The lines `before`, from `line` of `file` on, become the lines `after`."""
+
+    id: str
+    operator: str
+    file: str
+    line: int
+    before: list[str]
+    after: list[str]
+
+    @property
+    def diff(self) -> str:
+        return "".join([*(f"-{line}" for line in self.before), *(f"+{line}" for line in self.after)])
+
+    def is_in(self, patterns: list[str]) -> bool:
+        return any(fnmatch(self.file, pattern) for pattern in patterns)
+
+    def locate(self, source: str) -> int:
+        """The number of its first line, which later edits of the file may have moved. Raises LookupError if it is gone."""
+        lines = source.splitlines(keepends=True)
+        places = [index + 1 for index in range(len(lines)) if lines[index : index + len(self.before)] == self.before]
+        if not places:
+            raise LookupError(f"its lines are no longer in {self.file}")
+        return min(places, key=lambda place: abs(place - self.line))
+
+    def apply(self, source: str) -> str:
+        lines, start = source.splitlines(keepends=True), self.locate(source) - 1
+        return "".join([*lines[:start], *self.after, *lines[start + len(self.before) :]])
+
+
+def draw(tree: Path, patterns: list[str], count: int, seed: int) -> list[Mutant]:
+    """The same files and seed give the same mutants. `patterns` are relative to `tree`, and their `*` matches `/` too."""
+    import libcst  # noqa: PLC0415 (slow to import, and a retry does not need it)
+
+    files = {path for pattern in patterns for path in tree.glob(pattern.replace("*", "**/*.py"))}
+    candidates = []
+    for path in sorted(path for path in files if "migrations" not in path.parts):
+        module = libcst.parse_module(path.read_text("utf-8"))
+        candidates += [(str(path.relative_to(tree)), module, *mutation) for mutation in mutations(module)]
+    print(f"drawing {count} of {len(candidates)} mutants", flush=True)
+    random.Random(seed).shuffle(candidates)
+    mutants: list[Mutant] = []
+    for file, module, operator, node, replacement in candidates:
+        if len(mutants) == count:
+            break
+        try:
+            changed = module.deep_replace(node, replacement).code
+            compile(changed, file, "exec", dont_inherit=True)
+        except (SyntaxError, libcst.CSTValidationError):
+            continue  # every test would catch it, which says nothing about the tests
+        old, new = (tree / file).read_text("utf-8").splitlines(keepends=True), changed.splitlines(keepends=True)
+        start = equal_lines(old, new)
+        end = equal_lines(old[start:][::-1], new[start:][::-1])
+        before, after = old[start : len(old) - end], new[start : len(new) - end]
+        if before != after:
+            mutants.append(Mutant(f"{seed}-{len(mutants) + 1}", operator, file, start + 1, before, after))
+    return mutants
+
+
+def equal_lines(old: list[str], new: list[str]) -> int:
+    """How many lines at the beginning are the same in both."""
+    shorter = min(len(old), len(new))
+    return next((index for index in range(shorter) if old[index] != new[index]), shorter)
+
+
+def mutations(node: Any, in_function: bool = False) -> Iterator[tuple[str, Any, Any]]:
+    """The operator's name, the node and its replacement for each mutation below a libcst node, but for what never runs."""
+    import libcst  # noqa: PLC0415
+    from mutmut.mutation.mutators import mutation_operators  # noqa: PLC0415
+
+    is_docstring_or_stub = isinstance(node, libcst.Expr) and isinstance(node.value, libcst.BaseString | libcst.Ellipsis)
+    is_declaration = isinstance(node, libcst.AnnAssign) and node.value is None
+    is_for_type_checkers = isinstance(node, libcst.If) and getattr(node.test, "value", None) == "TYPE_CHECKING"
+    is_layout = isinstance(node, libcst.BaseParenthesizableWhitespace | libcst.TrailingWhitespace | libcst.EmptyLine)
+    if is_docstring_or_stub or is_declaration or is_for_type_checkers or is_layout or isinstance(node, libcst.Annotation):
+        return
+    if in_function and type(node).__name__ in REMOVABLE:
+        yield "statement.removal", node, libcst.Pass()
+    for node_type, name, operator in mutation_operators:
+        if isinstance(node, node_type):
+            yield from ((name, node, replacement) for replacement in operator(node))
+    for child in node.children:
+        yield from mutations(child, in_function or isinstance(node, libcst.FunctionDef))
