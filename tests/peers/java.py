@@ -21,6 +21,7 @@ from pathlib import Path
 
 VERSION = "4.3.1"
 LOG4J_VERSION = "2.25.1"
+JUNIT_VERSION = "5.13.1"
 DOWNLOAD_TIMEOUT_SECONDS = 600
 COMPILE_TIMEOUT_SECONDS = 300
 END_TIMEOUT_SECONDS = 30
@@ -60,13 +61,27 @@ def streams_jars() -> list[Path]:
     return sorted(_downloaded(_cache() / f"streams-{VERSION}", [("org.apache.kafka", "kafka-streams", VERSION)]).glob("*.jar"))
 
 
+def workload_jars() -> list[Path]:
+    """The programs of Kafka's own system tests and what they need, downloaded on first use. Some are in its jars of tests."""
+    wanted = [("org.apache.kafka", name, VERSION) for name in ("kafka-tools", "trogdor", "kafka-streams")]
+    wanted += [("org.apache.kafka", name, VERSION, "test") for name in ("kafka-streams", "kafka-clients")]
+    wanted.append(("org.junit.jupiter", "junit-jupiter-api", JUNIT_VERSION))
+    return sorted(_downloaded(_cache() / f"workloads-{VERSION}", wanted).glob("*.jar"))
+
+
+def jars_of_release(version: str) -> list[Path]:
+    """The tools and clients of another release of Kafka, downloaded on first use."""
+    return sorted(_downloaded(_cache() / f"tools-{version}", [("org.apache.kafka", "kafka-tools", version)]).glob("*.jar"))
+
+
 def jars_of_testcontainers(artifact: str, version: str) -> list[Path]:
     """Testcontainers' Kafka module, Kafka's client and what they need, downloaded on first use."""
     wanted = [("org.testcontainers", artifact, version), ("org.apache.kafka", "kafka-clients", VERSION)]
     return sorted(_downloaded(_cache() / f"testcontainers-{version}-{VERSION}", wanted).glob("*.jar"))
 
 
-def _downloaded(home: Path, wanted: Sequence[tuple[str, str, str]]) -> Path:
+def _downloaded(home: Path, wanted: Sequence[tuple[str, ...]]) -> Path:
+    """`wanted` has the group, name and version of each artifact, and its classifier if it has one."""
     if not (home / "complete").exists():
         home.mkdir(parents=True, exist_ok=True)
         with _alone_in(home):
@@ -95,14 +110,13 @@ def _cache() -> Path:
     return Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "board-kafka-peer"
 
 
-def _download(home: Path, wanted: Sequence[tuple[str, str, str]]) -> None:
+def _download(home: Path, wanted: Sequence[tuple[str, ...]]) -> None:
     if shutil.which("mvn") is None:
         raise PeerMissing("Maven is not installed (Debian: maven), or set KAFKA_PEER_LIBS")
     log4j = [("org.apache.logging.log4j", name, LOG4J_VERSION) for name in ("log4j-core", "log4j-slf4j-impl")]
-    dependencies = "".join(
-        f"<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId><version>{version}</version></dependency>"
-        for group, name, version in (*wanted, *log4j)
-    )
+    tags = ("groupId", "artifactId", "version", "classifier")
+    elements = ["".join(f"<{tag}>{text}</{tag}>" for tag, text in zip(tags, parts, strict=False)) for parts in (*wanted, *log4j)]
+    dependencies = "".join(f"<dependency>{element}</dependency>" for element in elements)
     (home / "pom.xml").write_text(
         '<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>'
         "<groupId>peer</groupId><artifactId>peer</artifactId><version>1</version>"
