@@ -352,6 +352,24 @@ def test_staff_take_lessons_while_something_is_private(
     assert [order["name"] for order in control.orders] == ["leader-dies"]
 
 
+@pytest.mark.full
+def test_only_staff_get_links_to_the_console_while_a_board_is_private(
+    join: Any, control: ControlPort, reading: Reading, services: Any
+) -> None:
+    def pages_with_a_link(visitor: Any) -> list[str]:
+        paths = ("/", "/learn", "/learn/12", "/console/drills")
+        return [path for path in paths if re.search(r'href="/console(?!/drills)', visitor.get(path).html)]
+
+    member, staff = join("minji"), join("olga", is_staff=True)
+    # The row of a post whose event is still on its way links to the console too.
+    services.hold()
+    written = member.post("/b/free/new", board="free", title="Hike", content="At nine")
+    assert "/console/journey/" in member.get("/").html
+    reading.set(boards={1: "everybody", 2: "staff"}, posts={written.location.removeprefix("/a/"): 1})
+    assert "Hike" in member.get("/").html and pages_with_a_link(member) == []
+    assert len(pages_with_a_link(staff)) == 4
+
+
 def test_the_lessons_are_shown_when_the_supervisor_refuses_its_token(guest: Any, control: ControlPort, settings: Any) -> None:
     settings.CONTROL.token_file.write_text("of an earlier start")
     assert guest.get("/learn").status == guest.get("/learn/12").status == 200

@@ -42,6 +42,11 @@ def shows_kafka(request: HttpRequest) -> bool:
     return not settings.KAFKA_IS_FOR_STAFF or is_staff(request)
 
 
+def _offers_console(request: HttpRequest) -> bool:
+    """Whether menus link to the console. While nothing is private, its refusal tells a board's owner how to become staff."""
+    return is_staff(request) or reader.scope().policy.is_public
+
+
 def may_start_drills(request: HttpRequest) -> bool:
     """Of a guest: whether signing up is enough for it (ADR 0033)."""
     return _is_at_this_machine(request) or is_staff(request)
@@ -109,5 +114,9 @@ def _for_staff(view: StaffView[P]) -> View[P]:
 
 
 def console(request: HttpRequest) -> dict[str, Any]:
-    """A context processor: `may_read_console` and `shows_kafka`, for the links that lead here."""
-    return {"may_read_console": lambda: may_read(request), "shows_kafka": lambda: shows_kafka(request)}
+    """A context processor: `may_read_console`, `offers_console` and `shows_kafka`, for the links that lead here."""
+    return {
+        "may_read_console": lambda: may_read(request),
+        "offers_console": lambda: _offers_console(request),
+        "shows_kafka": lambda: shows_kafka(request),
+    }

@@ -12,7 +12,7 @@ from board_events.fields import COMMENT_TEXTS, POST_HEADINGS
 from board_lessons.text import PROGRAM
 from board_rules import excerpts
 from board_rules.mentions import MENTIONS_MAX
-from board_rules.reading.policy import EVERYBODY
+from board_rules.reading.policy import EVERYBODY, STAFF
 from django import template
 from django.conf import settings
 from django.template.defaultfilters import stringfilter
@@ -23,6 +23,7 @@ from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language, ngettext
 from django.utils.translation import gettext as _
 
+from board_web.clients.reader import scope as reader_scope
 from board_web.clients.schemas import Article, Board, Comment
 from board_web.markup import direction
 from board_web.markup import markdown as texts
@@ -89,12 +90,18 @@ def as_called(text: str) -> str:
 @register.simple_tag
 def article_rows(items: list[Article], with_boards: bool) -> SafeString:
     """The articles of a list, with their boards where there are several."""
-    now, language = _this_minute(), _language()
+    now, language, scope = _this_minute(), _language(), reader_scope()
+    # While anything is private, only staff read the console.
+    has_console = settings.CONSOLE_IS_PUBLIC and (scope.policy.is_public or scope.audience == STAFF)
     rows = [
         _render(
             "pages/_row.html",
             _shown(item, ROW),
-            (("time", short_time(item["created_at"], now, language)), ("board_name", name(item["board"]) if with_boards else "")),
+            (
+                ("time", short_time(item["created_at"], now, language)),
+                ("board_name", name(item["board"]) if with_boards else ""),
+                ("has_console", has_console),
+            ),
             language,
         )
         for item in items
@@ -162,7 +169,7 @@ def _shown(item: Mapping[str, Any], names: tuple[str, ...]) -> Shown:
 @memoized(CACHE_BYTES)
 def _render(path: str, shown: Shown, arguments: Shown, language: str) -> SafeString:
     """Render a template with the fields `shown` as its `item`, and with `arguments`. `language` is part of the cache key."""
-    context = {"item": dict(shown), **dict(arguments), "has_console": settings.CONSOLE_IS_PUBLIC}
+    context = {"item": dict(shown), **dict(arguments)}
     return mark_safe(get_template(path).render(context))  # noqa: S308 - a rendered template
 
 

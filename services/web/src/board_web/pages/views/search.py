@@ -5,7 +5,6 @@ from datetime import date, datetime, time, timedelta
 from itertools import pairwise
 from typing import Any
 
-from django.conf import settings
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
@@ -64,7 +63,6 @@ def show(request: HttpRequest) -> HttpResponse:
         items = _for_visitor(found["items"], ids_blocked_by(user_of(request)))
         count = found["count"] if found["has_more"] else found["count"] - len(found["items"]) + len(items)
         context |= {"found": found, "items": items, "count": count, "behind_seconds": (found["index"]["age_ms"] or 0) // 1000}
-        context["has_console"] = settings.CONSOLE_IS_PUBLIC
     return render(request, "pages/search.html", context)
 
 
