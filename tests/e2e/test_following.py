@@ -56,7 +56,6 @@ def test_a_follower_gets_mail_and_staff_hear_of_a_report(club: EmbeddedBoard, se
     assert "회의록" in minji.get("/notifications/following").text
     assert "has been announced" in jun.send(f"/a/{post}/announce").text
     jun.comment(post, "덧붙임")
-    mail_with(server, "Notice from staff: 회의록")
     mail_with(server, "덧붙임")
     minji.wait_for_badge("3")
     wait_until(lambda: "덧붙임" in minji.get(f"/a/{post}").text, "the comment on the page")
@@ -97,6 +96,8 @@ def test_a_prepared_post_outlasts_a_quota_and_an_applicant_is_told(club: Embedde
     assert club.run("status").returncode == 1
     server.refusals.clear()
     assert "~~8시~~ 9시에 만나요." in mail_with(server, "1 mention of you: 산행 변경")
+    # A notice is mailed to somebody who has had the post only if that was edited since.
+    ask("PATCH", f"articles/{post}", content=f"{content}\n3. 간식")
     assert "has been announced" not in jun.get(f"/a/{post}/announce").text
     jun.send(f"/a/{post}/announce")
     assert "1. 지도 (https://example.org/map)" in mail_with(server, "Notice from staff: 산행 변경")

@@ -31,6 +31,7 @@ from web_tasks import run_tasks
 
 __all__ = ["reading"]
 pytestmark = pytest.mark.full
+WRITTEN_AT, EDITED_AT = "2026-03-01T09:00:00.000Z", "2026-03-01T09:00:00.001Z"
 SITE = "https://a-club-with-a-long-name.example.org"
 
 
@@ -56,7 +57,9 @@ class Club(MailServer):
 
     def write(self, post: str, text: str, *, title: str = "Hike", is_comment: bool = True) -> str:
         """Notify the member of a comment, or of the post itself. Return the comment's id."""
-        self.posts.setdefault(post, {"id": post, "title": title, "content": "" if is_comment else text})
+        self.posts.setdefault(
+            post, {"id": post, "title": title, "content": "" if is_comment else text, "modified_at": WRITTEN_AT}
+        )
         comment_id = str(100 + len(self.subjects)) if is_comment else None
         if comment_id:
             self.comments[comment_id] = {"id": comment_id, "content": text, "hidden_reason": ""}
@@ -65,13 +68,18 @@ class Club(MailServer):
         self.notify(cause)
         return comment_id or ""
 
+    def announce(self, post: str) -> None:
+        self.subjects[f"notice:{post}"] = post, None
+        self.notify(f"notice:{post}")
+
     def selection(self, user: User, causes: list[str]) -> Any:
         items = []
         for cause in (entry["cause"] for entry in self.queue if entry["cause"] in set(causes) - self.unreadable):
             post, comment_id = self.subjects[cause]
             ids = {"article_id": post, "comment_id": comment_id, "first_comment_id": comment_id, "actor_id": self.member.id}
             said = {"title": "outdated", "excerpt": "outdated", "action": "", "reason": ""}
-            items.append(ids | said | {"kind": "thread" if comment_id else "post", "cause": cause, "count": 1})
+            kind = "thread" if comment_id else "notice" if cause.startswith("notice:") else "post"
+            items.append(ids | said | {"kind": kind, "cause": cause, "count": 1})
         return {"items": items[:50], "unread": len(items), "delayed": self.is_delayed}
 
     def retry(self) -> list[str]:
@@ -269,6 +277,27 @@ def test_mails_have_every_text_and_form_one_thread_for_each_post(club: Club) -> 
     assert (first["Subject"], second["Subject"], other["Subject"]) == ("[board] Hike", "[board] Hike", "[board] Other")
     assert first["Message-ID"] == second["In-Reply-To"] == second["References"] != other["References"]
     assert len({message["Message-ID"] for message in (first, second, other)}) == 3
+
+
+@pytest.mark.parametrize("frequency", ["at_once", "daily"])
+def test_a_post_that_is_also_announced_is_mailed_once_unless_it_was_edited(club: Club, frequency: str) -> None:
+    club.subscribe(frequency)
+    club.write("1", "first", is_comment=False)
+    club.write("2", "second", is_comment=False)
+    assert club.retry()
+    club.announce("1")
+    assert club.retry() == []
+    club.posts["2"] |= {"content": "corrected", "modified_at": EDITED_AT}
+    club.announce("2")
+    assert "corrected" in club.retry()[0]
+
+
+def test_a_post_and_its_notice_that_wait_together_are_mailed_as_the_notice(club: Club) -> None:
+    club.subscribe("daily")
+    club.write("1", "We meet at nine", is_comment=False)
+    club.announce("1")
+    (text,) = club.retry()
+    assert text.count("We meet at nine") == 1 and "Notice from staff" in text and "more notification" not in text
 
 
 def test_a_mail_has_what_the_owners_of_its_texts_say_when_it_is_sent(club: Club) -> None:

@@ -4,6 +4,7 @@ Titles and texts are read from the services that own them, as the recipient. So 
 """
 
 from collections.abc import Iterable
+from datetime import datetime
 from typing import NamedTuple
 
 from board_rules.text_limits import COMMENT_MAX
@@ -15,11 +16,11 @@ from django.utils.translation import ngettext
 from board_web import deployment
 from board_web.accounts.models import User
 from board_web.clients import board
-from board_web.clients.schemas import Notification, NotificationPage
+from board_web.clients.schemas import Article, Notification, NotificationPage
 from board_web.markup import direction, markdown
 from board_web.notifications.wording import address_of, headline
 from board_web.personal import mailer
-from board_web.personal.models import Frequency, Subscription
+from board_web.personal.models import Frequency, MailItem, Subscription
 
 # Every comment fits, with the marks of its lists. A longer post is cut.
 TEXT_MAX = COMMENT_MAX + 1000
@@ -28,29 +29,51 @@ INDENT = "  "
 
 
 class Mail(NamedTuple):
-    """A message, and the causes that are done once it has been sent."""
+    """A message, the causes that are done once it has been sent, and the keys of the posts whose text it has."""
 
     message: EmailMessage
     causes: set[str]
+    post_keys: frozenset[str] = frozenset()
 
 
 def mails_for(subscription: Subscription, found: NotificationPage, causes: set[str]) -> list[Mail]:
     """Return one mail for each post, or one digest. Raises Refused or Unavailable if the texts cannot be read."""
-    items = _with_current_texts(subscription.user, found["items"])
+    article_ids = sorted({item["article_id"] for item in found["items"] if item["article_id"]})
+    articles = {post["id"]: post for post in board.article_states(article_ids, subscription.user)} if article_ids else {}
+    items = _with_current_texts(subscription.user, found["items"], articles)
+    keys = {item["cause"]: _post_key(articles[item["article_id"] or ""]) for item in items if _is_whole_post(item)}
+    items = _without_repeats(subscription, items, keys)
+
+    def mail_of(group: list[Notification], unread: int, done: set[str]) -> Mail:
+        post_keys = frozenset(keys[item["cause"]] for item in group if item["cause"] in keys)
+        return Mail(message_for(subscription, found | {"items": group, "unread": unread}), done, post_keys)
+
     if subscription.frequency == Frequency.DAILY:
-        unread = found["unread"] - len(found["items"]) + len(items)
-        return [Mail(message_for(subscription, found | {"items": items, "unread": unread}), set(causes))] if items else []
-    return [
-        Mail(message_for(subscription, found | {"items": group, "unread": len(group)}), {item["cause"] for item in group})
-        for group in _grouped(items, "article_id")
-    ]
+        return [mail_of(items, found["unread"] - len(found["items"]) + len(items), set(causes))] if items else []
+    return [mail_of(group, len(group), {item["cause"] for item in group}) for group in _grouped(items, "article_id")]
 
 
-def _with_current_texts(reader: User, items: list[Notification]) -> list[Notification]:
+def _is_whole_post(item: Notification) -> bool:
+    return item["kind"] != "decision" and bool(item["title"]) and not item["comment_id"]
+
+
+def _post_key(article: Article) -> str:
+    """Name a post in its present wording. An edit changes the key, and a move does not."""
+    return f"post:{article['id']}-{datetime.fromisoformat(article['modified_at']).timestamp() * 1000:.0f}"
+
+
+def _without_repeats(subscription: Subscription, items: list[Notification], keys: dict[str, str]) -> list[Notification]:
+    """A post may reach a member both as a follower or by a mention, and as a notice. Mail it once, if possible as the notice."""
+    if not keys:
+        return items
+    mailed = set(MailItem.objects.filter(subscription=subscription, cause__in=keys.values()).values_list("cause", flat=True))
+    announced = {keys[item["cause"]] for item in items if item["kind"] == "notice" and item["cause"] in keys}
+    return [item for item in items if keys.get(item["cause"]) not in (mailed if item["kind"] == "notice" else mailed | announced)]
+
+
+def _with_current_texts(reader: User, items: list[Notification], articles: dict[str, Article]) -> list[Notification]:
     """Put each whole text in place of its excerpt, and leave out what the reader cannot open any more."""
-    article_ids = sorted({item["article_id"] for item in items if item["article_id"]})
     comment_ids = sorted({item["comment_id"] for item in items if item["comment_id"]})
-    articles = {article["id"]: article for article in board.article_states(article_ids, reader)} if article_ids else {}
     comments = {comment["id"]: comment for comment in board.comment_states(comment_ids, reader)} if comment_ids else {}
     current = []
     for item in items:

@@ -94,7 +94,10 @@ class ApprovalMail(TaskRow):
 
 
 class MailItem(models.Model):
-    """A notification to be mailed. It has no text, and stays for some days afterwards so that it is not mailed twice."""
+    """A notification to be mailed. It has no text, and stays for some days afterwards so that it is not mailed twice.
+
+    A post that has been mailed gets an item of its own, which is never due, so that no other cause mails it again.
+    """
 
     subscription = models.ForeignKey(Subscription, on_delete=models.CASCADE, db_index=False, related_name="+")
     # The notification service's key of what happened, and the time of that.

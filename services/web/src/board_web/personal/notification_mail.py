@@ -119,7 +119,10 @@ class _Sending:
             _update(subscription, mail.causes, due_at=now() + pause, failure=error.failure)
         else:
             self.sent += 1
-            _update(subscription, mail.causes, due_at=None, failure=None)
+            mailed_posts = [MailItem(subscription=subscription, cause=key, at=now(), is_bulk=False) for key in mail.post_keys]
+            with unit_of_work():
+                _waiting(subscription, mail.causes).update(due_at=None, failure=None)
+                MailItem.objects.bulk_create(mailed_posts, ignore_conflicts=True)
 
 
 def _waiting(subscription: Subscription, causes: set[str]) -> QuerySet[MailItem]:
