@@ -50,6 +50,29 @@ def test_staff_see_their_decisions_before_the_events_have_come(guest: Visitor, j
     assert rows(guest, "/b/free") == [f"{old}*"] and rows(staff, "/b/free") == [spam, old]
 
 
+@pytest.mark.full
+def test_a_post_that_staff_have_changed_leaves_their_lists_when_another_deletes_it(
+    join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    staff = join("olga", is_staff=True)
+    pinned, locked = (services.article()["id"] for _ in range(2))
+    staff.post(f"/mod/article/{pinned}", action="pin")
+    staff.post(f"/mod/article/{locked}", action="lock")
+    services.now.articles.clear()
+    monkeypatch.setattr("board_web.ui.own_writes.LATE_SECONDS", -1)
+    assert rows(staff, "/b/free") == rows(staff, "/") == []
+
+
+@pytest.mark.full
+def test_staff_see_what_somebody_writes_after_they_have_removed_all_earlier_posts(join: Join, services: BoardServices) -> None:
+    staff, writer = join("olga", is_staff=True), join("minji")
+    services.article(writer_id=writer.id)
+    staff.post("/mod/u/minji", action="suspend", reason="spam", days="7", remove="on")
+    staff.post("/mod/u/minji", action="unsuspend")
+    later = services.article(writer_id=writer.id)["id"]
+    assert rows(staff, "/b/free") == [later]
+
+
 def test_pinned_posts_stand_above_the_first_page(guest: Visitor, join: Join, services: BoardServices) -> None:
     pinned = [services.article(pinned=True)["id"] for _ in range(PINNED_MAX)]
     others = [services.article()["id"] for _ in range(40)]

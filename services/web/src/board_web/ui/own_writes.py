@@ -10,6 +10,7 @@ import json
 import time
 import uuid
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Any, cast
 
 from board_events.fields import POST_HEADINGS
@@ -37,6 +38,11 @@ MODERATION = ("locked", "pinned", "moderation_version")
 def _row(article: Mapping[str, Any]) -> Json:
     row = {name: article[name] for name in (*ROW, *MODERATION) if name in article}
     return row | {"is_hidden": bool(article.get("hidden_reason"))}
+
+
+def row_of(article: Article) -> Article:
+    """What a list shows of an article."""
+    return cast("Article", _row(article))
 
 
 def _all_of(writer_id: int | str) -> str:
@@ -106,6 +112,11 @@ class OwnWrites:
         write = self._writes.get(str(article_id))
         return write is not None and not write.get("is_decision") and time.time() - write["at"] > LATE_SECONDS
 
+    def is_old(self, article_id: int) -> bool:
+        """Whether this visitor changed the article long enough ago for its event to have arrived."""
+        write = self._writes.get(str(article_id))
+        return write is not None and time.time() - write["at"] > LATE_SECONDS
+
     def complete(self, item: Article) -> Article:
         """An article of a list or a page, with what this visitor changed since."""
         write = self._writes.get(item["id"], {})
@@ -146,9 +157,13 @@ class OwnWrites:
 
     def complete_items(self, items: list[Article], board_id: str | None = None) -> list[Article]:
         """The articles of any list, without those that this visitor deleted, hid, or moved away from its board."""
-        gone = {key for key, write in self._writes.items() if write.get("is_deleted")}
-        left = [self.complete(item) for item in items if gone.isdisjoint((item["id"], _all_of(item["writer_id"])))]
+        left = [self.complete(item) for item in items if not self.has_deleted(int(item["id"])) and not self._was_removed(item)]
         return [item for item in left if not item.get("is_hidden") and board_id in (None, item["board_id"])]
+
+    def _was_removed(self, item: Article) -> bool:
+        """A removal of all posts of a writer does not cover those written after the suspension was lifted."""
+        removal = self._writes.get(_all_of(item["writer_id"]))
+        return removal is not None and datetime.fromisoformat(item["created_at"]).timestamp() <= removal["at"]
 
     def any_late(self, items: list[Article]) -> bool:
         """Whether an event has been on its way long enough for its writer to wonder."""

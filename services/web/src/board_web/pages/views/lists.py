@@ -24,7 +24,7 @@ from board_web.pages.paging import Place
 from board_web.pages.read_counts import add_views
 from board_web.ui import people
 from board_web.ui.errors import nobody
-from board_web.ui.own_writes import OwnWrites
+from board_web.ui.own_writes import OwnWrites, row_of
 from board_web.ui.responses import see_other
 from board_web.ui.reversing import cached_reverse
 from board_web.ui.signed_in import user_of
@@ -95,17 +95,23 @@ def _page_of_home(
 
 
 def _with_own(own: OwnWrites, items: list[Article], board_id: str | None) -> list[Article]:
-    """The newest articles, with those of this visitor that are on their way.
+    """The newest articles, with those of this visitor that are on their way."""
+    return _confirmed(own, own.complete_list(items, board_id), items, board_id)
 
-    One that is late may never come, because staff have hidden, moved or deleted it. Only then is the article service asked.
+
+def _confirmed(own: OwnWrites, listed: list[Article], projected: list[Article], board_id: str | None) -> list[Article]:
+    """Check the rows that only the session has, once they are some seconds old. Only then is the article service asked.
+
+    Somebody else may have hidden, moved, deleted, emptied or unpinned such a post since this visitor changed it.
     """
-    known, listed = {item["id"] for item in items}, own.complete_list(items, board_id)
-    late = [item["id"] for item in listed if item["id"] not in known and own.is_late(int(item["id"]))]
-    found = part_or_none(part(lambda: board.article_states(late))) if late else None
+    known = {item["id"] for item in projected}
+    doubtful = [item["id"] for item in listed if item["id"] not in known and own.is_old(int(item["id"]))]
+    found = part_or_none(part(lambda: board.article_states(doubtful))) if doubtful else None
     if found is None:
         return listed
-    gone = set(late) - {one["id"] for one in found if board_id in (None, one["board_id"])}
-    return [item for item in listed if item["id"] not in gone]
+    present = {post["id"]: post for post in found if board_id in (None, post["board_id"])}
+    kept = [item for item in listed if item["id"] in present or item["id"] not in doubtful]
+    return [item | row_of(present[item["id"]]) if item["id"] in present else item for item in kept]
 
 
 def _without(blocked: frozenset[str], items: list[Listed]) -> list[Listed]:
@@ -143,7 +149,9 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
     items = _with_own(own, found["items"], shown["id"]) if has_newest else own.complete_items(found["items"], shown["id"])
     if number == 1 and not cursor:
         pinned = own.complete_pinned(found.get("pinned", []) + found["items"], shown["id"])
-        items = [item | {"is_on_top": True} for item in pinned] + [item for item in items if not item.get("pinned")]
+        pinned = _confirmed(own, pinned, found.get("pinned", []) + found["items"], shown["id"])
+        on_top = [item | {"is_on_top": True} for item in pinned if item.get("pinned")]
+        items = on_top + [item for item in items if not item.get("pinned")]
     blocked = ids_blocked_by(user_of(request))
     items = _without(blocked, items)
     people.add_names(items)
