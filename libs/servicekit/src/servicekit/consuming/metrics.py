@@ -7,9 +7,10 @@ learns of no new records.
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
-from confluent_kafka import ConsumerGroupTopicPartitions, IsolationLevel, TopicPartition
+from confluent_kafka import ConsumerGroupTopicPartitions, IsolationLevel
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
+from servicekit.consuming.topics import list_offsets
 from servicekit.runtime import kafka_config
 from servicekit.runtime.project import bootstrap_servers, kafka_options
 from servicekit.telemetry import metrics
@@ -38,15 +39,10 @@ class ConsumerLag:
             self._admin.poll(0)
             if not (committed := self._committed(group, topics)):
                 continue
-            latest = {TopicPartition(*partition): OffsetSpec.latest() for partition in committed}
-            ends = self._admin.list_offsets(
-                latest, isolation_level=IsolationLevel.READ_COMMITTED, request_timeout=TIMEOUT_SECONDS
-            )
-            for one, end in ends.items():
-                lag = end.result(TIMEOUT_SECONDS).offset - committed[one.topic, one.partition]
-                yield Sample(
-                    "board_consumer_lag", {"group": group, "topic": one.topic, "partition": str(one.partition)}, max(lag, 0)
-                )
+            ends = list_offsets(self._admin, committed, OffsetSpec.latest(), IsolationLevel.READ_COMMITTED, TIMEOUT_SECONDS)
+            for (topic, number), end in ends.items():
+                lag = max(end - committed[topic, number], 0)
+                yield Sample("board_consumer_lag", {"group": group, "topic": topic, "partition": str(number)}, lag)
 
     def _committed(self, group: str, topics: Sequence[str]) -> dict[tuple[str, int], int]:
         """Return the group's offsets, except those in topics that it no longer reads."""

@@ -1,9 +1,9 @@
 """Queries the cluster about topics: whether they exist, their ids, their partitions and their offsets."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from confluent_kafka import KafkaError, KafkaException, TopicCollection, TopicPartition
+from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from servicekit.runtime import kafka_config
@@ -18,6 +18,31 @@ class Topic:
 
     id: str
     partitions: int
+
+
+def list_offsets(
+    admin: AdminClient,
+    partitions: Collection[tuple[str, int]],
+    spec: OffsetSpec,
+    isolation_level: IsolationLevel = IsolationLevel.READ_UNCOMMITTED,
+    timeout_seconds: float = TIMEOUT_SECONDS,
+) -> dict[tuple[str, int], int]:
+    """Return the earliest or the latest offset of each partition. Raises KafkaException if one of them is not known."""
+    # Events about connections queue up in the client until it is polled.
+    admin.poll(0)
+    # For ListOffsets, librdkafka takes leaders and their epochs from its cache, and does not refresh that when the request is
+    # refused. After an election, every request would fail until the cache has expired. DescribeTopics refreshes it.
+    names = TopicCollection(sorted({topic for topic, _ in partitions}))
+    for described in admin.describe_topics(names, request_timeout=timeout_seconds).values():
+        described.result()
+    wanted = {TopicPartition(*partition): spec for partition in partitions}
+    futures = admin.list_offsets(wanted, isolation_level=isolation_level, request_timeout=timeout_seconds)
+    offsets = {(asked.topic, asked.partition): int(future.result().offset) for asked, future in futures.items()}
+    for (topic, number), offset in offsets.items():
+        # librdkafka reports a leader that it cannot reach with the offset -1001, and without an error.
+        if offset < 0:
+            raise KafkaException(KafkaError(KafkaError.LEADER_NOT_AVAILABLE, f"the leader of {topic}-{number} does not respond"))
+    return offsets
 
 
 class Topics:
@@ -54,17 +79,11 @@ class Topics:
 
     def offsets(self, topic: str, number: int) -> range:
         """Return a partition's range of offsets. Raises KafkaException if the request fails."""
-        partition = TopicPartition(topic, number)
-        specs = OffsetSpec.earliest(), OffsetSpec.latest()
-        asked = [self._admin.list_offsets({partition: spec}, request_timeout=TIMEOUT_SECONDS) for spec in specs]
-        return range(*(future.result().offset for futures in asked for future in futures.values()))
+        return range(self.start(topic, number), list_offsets(self._admin, [(topic, number)], OffsetSpec.latest())[topic, number])
 
     def start(self, topic: str, number: int) -> int:
         """Return a partition's log start offset. Raises KafkaException if the request fails."""
-        self._admin.poll(0)
-        wanted = {TopicPartition(topic, number): OffsetSpec.earliest()}
-        (future,) = self._admin.list_offsets(wanted, request_timeout=TIMEOUT_SECONDS).values()
-        return int(future.result().offset)
+        return list_offsets(self._admin, [(topic, number)], OffsetSpec.earliest())[topic, number]
 
     def _cluster_id(self) -> str:
         """Return a substitute for the topic id, which brokers before Kafka 2.8 lack. It still reveals a change of cluster."""

@@ -1,0 +1,38 @@
+"""The offsets of partitions, as admin clients that live as long as a worker report them."""
+
+from contextlib import suppress
+
+import pytest
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+from servicekit.consuming.metrics import ConsumerLag
+from servicekit.consuming.topics import Topics
+from tinykraft.testing import Cluster
+from waiting import wait_until
+
+
+@pytest.mark.full
+def test_offsets_are_unknown_while_their_leader_is_down_and_known_again_after_an_election(settings) -> None:
+    with Cluster(3, {"offsets.topic.num.partitions": "1"}) as cluster:
+        servers = settings.KAFKA_BOOTSTRAP_SERVERS = cluster.bootstrap_servers
+        victim = next(node for node in cluster.broker_ids if node != cluster.controller_id())
+        options = {"bootstrap.servers": servers, "log_level": 0}
+        admin, producer = AdminClient(options), Producer(options | {"enable.idempotence": True})
+        admin.create_topics([NewTopic("orders", 1, replica_assignment=[[victim]])])["orders"].result()
+        producer.produce("orders", b"first")
+        assert producer.flush(60) == 0
+        committed = ConsumerGroupTopicPartitions("billing", [TopicPartition("orders", 0, 0)])
+        admin.alter_consumer_group_offsets([committed])["billing"].result()
+        topics, lag = Topics(servers, "a test"), ConsumerLag([("billing", ["orders"])])
+
+        def are_known() -> bool:
+            with suppress(KafkaException, TimeoutError):
+                return topics.offsets("orders", 0) == range(1) and [sample.value for sample in lag()] == [1]
+            return False
+
+        wait_until(are_known, "the offsets")
+        cluster.kill(victim)
+        with pytest.raises(KafkaException):
+            topics.offsets("orders", 0)
+        cluster.start(victim)
+        wait_until(are_known, "the offsets in the leader's new epoch")
