@@ -80,3 +80,8 @@ def create(*topics: CreatableTopic, validate_only: bool = False) -> CreateTopics
 def codes(results: Sequence[Any], name: str = "name") -> list[tuple[str, str]]:
     """(name, code) of every result, by name."""
     return sorted((str(getattr(one, name)), ErrorCode(one.error_code).name) for one in results)
+
+
+def outcomes(results: Sequence[Any]) -> list[tuple[str, str | None]]:
+    """The name of the error code and the message of every result, in their order."""
+    return [(ErrorCode(result.error_code).name, result.error_message) for result in results]

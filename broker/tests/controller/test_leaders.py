@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 from confluent_kafka import Producer
+from tinykraft.controller import leaders
 from tinykraft.controller.elections import RECOVERING, changes_with
 from tinykraft.controller.leaders import (
     balance,
@@ -22,7 +23,7 @@ from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest, 
 from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionChangeRecord, PartitionRecord, TopicRecord
 from tinykraft_wire.protocol.types import UUID
 
-from .cluster import Cluster
+from .cluster import Cluster, outcomes
 
 PREFERRED, UNCLEAN = 0, 1
 
@@ -206,3 +207,23 @@ def test_unclean_elections_happen_where_the_topic_allows_them() -> None:
     made.replay(elect_unclean(made.context))
     assert [partition(made, index).leader for index in range(2)] == [2, 2]
     assert elect_unclean(made.context) == []
+
+
+def test_each_refused_election_says_why() -> None:
+    named = [TopicPartitions(topic="t", partitions=[0, 1, 9]), TopicPartitions(topic="x" * 300, partitions=[0])]
+    request = ElectLeadersRequest(election_type=PREFERRED, topic_partitions=named)
+    response = cluster((1, [1]), (2, [2])).decide(elect_leaders, request)
+    assert outcomes([result for topic in response.replica_election_results for result in topic.partition_result]) == [
+        ("ELECTION_NOT_NEEDED", "The leader is the right one already."),
+        ("PREFERRED_LEADER_NOT_AVAILABLE", "No replica that may lead is available."),
+        ("UNKNOWN_TOPIC_OR_PARTITION", "No such partition as t-9"),
+        ("UNKNOWN_TOPIC_OR_PARTITION", f"No such topic as {'x' * 249}"),
+    ]
+
+
+def test_balancing_leaves_what_exceeds_its_limit_to_the_next_run(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(leaders, "BALANCED_MAX", 2)
+    made = cluster(*[(2, [2, 1])] * 3)
+    for expected in ([1, 1, 2], [1, 1, 1]):
+        made.replay(balance(made.context))
+        assert [partition(made, index).leader for index in range(3)] == expected

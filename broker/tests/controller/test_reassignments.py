@@ -6,7 +6,7 @@ import pytest
 from tinykraft.controller import brokers, elections, isr, leaders, reassignments, topics
 from tinykraft.metadata.image import NO_LEADER
 from tinykraft.metadata.records import ELR_FEATURE
-from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.alter_partition import AlterPartitionRequest, PartitionData, TopicData
 from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -16,10 +16,14 @@ from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
 from tinykraft_wire.protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from tinykraft_wire.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest
+from tinykraft_wire.protocol.messages.list_partition_reassignments import (
+    ListPartitionReassignmentsRequest,
+    ListPartitionReassignmentsTopics,
+)
 from tinykraft_wire.protocol.messages.metadata_records import FeatureLevelRecord
 from tinykraft_wire.protocol.types import UUID
 
-from .cluster import Cluster, create, topic
+from .cluster import Cluster, create, outcomes, topic
 
 
 class Moving(Cluster):
@@ -203,3 +207,52 @@ def test_an_election_from_the_elr_completes_a_move():
     cluster.move([2])
     cluster.heartbeat(2)
     assert (cluster.assignment, cluster.partition.isr, cluster.partition.elr) == (((2,), (), ()), (2,), ())
+
+
+def moves(*targets, name="t", **options):
+    """A request that gives each (partition index, replicas) its target."""
+    asked = [ReassignablePartition(partition_index=index, replicas=replicas) for index, replicas in targets]
+    return AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=name, partitions=asked)], **options)
+
+
+@pytest.mark.parametrize(
+    ("asked", "code", "message"),
+    [
+        (moves((0, [1]), (0, [2])), "INVALID_REQUEST", "Each partition must appear at most once."),
+        (moves((0, [1]), name="u"), "UNKNOWN_TOPIC_OR_PARTITION", "Unable to find a topic named u."),
+        (moves((1, [1])), "UNKNOWN_TOPIC_OR_PARTITION", "Unable to find partition t:1."),
+        (
+            moves((0, [1, 2]), allow_replication_factor_change=False),
+            "INVALID_REPLICATION_FACTOR",
+            "The replication factor is changed from 3 to 2",
+        ),
+    ],
+)
+def test_a_refused_move_says_why(asked, code, message):
+    cluster = Moving()
+    response = cluster.decide(reassignments.alter_reassignments, asked)
+    assert (outcomes([response]), cluster.records) == ([("NONE", None)], [])
+    assert response.allow_replication_factor_change == asked.allow_replication_factor_change
+    assert [result.name for result in response.responses] == [asked.topics[0].name]
+    assert set(outcomes(response.responses[0].partitions)) == {(code, message)}
+
+
+def test_moves_beyond_the_limit_of_a_request_are_to_be_sent_again(monkeypatch):
+    monkeypatch.setattr(reassignments, "RECORDS_PER_REQUEST_MAX", 1)
+    cluster = Moving()
+    cluster.decide(topics.create_topics, create(topic("u", -1, -1, [(0, [1]), (1, [1])])))
+    (result,) = cluster.decide(reassignments.alter_reassignments, moves((0, [2]), (1, [2]), name="u")).responses
+    refusal = ("POLICY_VIOLATION", "One request changes at most 1 partitions; send this one again.")
+    assert (outcomes(result.partitions), len(cluster.records)) == ([("NONE", None), refusal], 1)
+
+
+def test_a_request_that_is_refused_whole_has_a_result_for_each_partition():
+    error, refusal = KafkaError(ErrorCode.NOT_CONTROLLER, "ask node 2"), ("NOT_CONTROLLER", "ask node 2")
+    altered = reassignments.refuse_alter(moves((3, [1])), error)
+    assert outcomes([altered, *altered.responses[0].partitions]) == [refusal] * 2
+    named = [ListPartitionReassignmentsTopics(name="t", partition_indexes=[3])]
+    listed = reassignments.refuse_list(ListPartitionReassignmentsRequest(topics=named), error)
+    assert outcomes([listed]) == [refusal]
+    for (result,) in (altered.responses, listed.topics):
+        assert (result.name, [found.partition_index for found in result.partitions]) == ("t", [3])
+    assert reassignments.refuse_list(ListPartitionReassignmentsRequest(topics=None), error).topics == []
