@@ -105,6 +105,7 @@ class Voter:
             self.storage.fsync_directory(path)
         self.failures: list[LogDirFailure] = []
         self.lost: list[int] = []
+        self.addresses: dict[int, tuple[str, int]] = {}
         self.clean = False
         self.answers: dict[str, ErrorCode] = {}
         self.open()
@@ -148,6 +149,7 @@ class Voter:
             world=self,
             slices=Slices(self.clock),
             on_peer_lost=self.lost.append,
+            on_address=lambda node_id, host, port: self.addresses.update({node_id: (host, port)}),
             snapshot=self.listener.batches,
             settings=self.quorum.settings,
         )
@@ -180,6 +182,9 @@ class Voter:
 
     def settle(self, milliseconds: int = 100) -> None:
         self.quorum.settle(milliseconds)
+
+    def unfinished_snapshots(self) -> list[str]:
+        return [name for name in self.storage.list_directory(DIRECTORY) if name.endswith(".part")]
 
     def kill(self, seed: int = 0, mode: CrashMode = "process", *, silently: bool = False) -> None:
         """The node dies. `silently`: its machine does."""

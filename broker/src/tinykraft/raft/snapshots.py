@@ -82,7 +82,9 @@ class SnapshotStore:
         path = self.path(snapshot)
 
         def renamed(error: OSError | None) -> None:
-            if error is None and snapshot not in self.ids:
+            if error is not None:
+                self._remove_unfinished(file)
+            elif snapshot not in self.ids:
                 self.ids.append(snapshot)
                 self.ids.sort(key=lambda one: (one.end_offset, one.epoch))
             done(error)
@@ -91,7 +93,11 @@ class SnapshotStore:
 
     def abandon(self, snapshot: EpochEnd, file: File) -> None:
         file.close()
-        if self._storage.exists(file.path):
+        self._remove_unfinished(file)
+
+    def _remove_unfinished(self, file: File) -> None:
+        """Each attempt has a file of its own, so failed ones would fill the disk. The next start removes what this cannot."""
+        with contextlib.suppress(OSError):
             self._storage.remove(file.path)
 
     def remove(self, snapshot: EpochEnd) -> None:

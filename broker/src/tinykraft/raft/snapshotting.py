@@ -81,10 +81,13 @@ class Snapshotting:
         self._changed_since_ms = None
         self._bytes_then = self._publication.delivered_bytes
         quorum = quorum_records(self._voters.at(snapshot.end_offset)) if self._voters is not None else ()
+        file = None
         try:
             file = self._log.snapshots.begin(snapshot)
             writer = SnapshotWriter(file, snapshot, self._publication.last_timestamp, self._clock.wall_ms(), quorum)
         except OSError as error:
+            if file is not None:
+                self._log.snapshots.abandon(snapshot, file)
             self._refused(error)
             return
         self._writing = True
