@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 from tinykraft.clock.simulated import WALL_START_MS as NOW
-from tinykraft.replication.partition import ALL_REPLICAS, Partition
+from tinykraft.replication.partition import ALL_REPLICAS, FollowerFetch, Partition
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.metadata_records import PartitionChangeRecord
 
@@ -149,3 +149,25 @@ def test_a_duplicate_moves_nothing(partition: Partition) -> None:
     again = partition.append(batch(2, producer_id=1, producer_epoch=0, base_sequence=0), 1, 0, NOW)
     assert (again.first_offset, again.duplicate) == (first.first_offset, True)
     assert partition.high_watermark == 2
+
+
+def test_a_follower_with_an_epoch_that_the_leader_does_not_know_yet_is_told_so(partition: Partition) -> None:
+    with pytest.raises(KafkaError) as refusal:
+        partition.read_as_follower(FollowerFetch(2, 1, 0, last_fetched_epoch=6, log_start_offset=0), 100, at_least_one=True)
+    assert (refusal.value.code, refusal.value.message) == (
+        ErrorCode.OFFSET_OUT_OF_RANGE,
+        "epoch 6 of t-0 is newer than all in its log",
+    )
+
+
+def test_a_follower_knows_how_many_committed_records_it_lacks(partition: Partition) -> None:
+    first = replace(partition.image, leader=2, leader_epoch=6)
+    partition.follow(first)
+    partition.take_from_leader(batch(3, leader_epoch=6), high_watermark=10, log_start_offset=0)
+    assert (partition.lag, partition.high_watermark, partition.continues_older_copy) == (7, 3, False)
+    partition.follow(replace(first, leader_epoch=7))
+    assert (partition.lag, partition.continues_older_copy) == (0, True)
+    partition.take_from_leader(b"", high_watermark=4, log_start_offset=0)
+    assert (partition.lag, partition.continues_older_copy) == (1, True)
+    partition.take_from_leader(batch(2, base_offset=3, leader_epoch=7), high_watermark=4, log_start_offset=0)
+    assert (partition.lag, partition.high_watermark, partition.continues_older_copy) == (0, 4, False)

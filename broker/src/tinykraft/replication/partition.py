@@ -357,7 +357,7 @@ class Partition:
         else:
             epoch, end_offset = self.log.end_offset_for_epoch(fetch.last_fetched_epoch)
             if epoch == NO_EPOCH:
-                why = f"epoch {fetch.last_fetched_epoch} of {self} is older than its log"
+                why = f"epoch {fetch.last_fetched_epoch} of {self} is newer than all in its log"
                 raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, why)
             if epoch < fetch.last_fetched_epoch or end_offset < fetch.offset:
                 return DivergingEpoch(epoch, end_offset)
