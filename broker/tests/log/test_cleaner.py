@@ -1,14 +1,17 @@
 """Compaction of whole logs on a simulated disk: what a reader finds afterwards, and after a crash at any moment."""
 
 import contextlib
+import errno
 import random
 import uuid
 from collections.abc import Sequence
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.clock.slices import Slices
+from tinykraft.log import cleaning
 from tinykraft.log.cleaner import LogCleaner
 from tinykraft.log.cleaning import DirtyPart, dirty_part
 from tinykraft.log.failure import LogDirFailure
@@ -360,3 +363,39 @@ def test_leader_epochs_begin_where_they_began_after_a_crash() -> None:
     node.crash(0)
     node.open()
     assert node.log.epochs.entries == known
+
+
+def with_old_values() -> Node:
+    node = Node()
+    node.write([(b"k", b"%d" % number * 40) for number in range(10)])
+    return node
+
+
+def test_batches_larger_than_the_read_window_are_compacted_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    usual, narrow = with_old_values(), with_old_values()
+    usual.clean()
+    monkeypatch.setattr(cleaning, "WINDOW_BYTES", 70)
+    narrow.clean()
+    assert records(narrow.log) == records(usual.log)
+    assert len(records(narrow.log)) < 10
+
+
+def test_a_round_that_finds_the_disk_full_keeps_the_records_and_removes_its_files() -> None:
+    node = with_old_values()
+    node.logs.flush_soon()
+    node.settle()
+    before = node.storage.list_directory("/data/t-0")
+    node.storage.fail_fsync, node.storage.fsync_errno = True, errno.ENOSPC
+    node.cleaner.clean(lambda key: node.log.log_end_offset)
+    node.settle()
+    assert (len(records(node.log)), node.storage.list_directory("/data/t-0"), node.failures) == (10, before, [])
+
+
+def test_a_swap_that_fails_half_way_has_the_log_reopened_with_its_newest_values() -> None:
+    node, torn = with_old_values(), []
+    node.logs.on_torn = torn.append
+    node.log.remove_later = Mock(side_effect=OSError(errno.EMFILE, "Too many open files"))
+    node.clean()
+    assert (torn, node.failures) == ([KEY], [])
+    node.logs.close_torn(KEY, 10)
+    assert state(node.logs.get_or_create(*KEY, uuid.UUID(int=5), node.config)) == {b"k": b"9" * 40}

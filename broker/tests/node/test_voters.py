@@ -4,6 +4,7 @@ import contextlib
 import json
 import random
 from base64 import b64decode
+from typing import Any
 from unittest.mock import Mock
 from uuid import UUID
 
@@ -23,6 +24,7 @@ from tinykraft_wire.protocol.messages.add_raft_voter import AddRaftVoterRequest,
 from tinykraft_wire.protocol.messages.raft_records import KRaftVersionRecord
 from tinykraft_wire.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest, UpgradeType
+from tinykraft_wire.protocol.messages.update_raft_voter import KRaftVersionFeature, UpdateRaftVoterRequest
 
 from .machines import CLUSTER_ID, Machine, Machines
 
@@ -47,6 +49,10 @@ def first_voters(*ids: int) -> VoterSet:
     return VoterSet.of(Voter(one, UUID(int=1000 + one), (Endpoint("CONTROLLER", f"b{one}", 9093),)) for one in ids)
 
 
+def outcome(response: Any) -> str:
+    return f"{ErrorCode(response.error_code).name}: {response.error_message}"
+
+
 class Nodes(Machines):
     """Six machines. The `voters` are formatted and started; without any, nodes 1 to 3 start as a static quorum."""
 
@@ -65,7 +71,7 @@ class Nodes(Machines):
     def addition(self, node_id: int, **fields: object) -> AddRaftVoterRequest:
         listeners = [Listener(name="CONTROLLER", host=f"b{node_id}", port=9093)]
         usual = {"cluster_id": None, "voter_directory_id": self.directory(node_id), "listeners": listeners}
-        return AddRaftVoterRequest(voter_id=node_id, timeout_ms=10_000, **usual | fields)
+        return AddRaftVoterRequest(voter_id=node_id, **usual | {"timeout_ms": 10_000} | fields)
 
     def removal(self, node_id: int, directory: UUID | None = None) -> RemoveRaftVoterRequest:
         return RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=directory or self.directory(node_id))
@@ -122,17 +128,87 @@ def test_a_quorum_of_one_grows_and_loses_its_first_voter(settings: dict[str, str
     assert state["data_version"] == 1
 
 
-def test_changes_that_are_refused() -> None:
+def test_changes_that_are_refused_say_why() -> None:
     nodes = Nodes(1)
     nodes.start(2)
-    assert nodes.add(1) is ErrorCode.DUPLICATE_VOTER
-    assert nodes.add(2, cluster_id="another") is ErrorCode.INCONSISTENT_CLUSTER_ID
-    assert nodes.add(2, listeners=[]) is ErrorCode.INVALID_REQUEST
-    assert nodes.add(2, voter_directory_id=UUID(int=0)) is ErrorCode.INVALID_REQUEST
-    assert nodes.add(2, voter_directory_id=UUID(int=500)) is ErrorCode.REQUEST_TIMED_OUT
-    assert nodes.add(2, listeners=[Listener(name="CONTROLLER", host="b2", port=1)]) is ErrorCode.REQUEST_TIMED_OUT
-    assert [nodes.remove(1), nodes.remove(2), nodes.remove(1, UUID(int=500))] == [ErrorCode.VOTER_NOT_FOUND] * 3
+    unknown = UUID(int=500)
+    first, second, stranger = Voter(1, nodes.directory(1)), Voter(2, nodes.directory(2)), Voter(2, unknown)
+    voters = nodes[1].broker.driver.voter_set
+    no_listener = "INVALID_REQUEST: a voter needs the listener CONTROLLER, with a host and a port"
+    no_identity = "INVALID_REQUEST: a voter needs a node id of 0 or more, and a directory id"
+    for request, expected in [
+        (nodes.addition(1), f"DUPLICATE_VOTER: {first} is already a voter"),
+        (
+            nodes.addition(1, voter_directory_id=unknown),
+            f"DUPLICATE_VOTER: {first} is already a voter; remove it before you add its new directory",
+        ),
+        (nodes.addition(2, cluster_id="another"), f"INCONSISTENT_CLUSTER_ID: the id of this cluster is {CLUSTER_ID}"),
+        (nodes.addition(2, listeners=[]), no_listener),
+        (nodes.addition(2, listeners=[Listener(name="CONTROLLER", host="b2", port=0)]), no_listener),
+        (nodes.addition(2, voter_directory_id=UUID(int=0)), no_identity),
+        (nodes.removal(-1, unknown), no_identity),
+        (
+            nodes.addition(2, voter_directory_id=unknown),
+            f"REQUEST_TIMED_OUT: {stranger} has not caught up with the leader: "
+            "start it with this quorum in controller.quorum.bootstrap.servers",
+        ),
+        (
+            nodes.addition(2, listeners=[Listener(name="CONTROLLER", host="b2", port=1)]),
+            "REQUEST_TIMED_OUT: node 2 does not respond at b2:1",
+        ),
+        (nodes.removal(1), f"VOTER_NOT_FOUND: {first} is the only voter; add another one first"),
+        (nodes.removal(2), f"VOTER_NOT_FOUND: {second} is not a voter; the voters are {voters}"),
+        (nodes.removal(0, unknown), f"VOTER_NOT_FOUND: {Voter(0, unknown)} is not a voter; the voters are {voters}"),
+        (nodes.removal(1, unknown), f"VOTER_NOT_FOUND: {Voter(1, unknown)} is not a voter; the voters are {voters}"),
+    ]:
+        assert outcome(nodes.ask(2, request)) == expected
     nodes.wait_for_voters(1)
+
+
+def test_an_addition_that_is_not_committed_in_time_gets_one_response_and_still_takes_effect() -> None:
+    nodes, responses = Nodes(1), []
+    nodes.start(2)
+    nodes[2].storage.fsync_delay_ms = 600
+    changes = nodes[1].broker.driver.voter_changes
+    changes.submit(nodes.addition(2, timeout_ms=100), responses.append)
+    nodes.run(300)
+    expected = ["REQUEST_TIMED_OUT: the change is not committed, but may still take effect"]
+    assert list(map(outcome, responses)) == expected
+    nodes.wait_for_voters(1, 2)
+    assert list(map(outcome, responses)) == expected
+
+
+def test_a_node_that_adds_itself_can_get_its_response_before_the_commit() -> None:
+    nodes, responses = Nodes(1), []
+    nodes.start(2)
+    driver = nodes[1].broker.driver
+    driver.voter_changes.submit(
+        nodes.addition(2, ack_when_committed=False),
+        lambda response: responses.append((outcome(response), driver.core.voters_are_committed)),
+    )
+    nodes.wait_for_voters(1, 2)
+    assert responses == [("NONE: None", False)]
+
+
+def test_only_a_known_voter_in_the_leaders_epoch_can_update_its_entry() -> None:
+    nodes = Nodes(1)
+    driver = nodes[1].broker.driver
+
+    def update(lowest: int = 0, highest: int = 1, **fields: object) -> str:
+        usual = {"voter_id": 1, "voter_directory_id": nodes.directory(1), "current_leader_epoch": driver.epoch}
+        request = UpdateRaftVoterRequest(
+            cluster_id=CLUSTER_ID,
+            listeners=[Listener(name="CONTROLLER", host="b1", port=9093)],
+            k_raft_version_feature=KRaftVersionFeature(min_supported_version=lowest, max_supported_version=highest),
+            **usual | fields,
+        )
+        return driver.voter_changes.handle_update(request).name
+
+    assert update(current_leader_epoch=driver.epoch - 1) == "FENCED_LEADER_EPOCH"
+    assert update(current_leader_epoch=driver.epoch + 1) == "UNKNOWN_LEADER_EPOCH"
+    assert update(voter_directory_id=UUID(int=500)) == "VOTER_NOT_FOUND"
+    assert update(highest=0) == update(lowest=2, highest=2) == "INVALID_REQUEST"
+    assert (update(lowest=1, highest=2), driver.voter_set.voters[1].levels) == ("NONE", (1, 2))
 
 
 def test_one_change_at_a_time() -> None:
@@ -141,14 +217,20 @@ def test_one_change_at_a_time() -> None:
     for one in (1, 2):
         nodes[nodes.controller].broker.driver.voter_changes.submit(nodes.removal(one), responses.append)
     nodes.wait_for_voters(2, 3)
-    assert [one.error_code for one in responses] == [ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NONE]
+    assert list(map(outcome, responses)) == [
+        "REQUEST_TIMED_OUT: the previous change of the voters is not complete yet",
+        "NONE: None",
+    ]
 
 
 def test_a_removal_must_leave_a_running_majority() -> None:
     nodes = Nodes(1, 2, 3)
     nodes[3].kill()
     nodes.run(1000)
-    assert (nodes.remove(2), nodes.remove(3)) == (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NONE)
+    assert outcome(nodes.ask(2, nodes.removal(2))) == (
+        "REQUEST_TIMED_OUT: without node 2 no majority of the voters would be running: start or remove node 3 first"
+    )
+    assert nodes.remove(3) is ErrorCode.NONE
 
 
 def test_a_voter_that_lost_its_disk_counts_only_after_it_is_added_again() -> None:

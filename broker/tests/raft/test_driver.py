@@ -6,7 +6,7 @@ import random
 import pytest
 from tinykraft.raft.driver import READ_RETRIES_MAX, READ_RETRY_MS
 from tinykraft.raft.election_store import ElectionState
-from tinykraft.raft.publication import PENDING_MAX
+from tinykraft.raft.publication import PENDING_MAX, Publication
 from tinykraft.storage.port import ReadError
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -308,3 +308,27 @@ def test_a_listener_that_does_not_understand_ends_the_node() -> None:
     assert "failed to read the metadata log from offset" in str(voter.failures[0])
     assert "a record of tomorrow" in str(voter.failures[0])
     assert voter.answers == {}
+
+
+def test_an_fsync_that_cannot_start_is_repeated_before_anything_is_confirmed(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    voter = Voter()
+    voter.lead()
+    with monkeypatch.context() as patch:
+        patch.setattr(voter.log, "flush_soon", lambda done: done(OSError(errno.EMFILE, "no descriptor")))
+        voter.append("a")
+        voter.settle(1500)
+    line = f"failed to write the votes and metadata of this node to disk, will retry: [Errno {errno.EMFILE}] no descriptor"
+    assert (caplog.messages, voter.answers) == ([line] * 2, {})
+    voter.settle(600)
+    assert (voter.answers, voter.failures) == ({"a": ErrorCode.NONE}, [])
+
+
+def test_listeners_learn_that_an_epoch_has_ended_before_the_same_node_leads_the_next() -> None:
+    voter = Voter()
+    publication = Publication(1, voter.driver.quorum_log)
+    publication.register(voter.listener)
+    for epoch in (1, 1, 2):
+        publication.announce(1, epoch, epoch_start_offset=0)
+    assert voter.listener.heard == ["1 leads epoch 1", "nobody leads epoch 2", "1 leads epoch 2"]

@@ -1,7 +1,9 @@
 """Several voters over simulated wires, through the real server and client: elections, failover, replication, snapshots."""
 
 import errno
+import logging
 import random
+from unittest.mock import Mock
 
 import pytest
 from repeats import soak_after
@@ -20,7 +22,7 @@ from tinykraft_wire.protocol.messages.vote import PartitionData as Ballot
 from tinykraft_wire.protocol.messages.vote import TopicData as Ballots
 from tinykraft_wire.protocol.messages.vote import VoteRequest
 
-from .quorum import CLUSTER_ID, PORT, Quorum, Voter
+from .quorum import CLUSTER_ID, DIRECTORY, PORT, Quorum, Voter
 
 
 def ask(quorum: Quorum, target: Voter, request: Request) -> Outcome:
@@ -464,3 +466,60 @@ def test_a_leader_whose_disk_is_full_leaves_it_to_another() -> None:
         assert [node.listener.values for node in quorum.up] == [[b"decided"]] * 3
         assert quorum.leader is leading[0]
         assert full.failures == []
+
+
+def started(size: int = 3) -> Quorum:
+    quorum = Quorum(size)
+    quorum.start()
+    quorum.settle(500)
+    return quorum
+
+
+def test_each_node_reports_the_addresses_of_the_others_and_logs_its_role(caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO, "tinykraft.raft")
+    quorum = started()
+    leader, epoch = quorum.leader.node_id, quorum.leader.driver.epoch
+    assert quorum.nodes[1].addresses == {2: ("node-2", PORT), 3: ("node-3", PORT)}
+    assert set(caplog.messages) == {
+        f"node {leader} became the leader of the quorum in epoch {epoch}",
+        *(f"node {node.node_id} became a follower of node {leader} in quorum epoch {epoch}" for node in quorum.followers()),
+    }
+
+
+def test_a_follower_that_cannot_store_records_fetches_them_again_only_after_a_backoff(caplog: pytest.LogCaptureFixture) -> None:
+    quorum = started()
+    full = quorum.followers()[0]
+    full.storage.capacity_bytes = full.storage.used_bytes
+    quorum.leader.append("a")
+    quorum.settle(1500)
+    line = f"failed to apply the leader's response to the metadata log: {DIRECTORY}: no space left on the simulated disk"
+    assert caplog.messages == [line] * 2
+    full.storage.capacity_bytes = None
+    quorum.settle(1000)
+    assert (full.listener.values, full.failures) == ([b"a"], [])
+
+
+def test_a_leader_that_cannot_append_says_why_it_resigns(caplog: pytest.LogCaptureFixture) -> None:
+    leader = started().leader
+    leader.storage.capacity_bytes = leader.storage.used_bytes
+    with pytest.raises(KafkaError) as refusal:
+        leader.append("a")
+    assert caplog.messages == [f"node {leader.node_id} resigns as the leader of the quorum: {refusal.value}"]
+
+
+@pytest.mark.parametrize("is_leader_up", [True, False])
+def test_a_follower_relays_a_clients_question_about_the_quorum_to_the_leader(is_leader_up: bool) -> None:
+    quorum = started()
+    leader, follower, context = quorum.leader, quorum.followers()[0], Mock(api_version=2)
+    if not is_leader_up:
+        leader.kill()
+    request = DescribeQuorumRequest(topics=[TopicData(topic_name="__cluster_metadata", partitions=[PartitionData()])])
+    follower.driver.handle_describe_quorum(request, context, relay=True)
+    quorum.settle(200)
+    ((response,),) = [call.args for call in context.respond.call_args_list]
+    if is_leader_up:
+        (data,) = response.topics[0].partitions
+        assert (data.error_code, data.leader_id, len(data.current_voters)) == (ErrorCode.NONE, leader.node_id, 3)
+    else:
+        assert response.error_code == ErrorCode.REQUEST_TIMED_OUT
+        assert leader.host in response.error_message

@@ -7,6 +7,8 @@ import pytest
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.clock.slices import BUDGET_MS
 from tinykraft.log.file_names import DELETE_DIRECTORY, PARTITION_METADATA
+from tinykraft.log.log_manager import LogManager
+from tinykraft.log.transactions import TxnMarker
 from tinykraft.metadata.image import BROKER_RESOURCE
 from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.metadata.records import encode_record
@@ -451,3 +453,46 @@ def test_a_thousand_leader_changes_touch_no_file() -> None:
     entries = [partition.log.epochs.entries for partition in node.replicas.partitions.values()]
     # A new incarnation of this node leads in the same epoch.
     assert entries == [[(0, 0), (1, 2)]] * count
+
+
+def test_a_stop_fails_every_request_that_waits() -> None:
+    node, codes = Node(), {}
+    node.create(replicas=[1, 2], isr=[1, 2])
+    node.set("flush.messages", "1")
+    partition = node.replicas.find("t", 0)
+    info = node.replicas.append(partition, batch(), 1)
+    node.replicas.when_flushed(partition, info, 60_000, lambda code: codes.update(flushed=code))
+    node.replicas.when_committed(partition, info, 60_000, lambda code: codes.update(committed=code))
+    assert codes == {}
+    node.replicas.stop()
+    assert codes == dict.fromkeys(["flushed", "committed"], ErrorCode.NOT_LEADER_OR_FOLLOWER)
+
+
+def test_an_fsync_that_cannot_start_is_repeated_before_the_records_are_acknowledged(monkeypatch: pytest.MonkeyPatch) -> None:
+    node, codes = Node(), []
+    node.create()
+    node.set("flush.messages", "1")
+    partition = node.replicas.find("t", 0)
+    with monkeypatch.context() as patch:
+        patch.setattr(partition.log.durability, "flush_soon", lambda done, urgent: done(OSError(errno.EMFILE, "no descriptor")))
+        node.replicas.when_flushed(partition, node.replicas.append(partition, batch(), 1), 60_000, codes.append)
+        node.settle(250)
+    assert (codes, partition.high_watermark) == ([], 0)
+    node.settle(150)
+    assert (codes, partition.high_watermark) == ([ErrorCode.NONE], 1)
+
+
+def test_the_transactions_of_a_log_that_is_loaded_in_advance_stay_open_up_to_its_high_watermark() -> None:
+    node = Node()
+    node.create(replicas=[1, 2], isr=[1, 2])
+    partition = node.replicas.find("t", 0)
+    node.replicas.append(partition, batch(producer_id=7, producer_epoch=0, base_sequence=0, transactional=True), 1)
+    node.replicas.append_marker(partition, TxnMarker(7, 0, 0, committed=True))
+    config = partition.log.config
+    node.logs.close(clean=True)
+    logs = LogManager(node.storage, node.clock, ROOT, node.failures.append)
+    logs.claim()
+    logs.open()
+    list(logs.preload([(("t", 0), topic_id(1), config)], cluster_has_transactions=True))
+    # The follower has the record, and still lacks the marker.
+    assert logs.get_or_create("t", 0, topic_id(1), config).last_stable_offset(1) == 0

@@ -41,3 +41,15 @@ def test_a_stop_does_not_try_to_open_it_again() -> None:
     node.storage.heal_reads()
     node.replicas.checkpoint_high_watermarks()
     assert node.replicas.partitions == {}
+
+
+def test_a_partition_that_fails_to_open_is_logged_once_and_opened_when_it_can_be(caplog: pytest.LogCaptureFixture) -> None:
+    node = unreadable()
+    node.settle()
+    node.replicas.checkpoint_high_watermarks()
+    (line,) = [line for line in caplog.messages if line.startswith("failed to open")]
+    assert line.startswith("failed to open t-0, will retry: [Errno 5]")
+    node.storage.heal_reads()
+    node.replicas.checkpoint_high_watermarks()
+    node.settle()
+    assert node.replicas.find("t", 0).log.log_end_offset == 1

@@ -34,9 +34,14 @@ def test_a_session_expects_the_next_epoch_or_the_final_one() -> None:
     cache = ShareSessions(1, Mock())
     session = cache.open("g", "a", {})
     assert [cache.resume("g", "a", epoch) for epoch in (1, 2, -1)] == [session] * 3
-    for member_id, epoch, text in (("a", 2, "expects epoch"), ("b", 1, "no share session"), ("b", 0, "only a ShareFetch")):
-        with pytest.raises(KafkaError, match=text):
+    for member_id, epoch, code, message in (
+        ("a", 2, "INVALID_SHARE_SESSION_EPOCH", f"the share session expects epoch {session.epoch}"),
+        ("b", 1, "SHARE_SESSION_NOT_FOUND", "the member has no share session here: open one with epoch 0"),
+        ("b", 0, "INVALID_SHARE_SESSION_EPOCH", "only a ShareFetch opens a share session"),
+    ):
+        with pytest.raises(KafkaError) as refusal:
             cache.resume("g", member_id, epoch)
+        assert (refusal.value.code.name, refusal.value.message) == (code, message)
 
 
 def test_a_replaced_session_ends_its_fetch_and_leaves_its_connection() -> None:

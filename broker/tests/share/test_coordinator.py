@@ -1,0 +1,39 @@
+"""The share coordinator of a node: the keys that it accepts, and its end."""
+
+from unittest.mock import Mock
+
+import pytest
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+
+from .stage import INITIALIZE, KEY, SUMMARIZE, Stage
+
+TOPIC = str(KEY).split(":")[1]
+
+
+@pytest.mark.parametrize("group_id", ["g", "with:colons"])
+def test_a_key_in_find_coordinator_leads_to_the_coordinator_of_that_share_partition(group_id: str) -> None:
+    coordinator, key = Stage().coordinator, KEY._replace(group_id=group_id, partition=12)
+    coordinator.runtime.leader_of = {str(key): 3}.get
+    assert coordinator.leader_of_text(f"{group_id}:{TOPIC}:012") == coordinator.leader_of(key) == 3
+
+
+@pytest.mark.parametrize("text", ["g", f"g:{TOPIC}", f" :{TOPIC}:0", "g:topic:0", f"g:{TOPIC}:first"])
+def test_another_key_is_refused(text: str) -> None:
+    with pytest.raises(KafkaError) as refusal:
+        Stage().coordinator.leader_of_text(text)
+    assert refusal.value.code is ErrorCode.INVALID_REQUEST
+    assert refusal.value.message == "the key of a share partition is GROUP:TOPIC_ID:PARTITION"
+
+
+def test_a_negative_partition_is_refused() -> None:
+    with pytest.raises(KafkaError) as refusal:
+        Stage().coordinator.run(SUMMARIZE, KEY._replace(partition=-1), Mock(), Mock())
+    assert (refusal.value.code, refusal.value.message) == (ErrorCode.INVALID_REQUEST, "partition -1 is negative")
+
+
+def test_a_closed_coordinator_serves_nobody_and_writes_nothing() -> None:
+    stage = Stage(cold_partition_snapshot_interval_ms=1000)
+    stage.change(INITIALIZE, state_epoch=1)
+    stage.coordinator.close()
+    stage.run(5000)
+    assert (stage.ask(SUMMARIZE), stage.written) == ("NOT_COORDINATOR", "S")
