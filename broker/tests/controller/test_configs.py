@@ -4,13 +4,14 @@ import pytest
 from tinykraft.controller.brokers import fence
 from tinykraft.controller.configs import Operation, alter_configs, refuse_alter
 from tinykraft.controller.topics import create_topics
-from tinykraft.metadata.image import BROKER_RESOURCE, TOPIC_RESOURCE
+from tinykraft.metadata.image import BROKER_RESOURCE, GROUP_RESOURCE, TOPIC_RESOURCE
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
+from tinykraft_wire.protocol.messages.metadata_records import FeatureLevelRecord
 
 from .cluster import Cluster, codes, create, topic
 
@@ -261,3 +262,47 @@ def test_when_nothing_can_be_appended() -> None:
     error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "full")
     responses = refuse_alter(request_of(resource("t"), resource("u")), error).responses
     assert codes(responses, "resource_name") == [("t", "KAFKA_STORAGE_ERROR"), ("u", "KAFKA_STORAGE_ERROR")]
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "setting", "code", "message"),
+    [
+        (GROUP_RESOURCE, "", "share.record.lock.duration.ms", "INVALID_REQUEST", "Default group resources are not allowed."),
+        (
+            GROUP_RESOURCE,
+            "g",
+            "share.record.lock.duration.ms",
+            "INVALID_CONFIG",
+            "share.record.lock.duration.ms must be greater than or equal to group.share.min.record.lock.duration.ms, "
+            "which is 15000",
+        ),
+        (
+            BROKER_RESOURCE,
+            "",
+            "cordoned.log.dirs",
+            "INVALID_REQUEST",
+            "Cannot update these configs at default cluster level, broker id must be specified: [cordoned.log.dirs]",
+        ),
+        (
+            BROKER_RESOURCE,
+            "1",
+            "cordoned.log.dirs",
+            "INVALID_CONFIG",
+            "cordoned.log.dirs needs metadata.version 4.3-IV0; raise it with `tinykraft features upgrade`.",
+        ),
+        (BROKER_RESOURCE, "1", "x" * 256, "INVALID_REQUEST", "The name of a setting has 1 to 255 printable characters."),
+        (
+            8,
+            "1",
+            "root",
+            "INVALID_REQUEST",
+            "Settings of resource type 8 cannot be changed; topics (2), brokers (4) and groups (32) can.",
+        ),
+    ],
+)
+def test_refused_settings_of_groups_and_brokers_say_why(
+    cluster: Cluster, kind: int, name: str, setting: str, code: str, message: str
+) -> None:
+    cluster.replay([FeatureLevelRecord(name="metadata.version", feature_level=25)])
+    value = "*" if kind == BROKER_RESOURCE else "1000"
+    assert (alter(cluster, (setting, SET, value), name=name, kind=kind), cluster.records) == ((code, message), [])

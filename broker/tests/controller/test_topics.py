@@ -24,7 +24,7 @@ from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, 
 from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionRecord, TopicRecord
 from tinykraft_wire.protocol.types import UUID
 
-from .cluster import Cluster, codes, create, topic
+from .cluster import Cluster, codes, create, outcomes, topic
 
 STRANGER = UUID(int=77)
 
@@ -107,18 +107,63 @@ def test_a_topic_that_is_named_twice_is_refused_once() -> None:
     [
         (topic("t", 0), "INVALID_PARTITIONS", "Number of partitions was set to an invalid non-positive value."),
         (topic("t", -2), "INVALID_PARTITIONS", "Number of partitions was set to an invalid non-positive value."),
-        (topic("t", 1, 0), "INVALID_REPLICATION_FACTOR", "Replication factor must be larger than 0, or -1 to use the default"),
-        (topic("t", 0, -2), "INVALID_REPLICATION_FACTOR", "Replication factor must be larger than 0"),
-        (topic("t", 1, 2), "INVALID_REPLICATION_FACTOR", "The target replication factor of 2 cannot be reached because only 1"),
+        (
+            topic("t", 1, 0),
+            "INVALID_REPLICATION_FACTOR",
+            "Replication factor must be larger than 0, or -1 to use the default value.",
+        ),
+        (
+            topic("t", 0, -2),
+            "INVALID_REPLICATION_FACTOR",
+            "Replication factor must be larger than 0, or -1 to use the default value.",
+        ),
+        (
+            topic("t", 1, 2),
+            "INVALID_REPLICATION_FACTOR",
+            "Unable to replicate the partition 2 time(s): The target replication factor of 2 cannot be reached because only 1 "
+            "broker(s) are registered.",
+        ),
         (topic("t", 10_001), "POLICY_VIOLATION", "Excessively large number of partitions per request."),
-        (topic("t", 1, -1, [(0, [1])]), "INVALID_REQUEST", "numPartitions was not set to -1"),
-        (topic("t", -1, 1, [(0, [1])]), "INVALID_REQUEST", "replication factor was not set to -1"),
-        (topic("t", -1, -1, [(0, [1]), (0, [1])]), "INVALID_REPLICA_ASSIGNMENT", "multiple manual partition assignments"),
-        (topic("t", -1, -1, [(0, [1]), (2, [1])]), "INVALID_REPLICA_ASSIGNMENT", "consecutive 0-based integer sequence"),
-        (topic("t", -1, -1, [(1, [1])]), "INVALID_REPLICA_ASSIGNMENT", "consecutive 0-based integer sequence"),
-        (topic("t", -1, -1, [(0, [9])]), "INVALID_REPLICA_ASSIGNMENT", "includes broker 9, but no such broker is registered"),
-        (topic("t", -1, -1, [(0, [1, 1])]), "INVALID_REPLICA_ASSIGNMENT", "includes the broker 1 more than once"),
-        (topic("t", -1, -1, [(0, [])]), "INVALID_REPLICA_ASSIGNMENT", "includes an empty replica list"),
+        (
+            topic("t", 1, -1, [(0, [1])]),
+            "INVALID_REQUEST",
+            "A manual partition assignment was specified, but numPartitions was not set to -1.",
+        ),
+        (
+            topic("t", -1, 1, [(0, [1])]),
+            "INVALID_REQUEST",
+            "A manual partition assignment was specified, but replication factor was not set to -1.",
+        ),
+        (
+            topic("t", -1, -1, [(0, [1]), (0, [1])]),
+            "INVALID_REPLICA_ASSIGNMENT",
+            "Found multiple manual partition assignments for partition 0",
+        ),
+        (
+            topic("t", -1, -1, [(0, [1]), (2, [1])]),
+            "INVALID_REPLICA_ASSIGNMENT",
+            "partitions should be a consecutive 0-based integer sequence",
+        ),
+        (
+            topic("t", -1, -1, [(1, [1])]),
+            "INVALID_REPLICA_ASSIGNMENT",
+            "partitions should be a consecutive 0-based integer sequence",
+        ),
+        (
+            topic("t", -1, -1, [(0, [9])]),
+            "INVALID_REPLICA_ASSIGNMENT",
+            "The manual partition assignment includes broker 9, but no such broker is registered.",
+        ),
+        (
+            topic("t", -1, -1, [(0, [1, 1])]),
+            "INVALID_REPLICA_ASSIGNMENT",
+            "The manual partition assignment includes the broker 1 more than once.",
+        ),
+        (
+            topic("t", -1, -1, [(0, [])]),
+            "INVALID_REPLICA_ASSIGNMENT",
+            "The manual partition assignment includes an empty replica list.",
+        ),
         (topic("t", no_such="1"), "INVALID_CONFIG", "Unknown topic config name: no.such"),
         (topic("t", flush_ms="-1"), "INVALID_CONFIG", "flush.ms=-1 is not allowed"),
         (topic("t", retention_ms="soon"), "INVALID_CONFIG", "retention.ms=soon is not allowed: it takes a whole number"),
@@ -140,7 +185,8 @@ def test_what_is_refused(made: CreatableTopic, code: str, message: str) -> None:
     cluster = Cluster()
     (result,) = cluster.decide(create_topics, create(made)).topics
     assert ErrorCode(result.error_code).name == code
-    assert message in (result.error_message or "")
+    # The rest of a message about a setting lists its values, which the tests of the settings check.
+    assert message in result.error_message if code == "INVALID_CONFIG" else message == result.error_message
     assert cluster.records == []
 
 
@@ -181,7 +227,8 @@ def test_manual_assignments() -> None:
 
 def test_manual_assignments_of_different_lengths() -> None:
     cluster = Cluster((1, 2))
-    assert created(topic("t", -1, -1, [(0, [1]), (1, [1, 2])]), cluster=cluster) == [("t", "INVALID_REPLICA_ASSIGNMENT")]
+    results = cluster.decide(create_topics, create(topic("t", -1, -1, [(0, [1]), (1, [1, 2])]))).topics
+    assert outcomes(results) == [("INVALID_REPLICA_ASSIGNMENT", "Inconsistent replication factor between partitions.")]
 
 
 def test_a_topic_needs_a_broker_that_is_not_fenced() -> None:
@@ -369,3 +416,13 @@ def test_settings_of_run_time_are_shown() -> None:
     cluster.replay([ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name="log.retention.ms", value="3")])
     (result,) = cluster.decide(create_topics, create(topic("t"))).topics
     assert [(entry.value, entry.config_source) for entry in result.configs if entry.name == "retention.ms"] == [("3", 3)]
+
+
+def test_partitions_beyond_the_limit_of_a_request_are_added_to_no_topic(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Cluster()
+    cluster.decide(create_topics, create(topic("a"), topic("b")))
+    monkeypatch.setattr("tinykraft.controller.topics.PARTITIONS_PER_REQUEST_MAX", 2)
+    for count, code, added in ((3, "POLICY_VIOLATION", 0), (2, "NONE", 2)):
+        asked = [CreatePartitionsTopic(name=name, count=wanted, assignments=None) for name, wanted in (("a", 2), ("b", count))]
+        results = cluster.decide(create_partitions, CreatePartitionsRequest(topics=asked)).results
+        assert (codes(results), len(cluster.records)) == ([("a", code), ("b", code)], added)

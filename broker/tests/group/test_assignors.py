@@ -137,3 +137,14 @@ def test_many_members_are_assigned_in_steps(name, members, partitions, monkeypat
     monkeypatch.setattr("tinykraft.group.assignors.WORK_PER_STEP", 10)
     steps = ASSIGNORS[name]({str(number): Subscriber(frozenset({A}), {}) for number in range(members)}, {A: partitions})
     assert 6 <= len(list(steps)) <= 48
+
+
+def test_moving_partitions_between_members_takes_steps_too(monkeypatch):
+    monkeypatch.setattr("tinykraft.group.assignors.WORK_PER_STEP", 10)
+
+    def steps(first, second):
+        members = {"first": Subscriber(frozenset({A}), {A: first}), "second": Subscriber(frozenset({A}), {A: second})}
+        return len(list(ASSIGNORS["uniform"](members, {A: 1000})))
+
+    balanced, skewed = steps(frozenset(range(500)), frozenset(range(500, 1000))), steps(frozenset(range(1000)), frozenset())
+    assert skewed - balanced >= 40

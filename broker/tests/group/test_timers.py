@@ -102,3 +102,18 @@ def test_nothing_fires_for_a_group_that_was_given_up(clock: SimulatedClock, sile
     clock.run_until(60_000)
     assert (fired, silent, group.pending_members) == ([], [], {})
     assert clock.next_ms() is None
+
+
+def test_a_stopped_session_can_be_stopped_again_and_restarted(
+    clock: SimulatedClock, silent: list[str], timers: GroupTimers
+) -> None:
+    group = ClassicGroup("g")
+    member = joined(group, "a")
+    timers.restart_session(group, member)
+    for _ in range(2):
+        timers.stop_session(member)
+    clock.run_until(10_000)
+    assert silent == []
+    timers.restart_session(group, member)
+    clock.run_until(16_000)
+    assert silent == ["a"]

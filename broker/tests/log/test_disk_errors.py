@@ -77,8 +77,8 @@ def test_a_roll_that_fails_leaves_no_new_segment(node: Node, monkeypatch: pytest
         create_files(segment)
         raise NO_DESCRIPTOR
 
-    with monkeypatch.context() as patch, pytest.raises(OSError, match="Too many open files"):
-        patch.setattr(Segment, "create", create_and_fail)
+    monkeypatch.setattr(Segment, "create", create_and_fail)
+    with pytest.raises(OSError, match="Too many open files"):
         log.roll(0)
     assert not node.storage.exists(f"{ROOT}/t-0/{1:020}.log")
     append(log)

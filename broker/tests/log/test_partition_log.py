@@ -448,3 +448,12 @@ def test_a_follower_copies_batches_from_before_segment_bytes_was_lowered() -> No
     log = Disk().open(Config(segment_bytes=100))
     log.append_as_follower(batch(base_offset=0, leader_epoch=0) + batch(base_offset=1, leader_epoch=0))
     assert [segment.base_offset for segment in log.segments] == [0, 1]
+
+
+def test_a_reader_that_continues_where_it_stopped_needs_no_lookup_in_the_index(monkeypatch: pytest.MonkeyPatch) -> None:
+    log = Disk().open()
+    for _ in range(3):
+        append(log)
+    log.read(0, 1, log.log_end_offset)
+    monkeypatch.delattr(type(log.active), "position_of")
+    assert [header.base_offset for header in headers(log, 1, max_bytes=1)] == [1, 2]

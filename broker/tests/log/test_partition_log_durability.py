@@ -211,3 +211,15 @@ def test_an_empty_log_is_closed_without_an_fsync() -> None:
     for seed in range(10):
         disk.crash(seed, "torn")
         assert disk.open(clean=True).log_end_offset == 0
+
+
+def test_after_a_clean_stop_a_flush_in_the_same_epoch_fsyncs_only_the_records(monkeypatch: pytest.MonkeyPatch) -> None:
+    disk, fsynced = Disk(), []
+    log = disk.open()
+    append(log)
+    log.close(clean=True)
+    log = disk.open(clean=True, recovery_point=1)
+    append(log)
+    monkeypatch.setattr(disk.storage, "fsync_soon", lambda files, *more, **options: fsynced.extend(file.path for file in files))
+    log.flush_soon(lambda error: None)
+    assert fsynced == [log.active.log.path]

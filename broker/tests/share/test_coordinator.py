@@ -1,8 +1,11 @@
 """The share coordinator of a node: the keys that it accepts, and its end."""
 
+from dataclasses import replace
 from unittest.mock import Mock
+from uuid import UUID
 
 import pytest
+from tinykraft.share.state_shard import ShareStateShard
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from .stage import INITIALIZE, KEY, SUMMARIZE, Stage
@@ -37,3 +40,13 @@ def test_a_closed_coordinator_serves_nobody_and_writes_nothing() -> None:
     stage.coordinator.close()
     stage.run(5000)
     assert (stage.ask(SUMMARIZE), stage.written) == ("NOT_COORDINATOR", "S")
+
+
+def test_only_a_deleted_topic_starts_a_search_through_all_states(monkeypatch: pytest.MonkeyPatch) -> None:
+    stage = Stage()
+    monkeypatch.setattr(ShareStateShard, "forget_deleted_topics", search := Mock(return_value=()))
+    stage.coordinator.follow(stage.image, replace(stage.image, names_by_id={**stage.image.names_by_id, UUID(int=8): "new"}))
+    stage.run()
+    assert search.call_count == 0
+    stage.delete_topic()
+    assert search.call_count == 1

@@ -1,5 +1,7 @@
 """Markers reach every partition that exists, whatever fails on the way, and only then is a transaction complete."""
 
+from dataclasses import replace
+
 import pytest
 from tinykraft.transaction.markers import RETRY_MS_MAX, RETRY_MS_MIN
 from tinykraft.transaction.metadata import State
@@ -95,3 +97,13 @@ def test_a_new_coordinator_begins_again_and_the_old_one_stops(stage: Stage) -> N
     stage.run(RETRY_MS_MAX)
     assert [(one.indexes, one.marker.coordinator_epoch) for one in stage.write_markers()] == [([0], 2), ([1, 2], 2)]
     assert stage.written[2:] == ["PREPARE_COMMIT", "COMPLETE_COMMIT"]
+
+
+def test_a_change_of_leaders_ends_the_search_for_waiting_markers_that_the_last_one_began(monkeypatch: pytest.MonkeyPatch) -> None:
+    stage, visits = Stage(), []
+    stage.end(stage.begin(0), 2)
+    monkeypatch.setattr(stage.shard, "hurry_markers", lambda: (visits.append(step) for step in range(10)))
+    for _ in range(3):
+        stage.coordinator.follow(replace(stage.image, topics={}), stage.image)
+    stage.run(100)
+    assert sorted(visits) == [0, 0, *range(10)]

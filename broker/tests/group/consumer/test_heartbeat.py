@@ -268,3 +268,24 @@ def test_no_partition_has_two_owners_whatever_is_lost(scene: Scene, seed: int) -
         beat(name)
     assert scene.group.state == "Stable"
     assert sorted(len(owned) for _, owned in clients.values()) == [2, 2, 2, 3, 3]
+
+
+def test_a_static_member_that_returns_during_an_assignment_gets_the_target_of_its_former_id(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tinykraft.group.modern.membership.STEPS_AT_ONCE", 1)
+    monkeypatch.setattr("tinykraft.group.assignors.WORK_PER_STEP", 1)
+    scene.join("old", instance_id="i")
+    assert scene.group.is_assigning
+    scene.beat("old", -2, instance_id="i")
+    scene.join("new", instance_id="i")
+    scene.wait(100)
+    assert {member_id: set(target[T]) for member_id, target in scene.group.targets.items()} == {"new": set(ALL)}
+
+
+def test_a_description_has_all_that_a_member_has_said(scene: Scene) -> None:
+    scene.join("a", instance_id="i", rack_id="north", subscribed_topic_names=["u", "t"], subscribed_topic_regex="t.*")
+    (member,) = scene.described().members
+    assert (member.member_id, member.instance_id, member.rack_id) == ("a", "i", "north")
+    assert (member.subscribed_topic_names, member.subscribed_topic_regex) == (["t", "u"], "t.*")
+    assert (member.client_id, member.client_host, member.member_epoch) == ("test", "/127.0.0.1", scene.group.epoch)
