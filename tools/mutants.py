@@ -44,7 +44,8 @@ TARGETS = {
     ),
     "servicekit": (
         below(KIT, "outbox/* inbox/* rest/identity.py rest/revocations.py rest/service_key.py"),
-        below("libs/servicekit/tests", "outbox inbox consuming/test_inbox_letters.py rest/test_identity.py"),
+        below("libs/servicekit/tests", "outbox inbox consuming/test_inbox_letters.py")
+        + below("libs/servicekit/tests/rest", "test_identity.py test_revocations.py test_service_key.py"),
     ),
     "article": (
         [READING, *below("services/article/src/article", "audiences.py boards.py moderation.py services.py writers.py")],
@@ -65,7 +66,7 @@ TARGETS = {
         ],
         [
             *below("services/web/tests", "accounts ui/test_reading.py pages/test_access.py"),
-            *below("services/web/tests", "console/test_pages.py moderation/test_standing_pages.py"),
+            *below("services/web/tests", "console/test_access.py console/test_pages.py moderation/test_standing_pages.py"),
             *WITHOUT_POSTGRESQL,
         ],
     ),

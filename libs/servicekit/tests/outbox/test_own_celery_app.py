@@ -23,6 +23,7 @@ from servicekit.outbox import relay as module
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import Relay
 from servicekit.outbox.tasks import QUEUE, enqueue
+from servicekit.telemetry import tracing
 from waiting import wait_until
 
 from .test_refusals import outbox, unsent, write
@@ -198,3 +199,14 @@ def test_tasks_need_no_kafka(shop: Any, settings: Any, monkeypatch: pytest.Monke
     relay = module.make_relay()
     wait_until(lambda: relay._run_once(threading.Event()) == 0 and unsent() == ["a1"], "the task")
     assert len(received(shop, "mails")) == 1 and "KAFKA_BOOTSTRAP_SERVERS is missing" in str(relay.problem())
+
+
+def test_a_task_continues_the_trace_and_keeps_its_own_headers(shop: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    parent = f"00-{'1' * 32}-{'2' * 16}-01"
+    with monkeypatch.context() as patch, transaction.atomic():
+        patch.setattr(tracing, "traceparent", lambda: parent)
+        enqueue(shop.mail, 1)
+        enqueue(shop.mail.s(2).set(headers={"tenant": "north"}))
+    send_all()
+    headers = [message.headers for message in received(shop, "mails")]
+    assert [(found["traceparent"], found.get("tenant")) for found in headers] == [(parent, None), (parent, "north")]

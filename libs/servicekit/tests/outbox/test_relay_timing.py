@@ -227,3 +227,27 @@ def test_a_subscription_is_reliable_after_four_seconds_and_its_loss_then_ends_th
     valkey.pubsub().get_message = Mock(side_effect=RedisError)
     listener.wait(3)
     assert (clock.waits, listener.is_reliable, close.call_count) == ([] if is_reliable else [3], False, 1)
+
+
+def test_a_wake_up_takes_those_that_are_pending_with_it_and_waits_for_no_more(valkey: Mock) -> None:
+    get_message = valkey.pubsub.return_value.get_message
+    get_message.side_effect = ["first", "pending", None]
+    waking.WakeupListener().wait(3)
+    assert [call.kwargs["timeout"] for call in get_message.call_args_list] == [3, 0, 0]
+
+
+def test_standing_by_ends_the_backoff_and_the_problem(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+    relay = Relay(FakeBroker().make_producer)
+    monkeypatch.setattr(relay, "_hold", Mock(side_effect=[OperationalError("away"), False, OperationalError("away")]))
+    problems = [(relay._run_once(clock), relay.problem()) for _ in range(3)]
+    assert (clock.waits, problems[1]) == ([0.1, 0.1], (0, None))
+
+
+def test_a_task_that_hangs_in_its_broker_does_not_keep_the_process_from_ending(monkeypatch: pytest.MonkeyPatch) -> None:
+    is_daemon: list[bool] = []
+    monkeypatch.setattr(tasks, "send", lambda rows, delivery: is_daemon.append(threading.current_thread().daemon))
+    sender = task_sender.TaskSender()
+    sender.start([Mock()])
+    sender.collect(Mock(acknowledged=[], refused={}), 60)
+    sender.close()
+    assert is_daemon == [True]

@@ -5,6 +5,7 @@ import json
 import time
 from datetime import timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import jwt
@@ -14,9 +15,12 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from django.http import HttpResponse
 from django.test import Client
+from rest_framework.exceptions import ValidationError
 from service_suite import client_of, private_key, token
+from servicekit.rest import revocations
 from servicekit.rest.fields import ID_MAX
-from servicekit.rest.identity import Caller, public_key, sign
+from servicekit.rest.identity import Caller, WriterInput, public_key, reader_of, sign, verify
+from servicekit.rest.problems import FieldForbidden
 
 KIM = Caller(ID_MAX, "김철수", is_staff=True)
 HOUR = timedelta(hours=1)
@@ -143,3 +147,42 @@ def test_without_a_usable_key_the_process_ends(
         public_key()
     (line,) = capsys.readouterr().err.splitlines()
     assert line.startswith("TOKEN_PUBLIC_KEY_FILE=")
+
+
+def test_a_token_keeps_every_property_of_its_caller_and_an_older_one_has_defaults() -> None:
+    key, limited = private_key(), Caller(7, "kim", is_limited=True, generation=3)
+    assert verify(sign(limited, key, HOUR), key.public_key()) == limited
+    older = verify(jwt.encode(claims(iat=1234.5), key, "EdDSA"), key.public_key())
+    assert (older, older.is_limited, older.generation, older.issued_at) == (Caller(7, "kim"), False, 0, 1234)
+
+
+@pytest.mark.parametrize(
+    ("change", "code", "detail"),
+    [
+        (None, "token_malformed", "the Authorization header must be: Bearer TOKEN"),
+        ({"exp": 1}, "token_expired", "the token has expired; log in again"),
+        ({"iss": "elsewhere"}, "token_invalid", "the token is not valid: Invalid issuer"),
+        ({"name": 7}, "token_invalid", "the token is not valid: sub, name or staff has another type"),
+        ({"limited": 1}, "token_invalid", "the token is not valid: limited or generation has another type"),
+        ({"generation": "1"}, "token_invalid", "the token is not valid: limited or generation has another type"),
+        ({"generation": 2, "iat": 1234}, "token_revoked", "the token has been revoked; log in again"),
+    ],
+)
+def test_a_refusal_says_what_is_wrong(change: dict | None, code: str, detail: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(revocations.known, "is_revoked", lambda *token: token == (7, 2, 1234))
+    problem = me("Bearer" if change is None else f"Bearer {jwt.encode(claims(**change), private_key(), 'EdDSA')}").json()
+    assert (problem["code"], problem["title"]) == (code, detail)
+
+
+def test_a_body_may_name_only_the_caller_as_its_writer_even_for_staff() -> None:
+    def read(**body: object) -> dict[str, Any]:
+        return WriterInput.read(SimpleNamespace(user=KIM, data=body))
+
+    assert read() == read(writer_id=None) == read(writer_id=str(KIM.id)) == {}
+    with pytest.raises(ValidationError):
+        read(writer_id="kim")
+    with pytest.raises(FieldForbidden) as refusal:
+        read(writer_id="7")
+    assert (refusal.value.field, refusal.value.code) == ("writer_id", "not_caller")
+    assert refusal.value.problem == f"the token belongs to user {KIM.id}, not 7; send the token of the user who acts"
+    assert reader_of(SimpleNamespace(user=object())) is None

@@ -1,18 +1,20 @@
 """Who may sign up over the REST API, and how the operator decides it."""
 
 from collections.abc import Callable
+from datetime import timedelta
 from functools import partial
 from typing import Any
 
 import pytest
 from at_once import at_once
 from board_web.accounts import admission, standing
-from board_web.accounts.models import Invitation, User
+from board_web.accounts.models import NOTE_MAX, Invitation, User
 from board_web.accounts.services import account_create
 from django.core.management import CommandError, call_command
 from django.core.management.sql import emit_post_migrate_signal
 from django.test import Client
 from servicekit.outbox.publishing import now
+from servicekit.rest.problems import BadInput
 
 PASSWORD = "outbox before broker"
 pytestmark = pytest.mark.usefixtures("database")
@@ -103,3 +105,37 @@ def test_the_shell_suspends_lifts_and_takes_staff_status_away(shell: Callable[..
     assert shell("suspend", "mina", "--lift") == "mina is not suspended"
     shell("staff", "mina", "--revoke")
     assert not User.objects.get().is_staff
+
+
+def refusal_of(action: Callable[..., object], *arguments: object, **options: object) -> str:
+    with pytest.raises(BadInput) as refusal:
+        action(*arguments, **options)
+    return f"{refusal.value.code} {refusal.value}"
+
+
+def test_an_invitation_outside_its_limits_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(admission, "INVITATIONS_MAX", 2)
+    invite = partial(admission.invite, by=None)
+    assert refusal_of(invite, days=0) == refusal_of(invite, days=91) == "invalid days: 1 to 90 days are allowed"
+    assert refusal_of(invite, uses=0) == refusal_of(invite, uses=1001) == "invalid uses: 1 to 1000 people are allowed"
+    assert (
+        refusal_of(invite, uses=2, makes_staff=True)
+        == "invalid uses: an invitation for staff is for one person; make one for each"
+    )
+    assert refusal_of(invite, note="x" * (NOTE_MAX + 1)) == f"invalid note: at most {NOTE_MAX} characters are allowed"
+    invite(days=1)
+    invite(days=90, uses=1000, note="x" * NOTE_MAX)
+    assert refusal_of(invite) == "too_many days: 2 invitations are unused; revoke some at /mod/sign-up"
+    left = [(round((found.expires_at - now()) / timedelta(days=1)), found.uses_left) for found in admission.unused()]
+    assert left == [(90, 1000), (1, 1)]
+
+
+def test_a_visitor_who_may_not_sign_up_is_told_why() -> None:
+    assert refusal_of(admission.set_mode, "ajar") == "invalid mode: one of open, invitation, closed is needed"
+    admission.set_mode("closed")
+    assert refusal_of(admission.admit, "") == "sign_up_closed invitation: this board takes no new members"
+    admission.set_mode("invitation")
+    assert refusal_of(admission.admit, " ") == "invitation_required invitation: an invitation is needed; ask the staff"
+    assert refusal_of(admission.admit, "0" * 32) == (
+        "invitation_invalid invitation: this invitation has been used, has expired or was revoked; ask for a new one"
+    )

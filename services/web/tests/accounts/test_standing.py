@@ -20,7 +20,7 @@ from rest_framework.request import Request
 from servicekit.outbox.publishing import now
 from servicekit.rest import revocations
 from servicekit.rest.identity import TokenAuthentication
-from servicekit.rest.problems import BadInput
+from servicekit.rest.problems import BadInput, NotFound
 
 PASSWORD = "outbox before broker"
 HOUR = timedelta(hours=1)
@@ -87,9 +87,14 @@ def test_a_suspension_ends_tokens_says_why_and_is_published() -> None:
 
 def test_a_suspension_ends_by_itself_and_needs_a_reason_and_a_future() -> None:
     spammer = person("spammer")
-    for reason, until, field in ((" ", None, "reason"), ("x" * 201, None, "reason"), ("spam", now(), "until")):
-        with pytest.raises(BadInput, match=field):
+    for reason, until, expected in (
+        (" \0", None, ("reason", "required", "a reason is needed")),
+        ("x" * 201, None, ("reason", "max_length", "at most 200 characters are allowed")),
+        ("spam", now(), ("until", "past", "a time in the future is needed")),
+    ):
+        with pytest.raises(BadInput) as refusal:
             standing.suspend(spammer, by=None, reason=reason, until=until)
+        assert (refusal.value.field, refusal.value.code, refusal.value.problem) == expected
     standing.suspend(spammer, by=None, reason="spam", until=now() + HOUR)
     User.objects.update(suspended_until=now())
     assert ask_for_token("spammer").status_code == 201
@@ -192,3 +197,27 @@ def test_of_two_who_remove_each_other_one_stays() -> None:
 
     at_once([partial(remove, one.id, other), partial(remove, other.id, one)])
     assert User.objects.filter(is_staff=True).count() == 1
+
+
+def test_an_approval_lets_a_waiting_account_in_once() -> None:
+    mina, newcomer, approved = person("mina"), person("newcomer"), []
+    standing.set_staff(mina, True, by=None)
+    User.objects.filter(id=newcomer.id).update(is_waiting=True)
+
+    def note(sender: type, user: User, **signal: Any) -> None:
+        approved.append((sender, user))
+
+    standing.approved.connect(note)
+    for _ in range(2):
+        standing.approve(newcomer, by=mina)
+    standing.approved.disconnect(note)
+    assert (approved, User.objects.get(id=newcomer.id).is_waiting) == ([(User, newcomer)], False)
+    assert list(Decision.objects.filter(action="approve").values_list("staff_id", "reason")) == [(mina.id, "")]
+
+
+def test_a_decision_needs_a_member_of_staff_and_an_account_that_exists() -> None:
+    member = person("member")
+    with pytest.raises(PermissionDenied, match=r"^only staff may decide about accounts$"):
+        standing.set_staff(member, True, by=member)
+    with pytest.raises(NotFound, match=r"^account not found: 7$"):
+        standing.approve(User(id=7), by=None)

@@ -1,0 +1,92 @@
+"""The list of revoked tokens as one process knows it, while Valkey changes, fails or goes back in time."""
+
+from types import SimpleNamespace
+from unittest.mock import MagicMock, Mock, call
+
+import pytest
+from redis import RedisError
+from servicekit.rest import revocations
+from servicekit.rest.revocations import Revocations
+
+KEY, WEEK_SECONDS = "board_web:revoked-tokens", 7 * 86_400
+
+
+@pytest.fixture
+def valkey(monkeypatch: pytest.MonkeyPatch) -> MagicMock:
+    client = MagicMock()
+    monkeypatch.setattr(revocations, "_client", lambda url: client)
+    return client
+
+
+@pytest.fixture(autouse=True)
+def clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    made = SimpleNamespace(time=Mock(return_value=1000.0), sleep=Mock())
+    monkeypatch.setattr(revocations, "time", made)
+    return made
+
+
+def read(known: Revocations, valkey: MagicMock, *values: object) -> Revocations:
+    valkey.get.side_effect = values
+    for _ in values:
+        known.refresh()
+    valkey.get.assert_called_with(KEY)
+    return known
+
+
+def test_only_generations_below_the_listed_one_are_revoked(valkey: MagicMock) -> None:
+    known = Revocations()
+    assert not known.is_in_doubt
+    read(known, valkey, b'{"7": 2}')
+    assert [known.is_revoked(7, generation, 5000) for generation in (1, 2, 3)] == [True, False, False]
+    assert (known.is_revoked(8, 0), known.is_in_doubt) == (False, False)
+
+
+@pytest.mark.parametrize("value", [None, RedisError("away"), b"{", b"[]", b'{"7": null}'], ids=repr)
+def test_without_a_usable_list_the_last_one_holds_and_the_process_is_in_doubt(valkey: MagicMock, value: object) -> None:
+    known = read(Revocations(), valkey, b'{"7": 2}', value)
+    assert (known.is_revoked(7, 1, 5000), known.is_in_doubt) == (True, True)
+    assert not read(known, valkey, b"{}").is_in_doubt
+
+
+def test_each_outage_is_logged_once(valkey: MagicMock, caplog: pytest.LogCaptureFixture) -> None:
+    read(Revocations(), valkey, RedisError("first"), RedisError("still"), b"{}", RedisError("second"))
+    line = "failed to read the revoked tokens, the last list stays in force: "
+    assert caplog.messages == [f"{line}first", f"{line}second"]
+
+
+@pytest.mark.parametrize("older", [b"{}", b'{"7": 1}'])
+def test_an_older_list_frees_only_tokens_that_were_signed_after_it(
+    valkey: MagicMock, clock: SimpleNamespace, older: bytes
+) -> None:
+    known = read(Revocations(), valkey, b'{"7": 3}', older, b"{}")
+    assert [known.is_revoked(7, *token) for token in ((2, 1000), (2, 1001), (3, 1000))] == [True, False, False]
+    for seconds, is_remembered in ((WEEK_SECONDS - 1, True), (WEEK_SECONDS, False)):
+        clock.time.return_value = 1000.0 + seconds
+        assert read(known, valkey, b"{}").is_revoked(7, 2) == is_remembered
+
+
+def test_a_list_is_written_only_when_it_has_changed(valkey: MagicMock) -> None:
+    value = b'{"7": 2, "8": 1}'
+    valkey.get.side_effect = [None, value]
+    for _ in range(2):
+        revocations.announce({8: 1, 7: 2})
+    assert [made.args[1:] for made in valkey.eval.call_args_list] == [(1, KEY, value)]
+
+
+def test_the_list_is_read_after_each_message_each_silence_and_each_lost_subscription(
+    valkey: MagicMock, clock: SimpleNamespace, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(revocations, "check_subscription", check := Mock())
+    monkeypatch.setattr(revocations.threading, "Thread", thread := Mock())
+    changes = valkey.pubsub().__enter__()
+    valkey.pubsub().__exit__.return_value = False
+    changes.get_message.side_effect = ["subscribed", None, RedisError(), SystemExit()]
+    valkey.get.side_effect = [b'{"7": 1}', b"{}", RedisError(), b'{"7": 5}']
+    known = Revocations()
+    known.follow()
+    assert (known.is_revoked(7, 0), thread.call_args.kwargs["daemon"], thread.return_value.start.call_count) == (True, True, 1)
+    with pytest.raises(SystemExit):
+        thread.call_args.kwargs["target"]()
+    assert [made.kwargs["timeout"] for made in changes.get_message.call_args_list] == [6, 6, 3, 6]
+    assert (changes.subscribe.call_args_list, check.call_args_list) == ([call(KEY)] * 2, [call(changes)])
+    assert (known.is_revoked(7, 4), clock.sleep.call_args_list) == (True, [call(3)])
