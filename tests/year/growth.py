@@ -1,0 +1,62 @@
+"""Judges the curves of a run. Each must be flat, unless a table here says why it may grow, and how far."""
+
+from fnmatch import fnmatch
+from statistics import median
+
+from year.curves import Sample
+
+MB = 1 << 20
+# What members wrote, and its copies. These curves may grow as fast as the number of posts.
+CONTENT = (
+    *("bytes:database *", "*:uploads", "bytes:backups", "valkey:used", "bytes:valkey", "keys:read_view:*"),
+    *("bytes:topic article-topic", "bytes:topic comment-topic", "rows:search live_*", "rows:notification text"),
+    *("rows:article article", "rows:article article_like", "rows:comment comment", "rows:comment thread"),
+    *("rows:web article_views", "rows:web picture*"),
+)
+# These are kept for a day or longer. So they follow the content in a run of hours, and are flat in one of a year.
+RETAINED = (
+    *("rows:* outbox_event", "rows:* idempotency_key", "rows:* consumed_event", "rows:notification notification"),
+    *("rows:web counted_batch", "rows:web mail_item", "rows:web visit", "keys:popular:*", "files:backups"),
+    *("bytes:topic board.queue.*", "bytes:topic __cluster_metadata", "files:topic __cluster_metadata"),
+)
+# These are cut by size, and a club does not reach that size often enough to show a level.
+LIMITS = {
+    "bytes:log *": 20 * MB,
+    "bytes:journal *": 8 * MB,
+    # Three replicas of 1 MiB in the active segment, and as much being compacted, for each group's partition.
+    "bytes:topic __consumer_offsets": 3 * 2 * 4 * MB,
+    "bytes:topic __share_group_state": 3 * 2 * 3 * MB,
+    "restarts:all": 0,
+}
+NOT_JUDGED = ("hours", "posts", "cpu:*")
+# What a flat curve may gain, by its kind.
+SLACK = {"memory": 3 * MB, "descriptors": 5, "threads": 2, "bytes": 32 * 1024, "files": 12, "rows": 10, "keys": 10, "valkey": MB}
+TOLERANCE = 1.1
+
+
+def problems(samples: list[Sample]) -> list[str]:
+    """Compare the median of the last tenth with the highest value from 30 % to 60 % of the run, when caches have filled."""
+    count = len(samples)
+    earlier, late = samples[count * 3 // 10 : count * 6 // 10 + 1], samples[count * 9 // 10 :]
+    growing = CONTENT if samples[-1]["hours"] > 24 else CONTENT + RETAINED
+    found = []
+    for name in sorted({name for sample in samples for name in sample}):
+        kind = name.partition(":")[0]
+        limit = next((limit for pattern, limit in LIMITS.items() if fnmatch(name, pattern)), None)
+        if _matches(name, NOT_JUDGED):
+            continue
+        if limit is not None:
+            value = max(sample.get(name, 0) for sample in samples)
+        else:
+            value = median(sample.get(name, 0) for sample in late)
+            scale = [late[-1]["posts"] / sample["posts"] if _matches(name, growing) else 1 for sample in earlier]
+            level = max(sample.get(name, 0) * factor for sample, factor in zip(earlier, scale, strict=True))
+            # Most of a process's memory is its code, so a share of that would hide a leak.
+            limit = level * (1 if kind in ("memory", "descriptors", "threads") else TOLERANCE) + SLACK[kind]
+        if value > limit:
+            found.append(f"{name} has grown to {value:,.0f}; at most {limit:,.0f} was expected")
+    return found
+
+
+def _matches(name: str, patterns: tuple[str, ...]) -> bool:
+    return any(fnmatch(name, pattern) for pattern in patterns)
