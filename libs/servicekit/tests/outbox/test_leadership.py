@@ -1,6 +1,7 @@
 """Periodic work follows the relay's lease."""
 
 import threading
+import time
 import uuid
 from unittest.mock import Mock
 
@@ -22,7 +23,7 @@ class Work(LeaderPeriodic):
 def test_a_replica_stands_by_until_it_has_the_lease(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lease, "_renewed_ms", {})
     work, stop = Work(50), Mock(wait=Mock(side_effect=[False, True] * 2))
-    RelayLease.objects.create(name=lease.NAME, holder=uuid.uuid4(), expires_ms=2**62)
+    RelayLease.objects.create(name=lease.NAME, holder=uuid.uuid4(), expires_ms=time.time_ns() // 1_000_000 + 60_000)
     work.run(stop)
     assert work.runs == 0
     stop.wait.assert_called_with(STANDBY_SECONDS)

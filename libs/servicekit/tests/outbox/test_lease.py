@@ -110,3 +110,11 @@ def test_whoever_gives_the_lease_back_asks_the_database_again(monkeypatch: pytes
     lease.hold(first)
     lease.release(first)
     assert (lease.is_held_here(), lease.hold(second), lease.hold(first)) == (False, True, False)
+
+
+@pytest.mark.parametrize(("back_ms", "is_free"), [(30_000, False), (3_600_000, True)])
+def test_a_dead_holders_lease_does_not_outlast_a_clock_that_is_set_back(clock: Clock, back_ms: int, is_free: bool) -> None:
+    assert lease.hold(uuid.uuid4())
+    clock.ms -= back_ms
+    assert lease.is_held() != is_free
+    assert lease.hold(uuid.uuid4()) == is_free

@@ -4,6 +4,7 @@ import io
 import re
 import threading
 from collections.abc import Iterator
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from confluent_kafka import Consumer, KafkaError, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from django.core.management import CommandError, call_command
 from django.db import connection, transaction
+from django.utils import timezone
 from fake_broker import FakeBroker
 from rest_framework.test import APIRequestFactory
 from servicekit.envelope import BadEvent
@@ -246,3 +248,13 @@ def test_a_topic_that_keeps_failing_is_refused_unless_the_whole_cluster_is_down(
     outbox("--drop", str(first))
     drain(relay)
     assert (unsent(), relay.problem()) == ([], None)
+
+
+@on_sqlite
+def test_a_clock_that_is_set_back_does_not_postpone_a_retry(monkeypatch: pytest.MonkeyPatch) -> None:
+    row = OutboxEvent.objects.get(id=write("a1"))
+    refusals.mark({row: "INVALID_RECORD"})
+    assert refusals.sendable(limit=10) == []
+    earlier = timezone.now() - timedelta(hours=1)
+    monkeypatch.setattr(timezone, "now", lambda: earlier)
+    assert refusals.sendable(limit=10) == [row]

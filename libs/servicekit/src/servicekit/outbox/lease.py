@@ -19,6 +19,9 @@ NAME = "relay"
 # How long a lease lasts after its last renewal. If its holder is killed or stalls, another relay can take over after that time.
 LEASE_MS = 8_000
 RENEW_AFTER_MS = 2_000
+# A lease that ends later than this from now was renewed before the clock was set back, and counts as expired. The margin is for
+# the clocks of other machines.
+AHEAD_MAX_MS = LEASE_MS + 60_000
 # When this process last renewed its lease, so that not every batch needs a query.
 _renewed_ms: dict[uuid.UUID, int] = {}
 
@@ -47,8 +50,9 @@ def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
     # This is plain SQL because an idle relay does little else, so the ORM would take most of its CPU time.
     with connections[alias].cursor() as cursor:
         cursor.execute(
-            "UPDATE relay_lease SET holder = %s, expires_ms = %s WHERE name = %s AND (holder = %s OR expires_ms < %s)",
-            [holder.hex, now + LEASE_MS, NAME, holder.hex, now],
+            "UPDATE relay_lease SET holder = %s, expires_ms = %s "
+            "WHERE name = %s AND (holder = %s OR expires_ms NOT BETWEEN %s AND %s)",
+            [holder.hex, now + LEASE_MS, NAME, holder.hex, now, now + AHEAD_MAX_MS],
         )
         if cursor.rowcount:
             return True
@@ -66,7 +70,8 @@ def _take(holder: uuid.UUID, now: int, alias: str) -> bool:
 
 def is_held() -> bool:
     """Return whether a relay in any process holds the lease."""
-    return RelayLease.objects.filter(name=NAME, expires_ms__gte=time.time_ns() // 1_000_000).exists()
+    now = time.time_ns() // 1_000_000
+    return RelayLease.objects.filter(name=NAME, expires_ms__range=(now, now + AHEAD_MAX_MS)).exists()
 
 
 def is_held_here() -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 
-from django.db.models import Count, Exists, OuterRef, QuerySet
+from django.db.models import Count, Exists, OuterRef, Q, QuerySet
 from django.utils import timezone
 
 from servicekit.outbox.models import REFUSAL_LENGTH_MAX, TASK_QUEUE, OutboxEvent
@@ -112,7 +112,10 @@ def sendable(limit: int, using: str | None = None, *, tasks: bool | None = None)
         return list(unsent[:limit])
     # A row is held back if it is refused itself, or if an older row of its topic and key is.
     is_held = Exists(refused(using).filter(topic=OuterRef("topic"), key=OuterRef("key"), id__lte=OuterRef("id")))
-    due = unsent.filter(retry_at__lte=timezone.now()).order_by("retry_at")
+    now = timezone.now()
+    # No pause is that long, so such a time was stored before the clock was set back.
+    too_late = now + timedelta(seconds=2 * EVENT_RETRY_SECONDS)
+    due = unsent.filter(Q(retry_at__lte=now) | Q(retry_at__gt=too_late)).order_by("retry_at")
     return sorted([*unsent.filter(~is_held)[:limit], *due[:limit]], key=lambda row: row.id)
 
 
