@@ -1,5 +1,6 @@
 """Beat in several replicas."""
 
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -29,4 +30,20 @@ def test_one_replica_sends_until_its_lease_expires(settings: Any, tmp_path: Path
         assert 0 < client.ttl("sample_service:scheduler:job") <= 600
         client.expire("sample_service:scheduler:job", 0)
         assert sending(second, first) == [second]
+        # So it looks after the clock was set back by a day.
+        client.expire("sample_service:scheduler:job", 600 + 86_400)
+        assert sending(first, second) == [first]
     assert sending(first, second) == [first, second]
+
+
+def test_jobs_go_on_at_their_interval_after_the_clock_is_set_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    app, times, sent = Celery(set_as_current=False), [datetime(2027, 5, 12, tzinfo=UTC)], []
+    monkeypatch.setattr(app, "now", lambda: times[-1])
+    monkeypatch.setattr(_Scheduler, "apply_entry", lambda _, entry, producer: sent.append(entry.name))
+    monkeypatch.setattr(_Scheduler, "producer", None)
+    app.conf.update(beat_schedule={"job": {"task": "job", "schedule": timedelta(minutes=10)}}, result_expires=None)
+    scheduler = _Scheduler(app)
+    for minutes, expected in ((0, []), (-1440, []), (9, []), (2, ["job"])):
+        times.append(times[-1] + timedelta(minutes=minutes))
+        scheduler.tick()
+        assert sent == expected

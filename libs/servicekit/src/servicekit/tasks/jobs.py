@@ -56,9 +56,10 @@ SESSION_TIMEOUT_MS = 6000
 DELIVERY_TIMEOUT_MS = 60_000
 VALKEY_TIMEOUT_SECONDS = 2.0
 # Takes or renews a lease. The flag lets it work while Valkey is full, when the jobs that prune are needed most.
+# A lease with more time left than it is given was taken before the clock was set back.
 _HOLD_LEASE = """#!lua flags=allow-oom
 local holder = redis.call('GET', KEYS[1])
-if holder and holder ~= ARGV[1] then return 0 end
+if holder and holder ~= ARGV[1] and redis.call('TTL', KEYS[1]) <= tonumber(ARGV[2]) then return 0 end
 redis.call('SET', KEYS[1], ARGV[1], 'EX', ARGV[2])
 return 1
 """
@@ -205,6 +206,14 @@ class _Scheduler(Scheduler):  # type: ignore[misc]
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options | {"max_interval": None})
         self._holder = uuid.uuid4().hex
+
+    def tick(self, *arguments: Any, **options: Any) -> Any:
+        # After the clock was set back, Celery would send nothing until it has caught up with the last run.
+        for entry in self.schedule.values():
+            if entry.last_run_at > (now := entry.default_now()):
+                entry.last_run_at = now
+                self.populate_heap()
+        return super().tick(*arguments, **options)
 
     def apply_entry(self, entry: Any, producer: Any = None) -> None:
         # Celery may add an entry of its own, which has no interval.
