@@ -4,7 +4,7 @@ import threading
 from datetime import timedelta
 
 import pytest
-from board_web.accounts import expiry
+from board_web.accounts import expiry, limits
 from board_web.accounts.models import Attempts
 from django.contrib.sessions.models import Session
 from servicekit.outbox.publishing import now
@@ -19,3 +19,14 @@ def test_the_sweeper_deletes_what_has_expired() -> None:
         Attempts.objects.create(subject=name, count=1, ends_at=ends_at)
     expiry.make_sweeper().run_once(threading.Event())
     assert [one.session_key for one in Session.objects.all()] == [one.subject for one in Attempts.objects.all()] == ["future"]
+
+
+def test_a_clock_that_is_set_back_does_not_prolong_a_lockout(monkeypatch: pytest.MonkeyPatch) -> None:
+    for _ in range(limits.PER_NAME_AND_NETWORK):
+        limits.begin_log_in("mina", "127.0.0.1")
+    with pytest.raises(limits.TooMany):
+        limits.begin_log_in("mina", "127.0.0.1")
+    yesterday = now() - timedelta(days=1)
+    monkeypatch.setattr(limits, "now", lambda: yesterday)
+    limits.begin_log_in("mina", "127.0.0.1")
+    assert {(row.count, row.ends_at) for row in Attempts.objects.all()} == {(1, yesterday + limits.LOG_IN_WINDOW)}

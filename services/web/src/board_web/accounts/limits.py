@@ -13,6 +13,7 @@ from django.db import transaction
 from django.db.models import F, Q
 from django.utils.crypto import salted_hmac
 from servicekit.outbox.publishing import now
+from servicekit.rest.identity import CLOCK_SKEW
 
 from board_web.accounts.models import Attempts, User
 from board_web.accounts.names import fold
@@ -109,7 +110,8 @@ def _count(limits: dict[str, int], window: timedelta) -> None:
     for subject, limit in limits.items():
         rows = Attempts.objects.filter(subject=subject)
         Attempts.objects.get_or_create(subject=subject, defaults={"count": 0, "ends_at": time + window})
-        rows.filter(ends_at__lte=time).update(count=0, ends_at=time + window)
+        # A window that ends too late began before the clock was set back, and would lock people out for as long.
+        rows.filter(Q(ends_at__lte=time) | Q(ends_at__gt=time + window + CLOCK_SKEW)).update(count=0, ends_at=time + window)
         is_counted = rows.filter(count__lt=limit).update(count=F("count") + 1)
         # No row: it had expired, and the sweeper has deleted it since.
         full = None if is_counted else rows.first()
