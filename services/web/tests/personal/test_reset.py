@@ -9,10 +9,11 @@ import ssl
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from io import StringIO
 from ipaddress import ip_address
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -104,6 +105,21 @@ def test_a_link_expires_and_cannot_be_altered(join: Join, monkeypatch: pytest.Mo
     assert use(link).location == "/reset/ended"
     with pytest.raises(CommandError, match="nobody has signed up as 'minjy'"):
         link_of("minjy")
+
+
+@pytest.mark.parametrize("made_at", [datetime(2027, 3, 27, 12, tzinfo=UTC), datetime(2027, 10, 30, 12, tzinfo=UTC)])
+def test_a_link_lasts_24_hours_across_a_change_of_the_clocks(
+    made_at: datetime, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def set_clock(moment: datetime) -> None:
+        monkeypatch.setattr(resetting, "datetime", SimpleNamespace(now=moment.astimezone))
+
+    settings.TIME_ZONE, user = "Europe/Berlin", User(id=1)
+    set_clock(made_at)
+    token = resetting.Tokens().make_token(user)
+    for minutes, is_valid in ((-1, True), (1, False)):
+        set_clock(made_at + timedelta(hours=24, minutes=minutes))
+        assert resetting.Tokens().check_token(user, token) == is_valid
 
 
 def test_staff_make_links_for_members_alone(join: Join) -> None:

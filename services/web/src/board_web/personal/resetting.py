@@ -3,8 +3,11 @@
 The key is in the query, because the paths of requests are logged.
 """
 
+from datetime import datetime, timedelta
+
 from django.contrib.auth.tokens import PasswordResetTokenGenerator
 from django.core.exceptions import PermissionDenied
+from django.utils import timezone
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.rest.fields import parse_id
 
@@ -25,6 +28,11 @@ class Tokens(PasswordResetTokenGenerator):
 
     def _make_hash_value(self, user: User, timestamp: int) -> str:
         return f"{super()._make_hash_value(user, timestamp)}{user.is_staff}"
+
+    def _now(self) -> datetime:
+        """The board's standard time. With Django's local time, a link lasts 23 or 25 hours across a change of the clocks."""
+        local = datetime.now(timezone.get_default_timezone())
+        return local.replace(tzinfo=None) - (local.dst() or timedelta())
 
 
 def link_for(user: User) -> str:
