@@ -12,6 +12,7 @@ from board_cli.deployment.secret_paths import Secrets
 from board_cli.errors import CliError
 from board_cli.securing import acls, choice, embedded, files
 from board_cli.services import ROOT, SERVICES, TOPICS
+from cryptography import x509
 from tinykraft_wire.client.client_file import ClientFile
 from tinykraft_wire.protocol.acls import AclOperation
 from tinykraft_wire.tls.contexts import client_context
@@ -69,6 +70,14 @@ def test_a_day_later_there_is_a_new_certificate_that_running_clients_accept(
     assert store.read_bytes() != first
     shake_hands(client_context(client.properties), store)
     assert ClientFile.read(client.path).settings["sasl.password"] == client.settings["sasl.password"]
+
+
+def test_certificates_stay_valid_when_the_clock_is_set_back_by_a_year(tmp_path: Path) -> None:
+    secrets = Layout(tmp_path, secure=True).secrets
+    files.write(secrets, ["127.0.0.1"], {})
+    for path in (secrets.trust_store, secrets.key_store):
+        (certificate,) = x509.load_pem_x509_certificates(path.read_bytes())
+        assert certificate.not_valid_before_utc.timestamp() < time.time() - 366 * 86_400
 
 
 def test_damaged_secrets_are_made_again(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ import json
 import re
 import secrets
 from collections.abc import Mapping, Sequence
+from datetime import timedelta
 from pathlib import Path
 
 from tinykraft_wire.client.properties import render_properties
@@ -18,6 +19,8 @@ from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, MECHANISM, NOD
 from board_cli.services import SERVICES
 
 AUTHORITY_DAYS, CERTIFICATE_DAYS = 3650, 365
+# Clients keep the authority's certificate until they restart, so it must stay valid when the clock is set back.
+BACKDATED = timedelta(days=AUTHORITY_DAYS)
 PASSWORD_BYTES = 24
 VALKEY = "board-valkey"
 PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -40,7 +43,7 @@ def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> N
         put(places.of(user) / VALKEY_PASSWORD_FILE, passwords[VALKEY] + "\n")
     if not hosts:
         return
-    authority = CertificateAuthority(places.authority, "board CA", days=AUTHORITY_DAYS, keeps_key=True)
+    authority = CertificateAuthority(places.authority, "board CA", days=AUTHORITY_DAYS, keeps_key=True, backdated=BACKDATED)
     trusted = authority.path.read_text()
     put(places.trust_store, trusted)
     put(places.key_store, authority.issue("broker", hosts, days=CERTIFICATE_DAYS).path.read_text())

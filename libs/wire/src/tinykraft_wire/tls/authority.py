@@ -57,11 +57,19 @@ class CertificateAuthority:
     """Its certificate is the file `path` in `directory`, valid for `days` from now. Its key is new, and stays in memory.
 
     With `keeps_key` the key is in that directory too, and is used again: certificates of earlier times then stay valid.
+    Its own certificate and those that it issues are valid from `backdated` before they are made.
     """
 
     def __init__(
-        self, directory: str | Path, name: str = "tinykraft test CA", *, days: int = VALID_DAYS, keeps_key: bool = False
+        self,
+        directory: str | Path,
+        name: str = "tinykraft test CA",
+        *,
+        days: int = VALID_DAYS,
+        keeps_key: bool = False,
+        backdated: timedelta = BACKDATED,
     ) -> None:
+        self._backdated = backdated
         self.directory = Path(directory).absolute()
         self.directory.mkdir(parents=True, exist_ok=True)
         self.path = self.directory / "ca.crt"
@@ -110,7 +118,7 @@ class CertificateAuthority:
         end = now + timedelta(days=days)
         return (
             x509.CertificateBuilder(self._name, subject, key.public_key(), x509.random_serial_number())
-            .not_valid_before(min(now, end) - BACKDATED)
+            .not_valid_before(min(now, end) - self._backdated)
             .not_valid_after(end)
             .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
             .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
