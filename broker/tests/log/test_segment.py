@@ -332,6 +332,15 @@ def test_rolling_by_time_counts_from_the_first_batch() -> None:
     assert should_roll(segment, timestamp=1501, segment_ms=500)
 
 
+def test_a_segment_that_began_before_the_clock_was_set_back_is_rolled() -> None:
+    segment = make(Disk())
+    add(segment, 0, timestamp=10_000)
+    assert should_roll(segment, timestamp=9000, now_ms=9000, segment_ms=500)
+    assert not should_roll(segment, timestamp=9000, now_ms=9500, segment_ms=500)
+    # A producer whose clock is ahead does not get a segment for each batch.
+    assert not should_roll(segment, timestamp=10_001, now_ms=9000, segment_ms=500)
+
+
 def test_rolling_by_time_without_timestamps_counts_from_the_making() -> None:
     segment = make(Disk())
     add(segment, 0, timestamp=-1, step=0)

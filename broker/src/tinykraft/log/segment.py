@@ -165,6 +165,8 @@ class Segment:
         waited = first.max_timestamp - began if began >= 0 else now_ms - self.created_ms
         return (
             waited > segment_ms
+            # The clock was set back. Apache Kafka would keep the segment open, and its records, until the clock has caught up.
+            or began - max(first.max_timestamp, now_ms) > segment_ms
             or last_offset - self.base_offset > RELATIVE_OFFSET_MAX
             # An entry of the offset index has 8 bytes.
             or self.offset_index.size_bytes + 8 > index_bytes
