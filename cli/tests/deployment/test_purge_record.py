@@ -79,6 +79,11 @@ def test_a_clock_that_was_set_back_postpones_nothing(record: Record, clock: Cloc
     assert record.due_at() == clock.now + 60
 
 
+def test_a_start_before_the_clock_was_set_back_postpones_nothing(record: Record, clock: Clock) -> None:
+    clock.now -= 5 * DAY
+    assert record.is_due() and not record.finding()[1]
+
+
 def test_turned_off_it_is_never_due(record: Record, clock: Clock) -> None:
     record.note_start(0)
     clock.now += 100 * DAY

@@ -85,6 +85,8 @@ class Record:
             due_at = (history.erased_until or schedule.first_start) + schedule.seconds
         # A clock that was set back leaves times in the future.
         due_at = 0.0 if due_at > time.time() + schedule.seconds + OVERDUE_SECONDS else due_at
+        if schedule.last_start > time.time():
+            return due_at or time.time()
         return max(due_at, schedule.last_start + min(START_SECONDS, schedule.seconds))
 
     def is_due(self) -> bool:

@@ -33,6 +33,18 @@ def test_sessions_forget_what_was_written_before_the_purge(join: Callable[..., V
     assert mina.get("/settings").status == 200
 
 
+def test_sessions_forget_what_was_written_before_the_clock_was_set_back(
+    join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mina = join("mina")
+    post = mina.post("/b/free/new", board="free", key="a" * 32, title="010-5555-0123", content="text").location.partition("?")[0]
+    assert mina.post(f"{post}/comments", post, key="b" * 32, content="a comment").status == 303
+    earlier = timezone.now() - timedelta(hours=1)
+    monkeypatch.setattr(timezone, "now", lambda: earlier)
+    purge()
+    assert "010-5555-0123" not in sessions() and "'comment'" not in sessions()
+
+
 def test_expired_sessions_and_those_of_an_earlier_key_lose_their_contents(database: Any) -> None:
     for key, days in (("expired", -1), ("of another key", 1)):
         Session.objects.create(session_key=key, session_data="secret:1:2", expire_date=timezone.now() + timedelta(days=days))

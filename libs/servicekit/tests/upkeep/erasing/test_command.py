@@ -5,6 +5,7 @@ import json
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -57,6 +58,16 @@ def test_sent_events_are_in_no_file(database: Database) -> None:
     remains = purge("after")
     assert not files_with(SECRET)
     assert ("WAL" in remains) == (database.vendor == "postgresql")
+
+
+def test_what_was_written_before_the_clock_was_set_back_is_erased_too(database: Database) -> None:
+    sent(SECRET)
+    with unit_of_work():
+        claim("key", caller_id=7, new_id=1, given=(SECRET,), find=lambda found: found)
+    for model in (OutboxEvent, IdempotencyKey):
+        model.objects.update(created_at=timezone.now() + timedelta(days=5))
+    purge("after")
+    assert not files_with(SECRET) and IdempotencyKey.objects.get().digest == ""
 
 
 def test_unsent_events_stay_and_are_waited_for(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,12 +3,12 @@
 from datetime import datetime
 
 from servicekit.db.sqlite_lock import write_lock
-from servicekit.upkeep.erasing.batches import batches
+from servicekit.upkeep.erasing.batches import batches, written_before
 
 from board_web.console.models import Decision
 
 
 def forget_decisions(began: datetime) -> None:
-    for batch in batches(Decision.objects.filter(at__lt=began)):
+    for batch in batches(Decision.objects.filter(written_before("at", began))):
         with write_lock():
             batch.delete()

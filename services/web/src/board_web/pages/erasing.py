@@ -5,6 +5,7 @@ from typing import Any
 
 from django.contrib.sessions.backends.db import SessionStore
 from django.contrib.sessions.models import Session
+from django.utils import timezone
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.upkeep.erasing.batches import batches
 
@@ -29,9 +30,10 @@ def forget_writes(began: datetime) -> None:
 
 def _without_writes_before(session: dict[str, Any], time: float) -> dict[str, Any]:
     """Writes have titles, and the last comment is stored as a hash, from which a short text could be guessed."""
-    kept = dict(session)
+    kept, now = dict(session), timezone.now().timestamp()
+    # A time in the future was written before the clock was set back.
     if own_writes.KEY in kept:
-        kept[own_writes.KEY] = {article_id: write for article_id, write in kept[own_writes.KEY].items() if write["at"] >= time}
-    if own_writes.COMMENT in kept and kept[own_writes.COMMENT]["at"] < time:
+        kept[own_writes.KEY] = {key: write for key, write in kept[own_writes.KEY].items() if time <= write["at"] <= now}
+    if own_writes.COMMENT in kept and not time <= kept[own_writes.COMMENT]["at"] <= now:
         del kept[own_writes.COMMENT]
     return kept

@@ -15,6 +15,7 @@ from django.core.files.storage import default_storage
 from django.db.models import QuerySet
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import Unavailable
+from servicekit.upkeep.erasing.batches import written_before
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
@@ -117,8 +118,9 @@ def erase(began: datetime) -> None:
     Raises OSError if a file operation fails.
     """
     EXPORTS.renew(created_at__lt=began)
+    EXPORTS.renew(created_at__gt=now())
     with unit_of_work():
-        Export.objects.filter(created_at__lt=began, due_at__isnull=True).delete()
+        Export.objects.filter(written_before("created_at", began), due_at__isnull=True).delete()
     remove_strays()
     for name in hidden(default_storage, DIRECTORY):
         default_storage.delete(name)

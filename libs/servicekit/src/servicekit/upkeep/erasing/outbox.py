@@ -7,7 +7,7 @@ from django.utils import timezone
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases, refusals
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
-from servicekit.upkeep.erasing.batches import batches
+from servicekit.upkeep.erasing.batches import batches, written_before
 from servicekit.upkeep.erasing.waiting import NotErased, wait_until
 
 # For each further batch of the relay.
@@ -35,9 +35,11 @@ def _wait_until_sent(alias: str) -> None:
 def forget(began: datetime) -> None:
     """The keys stay, so that a repeated request still creates nothing. A short text could be guessed from its hash."""
     for alias in databases.migrated():
-        for events in batches(OutboxEvent.objects.using(alias).filter(sent_at__isnull=False, created_at__lt=began)):
+        for events in batches(
+            OutboxEvent.objects.using(alias).filter(written_before("created_at", began), sent_at__isnull=False)
+        ):
             with write_lock(alias):
                 events.delete()
-        for keys in batches(IdempotencyKey.objects.using(alias).filter(created_at__lt=began).exclude(digest="")):
+        for keys in batches(IdempotencyKey.objects.using(alias).filter(written_before("created_at", began)).exclude(digest="")):
             with write_lock(alias):
                 keys.update(digest="")
