@@ -77,3 +77,12 @@ def test_a_snapshot_whose_fsync_finds_the_disk_full_gives_its_space_back() -> No
     used_bytes = voter.storage.used_bytes
     voter.settle(INTERVAL_MS)
     assert (voter.unfinished_snapshots(), voter.storage.used_bytes, voter.failures) == ([], used_bytes, [])
+
+
+def test_a_snapshot_that_is_due_before_the_quorums_next_timeout_is_not_delayed() -> None:
+    quorum = Quorum(3, settings=QuorumSettings(snapshot_interval_ms=50))
+    quorum.start()
+    quorum.settle(1000)
+    end_offset = quorum.leader.append("a") + 1
+    quorum.settle(150)
+    assert [snapshot_offsets(voter)[-1] for voter in quorum.up] == [end_offset] * 3
