@@ -9,14 +9,17 @@
 
 A block is commands, `----`, the expected lines, and a blank line; lines that begin with `#` are kept as they are. Whoever
 runs a file gives a stage: an object with one method per command, `do_append(command)` for `append` (`-` becomes `_`), which
-returns the lines it leaves (a text, several, or None). A KafkaError is a line of the trace, too. One stage lives for one
-file. With `--rewrite` the files are written anew from what happens now; read the difference before it is committed.
+returns the lines it leaves (a text, several, or None). A KafkaError is a line of the trace, too, and so is each line that the
+broker logs. One stage lives for one file.
+With `--rewrite` the files are written anew from what happens now; read the difference before it is committed.
 The form is etcd-io/raft's (``datadriven``).
 """
 
+import contextlib
 import difflib
+import logging
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -24,6 +27,8 @@ from tinykraft_wire.protocol.errors import KafkaError
 
 SEPARATOR = "----"
 _DURATION = re.compile(r"(\d+)(ms|s|m|h|d)")
+# What a coordinator appends to a client id to make a member id.
+_RANDOM_SUFFIX = re.compile(r"-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 Trace = str | Iterable[str] | None
 
@@ -118,11 +123,27 @@ def play(blocks: Iterable[Block], stage: object) -> str:
             continue
         trace: list[str] = []
         for command in block.commands:
-            trace += perform(command, stage)
+            with logged_lines() as logged:
+                trace += perform(command, stage) + logged
         lines += [SEPARATOR, *trace, ""]
     while lines and not lines[-1].strip():
         lines.pop()
     return "\n".join([*lines, ""])
+
+
+@contextlib.contextmanager
+def logged_lines() -> Iterator[list[str]]:
+    """What the broker logs meanwhile at its default level, which operators rely on as clients do on responses."""
+    logger, handler, lines = logging.getLogger("tinykraft"), logging.Handler(), list[str]()
+    handler.emit = lambda record: lines.append(f"{record.levelname} {_RANDOM_SUFFIX.sub('', record.getMessage())}")
+    level = logger.level
+    logger.setLevel(logging.INFO)
+    logger.addHandler(handler)
+    try:
+        yield lines
+    finally:
+        logger.removeHandler(handler)
+        logger.setLevel(level)
 
 
 def perform(command: Command, stage: object) -> list[str]:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tinykraft.log.producer_state import BATCHES_RETAINED, ProducedBatch, ProducerState
+from tinykraft.log.producer_state import BATCHES_RETAINED, ProducedBatch, ProducerEntry, ProducerState
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.record.batch import SEQUENCE_MAX, BatchHeader, patch, read_header
 from tinykraft_wire.record.builder import ControlType, build_control_batch
@@ -172,3 +172,12 @@ def test_resending_anything_never_appends_twice(sizes: list[int], data: st.DataO
             else:
                 assert (known.first_offset, known.last_offset) == (start, start + count - 1)
     assert appended == list(range(sequence))
+
+
+def test_an_expired_producer_does_not_come_back_from_a_checkpoint() -> None:
+    state = ProducerState()
+    state.add(7, ProducerEntry(0, last_timestamp=0))
+    state.add(8, ProducerEntry(0, last_timestamp=1))
+    state.take_checkpoint(5)
+    assert state.expire(1000, expiration_ms=1000) == 1
+    assert list(state.at_last_checkpoint().producers) == [8]

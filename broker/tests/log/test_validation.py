@@ -9,6 +9,8 @@ from tinykraft.log.validation import (
     TIMESTAMP_BOUND_NONE,
     RecordValidationError,
     ValidationRules,
+    leader_batches,
+    needs_check_ahead,
     only_batch,
     validate_client_batch,
     validate_size_and_crc,
@@ -220,3 +222,57 @@ def test_a_topic_with_create_time_clears_a_clients_log_append_time() -> None:
     batch = build_batch([Record(0, NOW, b"k", b"v")], timestamp_type=TimestampType.LOG_APPEND_TIME)
     expected = build_batch([Record(0, NOW, b"k", b"v")])
     assert validate_client_batch(batch, read_header(batch), rules(), NOW) == (read_header(expected), expected)
+
+
+def at(timestamp: int, **settings: object) -> bytes:
+    return build_batch([Record(0, timestamp, b"k", b"v")], **settings)
+
+
+@pytest.mark.parametrize(
+    ("batch", "settings", "message"),
+    [
+        (b"", {}, "a Produce request must have exactly one whole record batch per partition, and it has none"),
+        (BATCH * 2, {}, "a Produce request must have exactly one record batch per partition, and it has more"),
+        (BATCH[:16] + b"\1" + BATCH[17:], {}, "only record batches with magic 2 are accepted, this one has magic 1"),
+        (changed(batch_length=13), {}, "record size 13 is less than the minimum overhead of a record, 14"),
+        (BATCH, {"max_message_bytes": 70}, f"the record batch has {len(BATCH)} bytes, more than max.message.bytes=70"),
+        (changed(base_offset=1), {}, "the base offset of a batch from a client must be 0, it is 1"),
+        (changed(attributes=0x20), {}, "clients are not allowed to write control records"),
+        (BATCH, {"keys_required": True}, "1 records were rejected due to Compacted topic cannot accept message without key"),
+        (at(NOW + HOUR + 1), {}, "1 records were rejected due to an invalid timestamp"),
+        (changed(max_timestamp=NOW + HOUR + 1), {}, f"the batch's max timestamp {NOW + HOUR + 1} is out of range"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_a_producer_is_told_what_is_wrong_with_its_batch(batch: bytes, settings: dict[str, object], message: str) -> None:
+    with pytest.raises(KafkaError) as caught:
+        validate_client_batch(batch, only_batch(batch)[0], rules(**settings), NOW)
+    assert caught.value.message == message
+
+
+def test_a_timestamp_exactly_at_a_bound_is_accepted() -> None:
+    for batch in (at(NOW + HOUR), at(NOW - HOUR)):
+        assert validate_client_batch(batch, read_header(batch), rules(timestamp_before_max_ms=HOUR), NOW) is None
+
+
+def test_only_a_large_or_compressed_batch_whose_records_must_be_read_is_checked_ahead() -> None:
+    large, compacted = build_batch([(b"k", bytes(1024))], NOW), rules(keys_required=True)
+    batches = (large, at(NOW, codec=SNAPPY), BATCH, large[:-1])
+    assert [needs_check_ahead(batch, compacted, NOW) for batch in batches] == [True, True, False, False]
+    assert not needs_check_ahead(large, RULES, NOW)
+
+
+@pytest.mark.parametrize(
+    ("records", "code", "message"),
+    [
+        (BATCH[:-1], ErrorCode.CORRUPT_MESSAGE, "the leader sent no complete batch"),
+        (BATCH * 2, ErrorCode.OFFSET_OUT_OF_RANGE, "a batch from the leader has offsets 0 to 1, expected 2"),
+        (changed(base_offset=1), ErrorCode.OFFSET_OUT_OF_RANGE, "a batch from the leader has offsets 1 to 2, expected 0"),
+        (changed(last_offset_delta=-1), ErrorCode.OFFSET_OUT_OF_RANGE, "a batch from the leader has offsets 0 to -1, expected 0"),
+    ],
+    ids=["incomplete", "repeated", "gap", "backwards"],
+)
+def test_a_follower_names_what_is_wrong_with_the_leaders_batches(records: bytes, code: ErrorCode, message: str) -> None:
+    with pytest.raises(KafkaError) as caught:
+        leader_batches(records, 0, contiguous=True)
+    assert (caught.value.code, caught.value.message) == (code, message)

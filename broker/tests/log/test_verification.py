@@ -1,5 +1,7 @@
 """The guard of a transaction's first write: what takes it away, and the sequence numbers that it allows."""
 
+from collections.abc import Callable
+
 import pytest
 from tinykraft.log.verification import GUARDS_MAX, ONGOING, VerificationGuard, Verifications
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -98,3 +100,33 @@ def test_guards_that_nobody_uses_expire_and_are_bounded() -> None:
     assert list(verifications.guards) == list(range(2, GUARDS_MAX + 2))
     verifications.expire(GUARDS_MAX)
     assert list(verifications.guards) == [GUARDS_MAX + 1]
+
+
+def message_of(action: Callable[..., object], *arguments: object, **options: object) -> str:
+    with pytest.raises(KafkaError) as caught:
+        action(*arguments, **options)
+    return caught.value.message
+
+
+def test_a_refused_write_or_marker_names_the_producer_and_what_was_expected() -> None:
+    node = Node()
+
+    def refused(epoch: int, sequence: int, guard: VerificationGuard | None = None, *, transactional: bool = True) -> str:
+        fields = {"producer_id": 7, "producer_epoch": epoch, "base_sequence": sequence, "transactional": transactional}
+        return message_of(node.log.append_as_leader, build_batch([(b"k", b"v")], 5, **fields), 0, 5, guard)
+
+    assert refused(1, 0, ONGOING) == "the batch of producer 7 is not part of an open transaction"
+    assert refused(1, 5, start(node, 1, 4)) == "producer 7 sent sequence number 5, but 4 has not been written yet"
+    node.end(7, committed=False, epoch=1, coordinator_epoch=3)
+    guard = start(node, 1, version=2)
+    assert refused(1, 4, guard) == "producer 7 sent sequence number 4, but the first one must be 0"
+    assert write(node, guard, epoch=1) is ErrorCode.NONE
+    assert refused(2, 1) == "producer 7 sent sequence number 1, but the first of the new epoch 2 must be 0"
+    assert refused(1, 1, transactional=False) == "producer 7 has an open transaction, and this batch is not part of it"
+    assert message_of(node.end, 7, committed=True) == "producer 7 has the stale epoch 0, the current one is 1"
+    assert message_of(node.end, 7, committed=True, epoch=1, version=2) == (
+        "the marker of producer 7 needs a higher epoch than 1, that of its transaction"
+    )
+    assert message_of(node.end, 7, committed=True, epoch=1, coordinator_epoch=2) == (
+        "the marker of producer 7 has the stale coordinator epoch 2, the current one is 3"
+    )

@@ -46,3 +46,61 @@ def test_a_node_that_leads_or_that_is_given_up_in_time_is_none(
     misfits.told_of_leader(2, leader_id, leads=leads, now_ms=5)
     misfits.told_of_leader(3, 1, leads=False, now_ms=TAKEN_FOR_LEADER_MS)
     assert caplog.messages == []
+
+
+@pytest.mark.parametrize(
+    ("peer", "is_dynamic", "code", "advice"),
+    [
+        (
+            9,
+            False,
+            "INCONSISTENT_VOTER_SET",
+            "its controller.quorum.voters does not name this node; make it the same on all nodes",
+        ),
+        (
+            9,
+            False,
+            "INCONSISTENT_CLUSTER_ID",
+            "it belongs to another cluster; give all nodes the same CLUSTER_ID, or name another node in controller.quorum.voters",
+        ),
+        (
+            -2,
+            False,
+            "INCONSISTENT_CLUSTER_ID",
+            "it belongs to another cluster; give all nodes the same CLUSTER_ID, or name another node in "
+            "controller.quorum.bootstrap.servers",
+        ),
+        (
+            0,
+            True,
+            "INVALID_VOTER_KEY",
+            "it has another node.id or directory than the voter; if it has lost its disk, remove the voter and add it again "
+            "with `tinykraft metadata-quorum`",
+        ),
+    ],
+)
+def test_the_advice_fits_the_kind_of_quorum(
+    misfits: Misfits, caplog: pytest.LogCaptureFixture, peer: int, is_dynamic: bool, code: str, advice: str
+) -> None:
+    misfits.observe_response(peer, ErrorCode[code], is_dynamic=is_dynamic)
+    name = "the bootstrap server" if peer < 0 else f"node {peer}"
+    assert caplog.messages == [f"{name} responded with {code}: {advice}"]
+
+
+def test_a_withheld_vote_is_logged_after_three_seconds_and_again_for_other_voters(
+    misfits: Misfits, caplog: pytest.LogCaptureFixture
+) -> None:
+    for awaited, now_ms, lines in (
+        ([2], 100, 0),
+        ([2], 3099, 0),
+        ([2, 3], 3100, 1),
+        ([2, 3], 9000, 1),
+        ([], 9000, 1),
+        ([3], 9000, 2),
+    ):
+        misfits.withholds_vote(awaited, now_ms)
+        assert len(caplog.messages) == lines
+    assert caplog.messages[0] == (
+        "node 1 started on an empty directory in a cluster that has metadata, and does not vote yet: node 2 or 3 may have "
+        "committed metadata that the running voters lack. Start it; if its disk is lost too, on an empty directory"
+    )

@@ -37,3 +37,10 @@ def test_an_empty_id_has_null_for_its_partitions() -> None:
 def test_a_state_that_is_never_written_is_malformed() -> None:
     with pytest.raises(MalformedMessage, match="'app' has state 6"):
         records.decode(KEY, records.encode_value(PREPARED._replace(state=State.DEAD), 0))
+
+
+def test_a_record_of_a_later_release_is_named() -> None:
+    with pytest.raises(MalformedMessage, match=r"^the key has type 258, and only 0 is known$"):
+        records.check_known(b"\1\2\3", None)
+    with pytest.raises(MalformedMessage, match=r"^the value has version 2, and only 0 and 1 are known$"):
+        records.check_known(KEY, b"\0\2\3")

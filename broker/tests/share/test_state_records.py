@@ -1,0 +1,14 @@
+"""The records of `__share_group_state`."""
+
+import pytest
+from tinykraft.share import state_records
+from tinykraft_wire.protocol.codec import MalformedMessage
+
+from .stage import KEY
+
+
+def test_a_record_of_a_later_release_is_named() -> None:
+    with pytest.raises(MalformedMessage, match=r"^the key has type 2, and only 0 and 1 are known$"):
+        state_records.decode(b"\0\2\3", None)
+    with pytest.raises(MalformedMessage, match=r"^the value has version 1, and only 0 is known$"):
+        state_records.decode(state_records.encode_key(state_records.SNAPSHOT, KEY), b"\0\1\3")
