@@ -1,10 +1,13 @@
 """Consumers that fetch from the replica in their rack (KIP-392), in a cluster on the virtual clock."""
 
+from typing import Any
+
 import pytest
 from tinykraft.config.definitions import RACK_AWARE_SELECTOR
 from tinykraft.log.transactions import TxnMarker
 from tinykraft_wire.protocol.errors import ErrorCode
-from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData
+from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState
+from tinykraft_wire.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 
 from .moving import Moving
 
@@ -56,6 +59,26 @@ def test_a_replica_outside_the_isr_is_not_named_and_does_not_serve(cluster: Movi
     assert cluster.replica(3).log.log_end_offset == 1
     assert fetch(cluster, 1, "r3").preferred_read_replica == -1
     assert fetch(cluster, 3, "r3").error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+def test_a_debugging_tool_reads_every_replica_and_gets_its_log_end() -> None:
+    cluster = with_a_record()
+    cluster.throttle("leader", 1, "t")
+    cluster.reassign(t=[1, 2, 3])
+    cluster.run(1000)
+    assert not cluster.replica(3).is_in_isr
+
+    def log_end(node_id: int, replica_id: int) -> tuple[int, int]:
+        topic = ListOffsetsTopic(name="t", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-1)])
+        (found,) = cluster.ask(node_id, ListOffsetsRequest(replica_id=replica_id, topics=[topic])).topics[0].partitions
+        return found.error_code, found.offset
+
+    debugging: dict[str, Any] = {"replica_state": ReplicaState(replica_id=-2)}
+    for node_id in (1, 2, 3):
+        assert fetch(cluster, node_id, "", **debugging).records
+        assert fetch(cluster, node_id, "", epoch=9, **debugging).error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
+        assert log_end(node_id, -2) == (ErrorCode.NONE, 1)
+    assert log_end(2, -1) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
 
 
 def test_a_consumer_that_waits_at_a_follower_gets_a_record_as_soon_as_it_is_committed(cluster: Moving) -> None:

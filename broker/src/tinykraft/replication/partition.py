@@ -29,6 +29,8 @@ from tinykraft.storage.port import Buffer
 
 ALL_REPLICAS = -1
 NO_EPOCH = -1
+# The replica id with which a tool asks a replica about its own log, whether or not it is the leader.
+DEBUGGING_REPLICA_ID = -2
 # The default of flush.messages and flush.ms, and the value of `held_from` while nothing is held back.
 NEVER = 2**63 - 1
 Waiter = Callable[[], None]
@@ -216,9 +218,13 @@ class Partition:
         """Whether a reassignment that adds this replica is in progress."""
         return self.image is not None and self._node_id in self.image.adding
 
-    def check_readable(self, claimed_epoch: int) -> None:
-        """As `leading`, but a follower in the ISR passes too (KIP-392). Any other would leave its consumers behind."""
-        if not self.is_in_isr or claimed_epoch not in (NO_EPOCH, self.leader_epoch) or self.log.is_rebuilding_producers:
+    def check_readable(self, claimed_epoch: int, *, even_out_of_sync: bool = False) -> None:
+        """As `leading`, but a follower in the ISR passes too (KIP-392). Any other would leave its consumers behind.
+
+        `even_out_of_sync` is for tools that inspect a replica, which pass wherever there is one.
+        """
+        may_serve = self.is_in_isr or even_out_of_sync
+        if not may_serve or claimed_epoch not in (NO_EPOCH, self.leader_epoch) or self.log.is_rebuilding_producers:
             self.leading(claimed_epoch)
 
     def leading(self, claimed_epoch: int = NO_EPOCH, *, for_follower: bool = False) -> PartitionLeader:

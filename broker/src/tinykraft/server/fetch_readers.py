@@ -167,6 +167,15 @@ class RackAwareReader(ConsumerReader):
         return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
 
 
+class DebuggingReader(ConsumerReader):
+    """Reads for a tool that compares replicas, such as kafka-replica-verification. Each replica serves its committed records."""
+
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
+        partition.check_readable(wanted.current_leader_epoch, even_out_of_sync=True)
+        read = partition.read_stable if self.read_committed else partition.read
+        return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
+
+
 def _known_size(partition: Partition) -> int:
     """Bytes of the log that a consumer may read; 0 when that is unknown because replicas lag or a transaction is open."""
     log = partition.log

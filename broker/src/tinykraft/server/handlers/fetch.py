@@ -31,9 +31,10 @@ from tinykraft.authorizer.port import CLUSTER_ACTION, READ_TOPIC
 from tinykraft.clock.port import Timer
 from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE
 from tinykraft.replication.follower_session import PartitionKey
-from tinykraft.replication.partition import DivergingEpoch
+from tinykraft.replication.partition import DEBUGGING_REPLICA_ID, DivergingEpoch
 from tinykraft.server.fetch_readers import (
     ConsumerReader,
+    DebuggingReader,
     FollowerReader,
     Found,
     RackAwareReader,
@@ -90,6 +91,8 @@ def handle(request: FetchRequest, context: RequestContext, broker: BrokerService
 def _consumer_reader(request: FetchRequest, context: RequestContext, broker: BrokerServices, asked: FetchContext) -> Reader:
     """A follower without a replica selector still serves a consumer that names a rack: its leader may have one."""
     replicas, read_committed = broker.replicas, request.isolation_level == READ_COMMITTED
+    if DEBUGGING_REPLICA_ID in (request.replica_id, request.replica_state.replica_id):
+        return DebuggingReader(asked, replicas, read_committed=read_committed)
     if context.api_version < RACKS_SINCE or not (replicas.is_rack_aware or request.rack_id):
         return ConsumerReader(asked, replicas, read_committed=read_committed)
     brokers = broker.metadata.image.brokers if replicas.is_rack_aware and request.rack_id else {}

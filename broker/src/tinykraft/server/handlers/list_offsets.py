@@ -2,7 +2,7 @@
 
 The special values of tiered storage (-4, -5, -6) are answered as by a broker without it. A new leader that does not know the
 high watermark yet answers OFFSET_NOT_AVAILABLE rather than an end offset below one that clients have seen (KIP-207).
-With read_committed the log ends at the last stable offset.
+With read_committed the log ends at the last stable offset. A debugging tool may ask any replica, and sees its whole log.
 Searches by time run one after the other: each waits for the disk if it has to, and then decodes its batch in steps.
 """
 
@@ -21,7 +21,7 @@ from tinykraft_wire.protocol.messages.list_offsets import (
 
 from tinykraft.authorizer.port import DESCRIBE_TOPIC
 from tinykraft.log.reader import Search, TimestampOffset
-from tinykraft.replication.partition import Partition
+from tinykraft.replication.partition import DEBUGGING_REPLICA_ID, Partition
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 log = logging.getLogger("tinykraft.connection")
@@ -39,10 +39,13 @@ def handle(request: ListOffsetsRequest, context: RequestContext, broker: BrokerS
     response = ListOffsetsResponse(topics=[ListOffsetsTopicResponse(name=topic.name) for topic in request.topics])
     searches: deque[Lookup] = deque()
     read_committed = request.isolation_level == READ_COMMITTED and request.replica_id == CONSUMER
+    is_debugging = request.replica_id == DEBUGGING_REPLICA_ID
     for topic, responses in zip(request.topics, response.topics, strict=True):
         is_allowed = broker.authorizer.allows(context, DESCRIBE_TOPIC, topic.name)
         for item in topic.partitions:
-            lookup = Lookup(topic.name, item, context.api_version, broker, read_committed=read_committed)
+            lookup = Lookup(
+                topic.name, item, context.api_version, broker, read_committed=read_committed, is_debugging=is_debugging
+            )
             responses.partitions.append(lookup.response)
             if not is_allowed:
                 lookup.response.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
@@ -62,11 +65,18 @@ class Lookup:
     """One partition of a request, and its `response`."""
 
     def __init__(
-        self, topic: str, item: ListOffsetsPartition, version: int, broker: BrokerServices, *, read_committed: bool = False
+        self,
+        topic: str,
+        item: ListOffsetsPartition,
+        version: int,
+        broker: BrokerServices,
+        *,
+        read_committed: bool = False,
+        is_debugging: bool = False,
     ) -> None:
-        self._read_committed = read_committed
+        self._read_committed, self._is_debugging = read_committed, is_debugging
         self._topic, self._item, self._version, self._broker = topic, item, version, broker
-        self._knows_high_watermark = False
+        self._knows_end = False
         self.response = ListOffsetsPartitionResponse(
             partition_index=item.partition_index, timestamp=-1, offset=-1, leader_epoch=-1
         )
@@ -76,9 +86,7 @@ class Lookup:
         timestamp = self._item.timestamp
         try:
             partition = self._broker.replicas.find(self._topic, self._item.partition_index)
-            leader = partition.leading(self._item.current_leader_epoch)
-            self._knows_high_watermark = leader.epoch_start_offset <= partition.high_watermark
-            end_offset = partition.last_stable_offset if self._read_committed else partition.high_watermark
+            end_offset = self._end_offset(partition)
             if timestamp >= 0:
                 return partition.log.offset_for_timestamp(timestamp, end_offset)
             if timestamp == MAX_TIMESTAMP:
@@ -88,6 +96,16 @@ class Lookup:
             self.response.error_code = error.code
         return None
 
+    def _end_offset(self, partition: Partition) -> int:
+        """Where the log ends for this client. Raises KafkaError if this replica may not tell it."""
+        if self._is_debugging:
+            partition.check_readable(self._item.current_leader_epoch, even_out_of_sync=True)
+            self._knows_end = True
+            return partition.log.log_end_offset
+        leader = partition.leading(self._item.current_leader_epoch)
+        self._knows_end = leader.epoch_start_offset <= partition.high_watermark
+        return partition.last_stable_offset if self._read_committed else partition.high_watermark
+
     def complete(self, search: Search) -> Iterator[None]:
         try:
             self._fill((yield from search))
@@ -95,7 +113,7 @@ class Lookup:
             self.response.error_code = error.code
 
     def _fill(self, found: TimestampOffset | None) -> None:
-        if not self._knows_high_watermark and (found is None or self._item.timestamp == LATEST):
+        if not self._knows_end and (found is None or self._item.timestamp == LATEST):
             old = self._version < NOT_AVAILABLE_SINCE
             raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE if old else ErrorCode.OFFSET_NOT_AVAILABLE)
         if found is not None:
