@@ -26,6 +26,13 @@ REQUEST_TIMEOUT = {"request.timeout.ms": 10_000}
 # Without these, VerifiableProducer gives a record up at the first change of a leader.
 RETRIES = {"enable.idempotence": "true", "retries": 1_000_000, "delivery.timeout.ms": 300_000}
 TRANSACTION_TIMEOUT_MS = 20_000
+# Each test starts several JVMs, and their start is most of its CPU time.
+SHORT_START = (
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-BytecodeVerificationRemote",
+    "-XX:-UsePerfData",
+    "-Dlog4j2.disable.jmx=true",
+)
 # The number of records that counts as progress.
 PROGRESS = 30
 Settings = Mapping[str, object]
@@ -147,7 +154,7 @@ class Programs:
         if main == TROGDOR_TASK.stem:
             classpath = [*classpath, compiled(TROGDOR_TASK, classpath)]
         # Native libraries are unpacked into the temporary directory, and a killed JVM leaves them there.
-        flags = [*PROGRAM_FLAGS, f"-Djava.io.tmpdir={self.directory}"]
+        flags = [*PROGRAM_FLAGS, f"-Djava.io.tmpdir={self.directory}", *SHORT_START]
         command = java([*flags, main, *map(str, arguments)], log_level=log_level, classpath=classpath)
         self.started.append(kind(self.directory / f"{len(self.started)}-{main.rpartition('.')[2]}-{release}.log", command))
         return self.started[-1]
@@ -189,7 +196,7 @@ class Programs:
             own["heartbeat.interval.ms"] = 500
         else:
             options += ["--group-protocol", protocol]
-        if instance or release.startswith(("2.3.", "2.4.")):  # These two require the option, and take None for no id.
+        if instance or release.startswith("2.4."):  # That release requires the option, and takes None for no id.
             options += ["--group-instance-id", instance]
         config = self.properties(REQUEST_TIMEOUT | own | dict(settings or {}))
         arguments = [*_connection(release, servers, "consumer", config), *options]
