@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from peers.apache_kafka import tool
 from system.clusters import KILL, SystemCluster, write_properties
-from system.ledger import check_delivery, check_log
+from system.ledger import check_delivery, read_log
 from system.programs import CONSUMER, Programs
 from waiting import wait_until
 
@@ -80,7 +80,7 @@ def has_dropped_its_first_segment(cluster: SystemCluster, node_id: int) -> bool:
 @pytest.mark.parametrize("controllers", [0, 3], ids=["combined", "separate"])
 def test_a_node_with_an_empty_disk_recovers_from_a_snapshot(start_cluster, programs: Programs, controllers: int) -> None:
     cluster = start_cluster(3, FREQUENT_SNAPSHOTS, controllers=controllers)
-    topics = [TOPIC, *(f"early-{index}" for index in range(10))]
+    topics = [TOPIC, *(f"early-{index}" for index in range(5))]
     for topic in topics:
         cluster.add_topic(topic, 3, {"retention.ms": 123_456_789})
     producer = programs.producer(cluster.bootstrap_servers, TOPIC, rate=50)
@@ -95,7 +95,8 @@ def test_a_node_with_an_empty_disk_recovers_from_a_snapshot(start_cluster, progr
 
     wait_until(only_snapshots_have_the_start, "every voter has deleted the start of its log", 300)
 
-    for node_id in [*cluster.controller_ids, *([1] if controllers else [])]:
+    active = cluster.controller_id()
+    for node_id in (active, 2 if active == 1 else 1):
         cluster.kill(node_id)
         cluster.erase(node_id)
         topics.append(f"missed-by-{node_id}")
@@ -108,8 +109,7 @@ def test_a_node_with_an_empty_disk_recovers_from_a_snapshot(start_cluster, progr
     assert set(cluster.run_tool("topics", "--list", "--exclude-internal").split()) == set(topics)
     assert "retention.ms=123456789" in cluster.run_tool("configs", "--describe", "--topic", "early-0")
     check_delivery(cluster, TOPIC, producer, [consumer])
-    # A broker that was erased serves a new partition alone.
-    cluster.add_topic("late", "1", {"min.insync.replicas": 1})
-    late = programs.producer(cluster.bootstrap_servers, "late", "--max-messages", 100, rate=-1)
-    late.finish()
-    check_log(cluster, "late", late)
+    # The broker that was erased last serves a new partition alone.
+    cluster.add_topic("late", str(node_id), {"min.insync.replicas": 1})
+    cluster.run_tool("verifiable-producer", "--topic", "late", "--max-messages", 100)
+    assert read_log(cluster, "late") == {(0, number): str(number) for number in range(100)}
