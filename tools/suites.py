@@ -81,7 +81,7 @@ SUITES = (
     Suite("events", "unit", "libs/events", cpu_bound=True),
     Suite("lessons", "unit", "libs/lessons/tests", cpu_bound=True),
     Suite("bench", "unit", "bench/tests", cpu_bound=True),
-    Suite("system", "system", "tests/system", SOAK),
+    Suite("system", "system", "tests/system", SOAK, parallel=True, alone=True),
     Suite("crash", "crash", "tests/crash", FULL),
     Suite("e2e", "end to end", "tests/e2e", FULL, without=DRILLS),
     Suite("browser", "end to end", "tests/browser", FULL),

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
-from peers.java import PeerMissing, workload_jars
 from system.clusters import SystemCluster
 from system.programs import Programs
 
@@ -46,10 +45,6 @@ def start_cluster(kafka_jars: str, tmp_path: Path) -> Iterator[Callable[..., Sys
 @pytest.fixture
 def programs(start_cluster: object, tmp_path: Path) -> Iterator[Programs]:
     """It depends on `start_cluster`, so that the clients end before the brokers."""
-    try:
-        workload_jars()
-    except PeerMissing as missing:
-        pytest.skip(f"Apache Kafka's workloads: {missing}")
     (tmp_path / "programs").mkdir()
     programs = Programs(tmp_path / "programs")
     yield programs

@@ -11,7 +11,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from peers.java import PROGRAM_FLAGS, VERSION, compiled, jars_of_release, java, workload_jars
+import pytest
+from peers.java import PROGRAM_FLAGS, VERSION, PeerMissing, compiled, jars_of_release, java, workload_jars
 from system.clusters import write_properties
 from waiting import TIMEOUT_SECONDS, wait_until
 
@@ -150,7 +151,10 @@ class Programs:
     def start(
         self, main: str, *arguments: object, release: str = VERSION, kind: type[Program] = Program, log_level: str = "WARN"
     ) -> Any:
-        classpath = workload_jars() if release == VERSION else jars_of_release(release)
+        try:
+            classpath = workload_jars() if release == VERSION else jars_of_release(release)
+        except PeerMissing as missing:
+            pytest.skip(f"the workloads of Apache Kafka {release}: {missing}")
         if main == TROGDOR_TASK.stem:
             classpath = [*classpath, compiled(TROGDOR_TASK, classpath)]
         # Native libraries are unpacked into the temporary directory, and a killed JVM leaves them there.
