@@ -1,6 +1,9 @@
 """A cluster found through some of its brokers."""
 
+import socket
+
 import pytest
+from tinykraft.cli import cluster as module
 from tinykraft.cli.cluster import BOOTSTRAP_CONTROLLER, Cluster
 from tinykraft.cli.failures import Unavailable, UsageError
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
@@ -21,6 +24,21 @@ def test_any_of_the_addresses_will_do(bootstrap: str) -> None:
     with Cluster(f"{free_address()}, {bootstrap}", "tests") as cluster:
         assert cluster.node_ids() == [1]
         assert cluster.any() is cluster.any() is cluster.node(1)
+
+
+@pytest.mark.full
+def test_a_broker_that_hangs_is_passed_over(bootstrap: str) -> None:
+    # Like a stopped process, a socket that only listens accepts connections and never responds.
+    hanging = socket.create_server(("127.0.0.1", 0))
+    with hanging, Cluster(f"127.0.0.1:{hanging.getsockname()[1]},{bootstrap}", "tests") as cluster:
+        assert cluster.node_ids() == [1]
+        assert cluster.any().address == bootstrap
+
+
+def test_a_slow_broker_is_used_if_no_other_responds(bootstrap: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "PASS_OVER_S", 0)
+    with Cluster(f"{bootstrap},{free_address()}", "tests") as cluster:
+        assert cluster.node_ids() == [1]
 
 
 def test_none_of_the_addresses_answers() -> None:

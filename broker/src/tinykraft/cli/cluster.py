@@ -24,6 +24,8 @@ from tinykraft.cli.wire import REQUEST_TIMEOUT_S, Connection
 
 # How long a topic may take that a broker is about to create.
 CREATION_S = 5.0
+# How long `any` waits for a broker's first response before it tries the next broker.
+PASS_OVER_S = 2.0
 NO_LEADER = -1
 BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER = "--bootstrap-server", "--bootstrap-controller"
 # Endpoint types of DescribeCluster.
@@ -67,6 +69,7 @@ class Cluster:
         self._nodes: dict[int, Node] = {}
         self._connections: dict[tuple[str, int], Connection] = {}
         self._coordinators: dict[str, Connection] = {}
+        self._passed_over: set[tuple[str, int]] = set()
 
     def __enter__(self) -> "Cluster":
         return self
@@ -83,16 +86,25 @@ class Cluster:
     # Brokers.
 
     def any(self) -> Connection:
-        """Any reachable broker; the bootstrap servers first, then those of the metadata."""
-        failures = []
+        """Any broker that responds; the bootstrap servers first, then those of the metadata."""
+        failures, slow = [], []
         addresses = [*self._bootstrap, *((node.host, node.port) for node in self._nodes.values())]
         # A frozen broker still accepts connections, so one whose connection has failed comes last.
-        failed = {address for address, held in self._connections.items() if not held.usable}
+        failed = self._passed_over | {address for address, held in self._connections.items() if not held.usable}
         for address in sorted(dict.fromkeys(addresses), key=lambda address: address in failed):
             try:
-                return self._connection(address)
+                connection = self._connection(address)
             except Unavailable as error:
                 failures.append(str(error))
+            else:
+                if connection.wait_until_ready(min(PASS_OVER_S, self.request_timeout_s)):
+                    self._passed_over.discard(address)
+                    return connection
+                slow.append(connection)
+            self._passed_over.add(address)
+        if slow:
+            # The request gets its full timeout there, or the error with which the connection has ended.
+            return max(slow, key=lambda connection: connection.usable)
         raise Unavailable(f"{'; '.join(failures)}: is it running, and is {self._option} correct?")
 
     def node(self, node_id: int) -> Connection:

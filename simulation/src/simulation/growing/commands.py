@@ -73,6 +73,9 @@ class _Connection:
         self._process, self._host = process, host
         self.usable = True
 
+    def wait_until_ready(self, timeout_s: float) -> bool:
+        return True
+
     def ask(self, request: Request, response: type[Response], *, timeout_s: float | None = None) -> Response:
         outcomes: list[object] = []
         self._process.client.to(self._host).submit(request, REQUEST_TIMEOUT_MS, outcomes.append)

@@ -79,6 +79,14 @@ class BlockingConnection:
         """False once the connection has failed or was closed. It never reconnects; create a new one."""
         return self._exchange.failure is None
 
+    def wait_until_ready(self, timeout_s: float) -> bool:
+        """Return whether the broker has told its API versions in this time. If it is only slow, the connection stays usable."""
+        deadline = time.monotonic() + timeout_s
+        while self.usable and not self._exchange.ready and (left_s := deadline - time.monotonic()) > 0:
+            with suppress(TimeoutError):
+                self._receive(left_s)
+        return self.usable and self._exchange.ready
+
     def begin(
         self, request: Request, *, timeout_s: float | None = None, version_max: int | None = None, answered: bool = True
     ) -> Pending:
@@ -144,14 +152,20 @@ class BlockingConnection:
         deadline_ms = self._exchange.next_deadline()
         assert deadline_ms is not None, "somebody waits for an answer that nobody asked for"
         try:
-            self._socket.settimeout(max(0.001, min(self._request_timeout_s, (deadline_ms - _now_ms()) / 1000)))
-            count = self._socket.recv_into(self._buffer)
+            self._receive(min(self._request_timeout_s, (deadline_ms - _now_ms()) / 1000))
         except TimeoutError:
             self._exchange.on_deadline(_now_ms())
             if not self._exchange.ready:
                 # Not even its versions came: nothing else will.
                 self._exchange.fail("no response in time")
-            return
+
+    def _receive(self, timeout_s: float) -> None:
+        """Take in the next bytes. Raises TimeoutError if none come in this time."""
+        try:
+            self._socket.settimeout(max(0.001, timeout_s))
+            count = self._socket.recv_into(self._buffer)
+        except TimeoutError:
+            raise
         except OSError as error:
             self._exchange.fail(self._security.failure_of(error))
             return
