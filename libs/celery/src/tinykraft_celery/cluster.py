@@ -77,7 +77,11 @@ class Cluster:
 
     def link(self, address: Address) -> Link:
         """Return a new connection outside the pool, for long polls. The caller must close it."""
-        return Link(address, self._security)
+        return Link(address, self._security, lambda: self._ask_last(address))
+
+    def _ask_last(self, address: Address) -> None:
+        """A broker that hangs must not cost a second timeout when the cluster is asked who has replaced it."""
+        self._addresses = sorted(self._addresses, key=lambda known: known == address)
 
     def ask(self, address: Address, request: Request, response: type[R]) -> R:
         """Send a request to one broker over a pooled connection, and return its response."""
@@ -106,7 +110,6 @@ class Cluster:
                 result = self.ask(address, request, response)
             except Unavailable as error:
                 failures.append(str(error))
-                self._addresses = [*others, address]
                 if time_left() <= 0:
                     break
             else:

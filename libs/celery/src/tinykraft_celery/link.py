@@ -8,7 +8,7 @@ first uses the transport, and never reads, writes or shuts down one of them.
 import os
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, ClassVar, TypeVar
@@ -44,14 +44,15 @@ def time_left() -> float:
 
 
 class Link:
-    """For one thread at a time; only `interrupt` may come from another."""
+    """For one thread at a time; only `interrupt` may come from another. `on_unavailable` is called when a request fails."""
 
     # By id. Unlike a WeakSet it can be listed while another thread adds to it.
     _all: ClassVar["WeakValueDictionary[int, Link]"] = WeakValueDictionary()
     _forks = 0
 
-    def __init__(self, address: Address, security: ClientSecurity) -> None:
+    def __init__(self, address: Address, security: ClientSecurity, on_unavailable: Callable[[], None] = lambda: None) -> None:
         self.address = address
+        self._on_unavailable = on_unavailable
         self._security = security
         self._connection: BlockingConnection | None = None
         # The process that opened the connection.
@@ -80,6 +81,7 @@ class Link:
             if isinstance(error, LoginFailed | RequestUnsupported):
                 raise Refused(f"{where}: {error}") from None
             if isinstance(error, RequestFailed | OSError):
+                self._on_unavailable()
                 raise Unavailable(f"{where}: {error}") from None
             raise
 
