@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from tinykraft_wire.client.client_file import ClientFile, ClientFileError
+from tinykraft_wire.client.failover import with_failover
 from tinykraft_wire.client.security import ClientSecurity
 
 from board_cli.deployment.layout import KAFKA_CONFIG, Layout
@@ -63,9 +64,9 @@ def for_producer(bootstrap_servers: str, own: Mapping[str, Any] | None = None) -
 
 
 def for_consumer(bootstrap_servers: str, own: Mapping[str, Any]) -> dict[str, Any]:
-    """As `for_producer`. Nothing is committed automatically."""
+    """As `for_producer`. Nothing is committed automatically, and a broker that hangs is soon given up."""
     ours = {"bootstrap.servers": bootstrap_servers, "log_level": 0, "group.id": READER_GROUP, "enable.auto.commit": False}
-    return {**file_of(bootstrap_servers).for_consumer(), **ours, **own}
+    return with_failover({**file_of(bootstrap_servers).for_consumer(), **ours, **own})
 
 
 def security(bootstrap_servers: str) -> ClientSecurity:

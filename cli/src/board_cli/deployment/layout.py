@@ -40,8 +40,10 @@ SERVICE_METRICS_OFFSET = 350
 PORT_BASE_MIN = 1024
 PORT_BASE_MAX = 65535 - METRICS_PORT_OFFSET - BROKERS
 STOP_TIMEOUT_SECONDS = 4.0
-# How long consumers and followers wait for records at brokers that shorten this while anything happens (ADR 0060).
+# How long followers wait for records at brokers that shorten this while anything happens (ADR 0060).
 FETCH_WAIT_MS = 8000
+# The same for consumers. They need twice this time and five seconds to notice that a broker hangs (ADR 0118).
+CONSUMER_FETCH_WAIT_MS = 4000
 # Between the no-op records of an idle controller, each of which costs every broker an fsync.
 NO_OP_INTERVAL_MS = 10_000
 # Under the consumer protocol the brokers decide how soon a killed consumer is replaced (ADR 0069); Kafka's default is 45 s.
@@ -288,7 +290,7 @@ class Layout:
             settings["VALKEY_PASSWORD_FILE"] = str(self.secrets.of(service.name) / VALKEY_PASSWORD_FILE)
         settings |= {f"{one.variable}_URL": self.url(one) for one in SERVICES.values()}
         if not self.external_broker and not (self.data / apache_kafka.FILE).exists():
-            settings["KAFKA_FETCH_WAIT_MS"] = str(FETCH_WAIT_MS)
+            settings["KAFKA_FETCH_WAIT_MS"] = str(CONSUMER_FETCH_WAIT_MS)
         if service.database:
             settings["DATABASE_URL"] = f"sqlite:///{quote(str(self.database_file(service)))}"
         if service.keys:

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from tinykraft_wire.client.failover import with_failover
 
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
@@ -121,8 +122,8 @@ def record(bootstrap_servers: str, count: int, delay_seconds: float | None) -> N
 
 def append(bootstrap_servers: str, fields: Mapping[str, int]) -> None:
     """Append a record to the history. Raises KafkaException unless it is acknowledged."""
-    reliable = {"acks": "all", "delivery.timeout.ms": TIMEOUT_SECONDS * 1000}
-    producer = Producer(kafka_clients.for_producer(bootstrap_servers, reliable))
+    reliable = {"acks": "all", "enable.idempotence": True, "delivery.timeout.ms": TIMEOUT_SECONDS * 1000}
+    producer = Producer(with_failover(kafka_clients.for_producer(bootstrap_servers, reliable)))
     reports: list[KafkaError | None] = []
     producer.produce(HISTORY_TOPIC, json.dumps(fields).encode(), partition=0, on_delivery=lambda error, _: reports.append(error))
     producer.flush()

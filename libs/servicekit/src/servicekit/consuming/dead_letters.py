@@ -8,6 +8,7 @@ import logging
 from datetime import UTC, datetime
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
+from tinykraft_wire.client.failover import with_failover
 
 from servicekit.consuming import records
 from servicekit.envelope import format_time
@@ -40,18 +41,17 @@ class DeadLetters:
         self._producer: Producer | None = None
 
     def _make_producer(self) -> Producer:
-        return Producer(
-            {
-                "bootstrap.servers": self._bootstrap_servers,
-                **kafka_options(),
-                "client.id": f"{self._group}-dead-letters",
-                "enable.idempotence": True,
-                "acks": "all",
-                "delivery.timeout.ms": int(ACKNOWLEDGE_SECONDS * 1000),
-                "partitioner": "murmur2_random",
-                **kafka_config.for_producer(),
-            }
-        )
+        config = {
+            "bootstrap.servers": self._bootstrap_servers,
+            **kafka_options(),
+            "client.id": f"{self._group}-dead-letters",
+            "enable.idempotence": True,
+            "acks": "all",
+            "delivery.timeout.ms": int(ACKNOWLEDGE_SECONDS * 1000),
+            "partitioner": "murmur2_random",
+            **kafka_config.for_producer(),
+        }
+        return Producer(with_failover(config))
 
     def send(self, message: Message, reason: str) -> None:
         """Send a dead letter, and wait for it. Raises DeadLetterFailed if the broker does not acknowledge it."""

@@ -22,6 +22,7 @@ from typing import Protocol
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 from django.conf import settings
+from tinykraft_wire.client import failover
 
 from servicekit.consuming.batches import apply_batch
 from servicekit.consuming.continuity import Continuity, PositionsWithIds, TopicChanged, offsets_of
@@ -61,8 +62,8 @@ CHECK_SECONDS = 1.0
 QUIET_SECONDS = 5.0
 # librdkafka counts whole milliseconds, so a wait may end a little before its time.
 EARLY_SECONDS = 0.01
-# How soon new partitions of a topic are found. librdkafka's default is five minutes.
-METADATA_REFRESH_MS = 20_000
+# How soon new partitions of a topic are found.
+METADATA_REFRESH_MS = failover.METADATA_REFRESH_MS
 DEAD_IN_A_ROW_MAX = 20
 DEFAULT_RETRIES = RetryPolicy()
 TRIES_MAX = len(DEFAULT_RETRIES.delays) + 1
@@ -209,23 +210,21 @@ class GroupConsumer:
         self._projection.store.adopt()
         options = {"bootstrap.servers": self._bootstrap_servers, **kafka_options()}
         overrides = {**self._overrides, **kafka_config.for_consumer()}
-        consumer = Consumer(
-            {
-                "topic.metadata.refresh.interval.ms": METADATA_REFRESH_MS,
-                **options,
-                "group.id": self._group,
-                "client.id": self._group,
-                "auto.offset.reset": "earliest",
-                "enable.auto.commit": False,
-                "enable.partition.eof": True,
-                **self._protocol.choose(options | overrides),
-                "fetch.wait.max.ms": fetch_wait_ms(),
-                "reconnect.backoff.max.ms": 1000,
-                "on_commit": self._on_commit,
-                "error_cb": self._on_error,
-                **overrides,
-            }
-        )
+        config = {
+            **options,
+            "group.id": self._group,
+            "client.id": self._group,
+            "auto.offset.reset": "earliest",
+            "enable.auto.commit": False,
+            "enable.partition.eof": True,
+            **self._protocol.choose(options | overrides),
+            "fetch.wait.max.ms": fetch_wait_ms(),
+            "reconnect.backoff.max.ms": 1000,
+            "on_commit": self._on_commit,
+            "error_cb": self._on_error,
+            **overrides,
+        }
+        consumer = Consumer(failover.with_failover(config))
         self._next, self._uncommitted, self._gaps, self._at_end = {}, set(), {}, set()
         self._committing = self._lost_the_store = False
         self._retries.waiting, self._paused = {}, set()

@@ -1,11 +1,13 @@
 """Queries the cluster about topics: whether they exist, their ids, their partitions and their offsets."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
+from concurrent.futures import Future
 from dataclasses import dataclass
 
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCollection, TopicPartition
-from confluent_kafka.admin import AdminClient, OffsetSpec
+from confluent_kafka.admin import AdminClient, OffsetSpec, TopicDescription
 
+from servicekit.consuming.admin_client import RenewedAdminClient
 from servicekit.runtime import kafka_config
 from servicekit.runtime.project import kafka_options
 
@@ -28,8 +30,6 @@ def list_offsets(
     timeout_seconds: float = TIMEOUT_SECONDS,
 ) -> dict[tuple[str, int], int]:
     """Return the earliest or the latest offset of each partition. Raises KafkaException if one of them is not known."""
-    # Events about connections queue up in the client until it is polled.
-    admin.poll(0)
     # For ListOffsets, librdkafka takes leaders and their epochs from its cache, and does not refresh that when the request is
     # refused. After an election, every request would fail until the cache has expired. DescribeTopics refreshes it.
     names = TopicCollection(sorted({topic for topic, _ in partitions}))
@@ -49,7 +49,7 @@ class Topics:
     """An admin client for one cluster. Unlike a producer's Metadata request, `describe` never makes the broker create a topic."""
 
     def __init__(self, bootstrap_servers: str, client_id: str) -> None:
-        self._admin = AdminClient(
+        self._admin = RenewedAdminClient(
             {
                 "bootstrap.servers": bootstrap_servers,
                 **kafka_options(),
@@ -63,10 +63,13 @@ class Topics:
 
     def describe(self, names: Iterable[str]) -> dict[str, Topic]:
         """Return those of the topics that exist. Raises KafkaException if the request fails."""
-        # Events about connections queue up in the client until it is polled.
-        self._admin.poll(0)
+        with self._admin.use() as admin:
+            futures = admin.describe_topics(TopicCollection(sorted(names)), request_timeout=TIMEOUT_SECONDS)
+            return self._existing(futures)
+
+    def _existing(self, futures: Mapping[str, "Future[TopicDescription]"]) -> dict[str, Topic]:
         found = {}
-        for name, future in self._admin.describe_topics(TopicCollection(sorted(names)), request_timeout=TIMEOUT_SECONDS).items():
+        for name, future in futures.items():
             try:
                 topic = future.result()
             except KafkaException as error:
@@ -79,12 +82,17 @@ class Topics:
 
     def offsets(self, topic: str, number: int) -> range:
         """Return a partition's range of offsets. Raises KafkaException if the request fails."""
-        return range(self.start(topic, number), list_offsets(self._admin, [(topic, number)], OffsetSpec.latest())[topic, number])
+        return range(self.start(topic, number), self._offset(topic, number, OffsetSpec.latest()))
 
     def start(self, topic: str, number: int) -> int:
         """Return a partition's log start offset. Raises KafkaException if the request fails."""
-        return list_offsets(self._admin, [(topic, number)], OffsetSpec.earliest())[topic, number]
+        return self._offset(topic, number, OffsetSpec.earliest())
+
+    def _offset(self, topic: str, number: int, spec: OffsetSpec) -> int:
+        with self._admin.use() as admin:
+            return list_offsets(admin, [(topic, number)], spec)[topic, number]
 
     def _cluster_id(self) -> str:
         """Return a substitute for the topic id, which brokers before Kafka 2.8 lack. It still reveals a change of cluster."""
-        return f"cluster {self._admin.describe_cluster(request_timeout=TIMEOUT_SECONDS).result().cluster_id}"
+        with self._admin.use() as admin:
+            return f"cluster {admin.describe_cluster(request_timeout=TIMEOUT_SECONDS).result().cluster_id}"

@@ -29,6 +29,7 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import Error, connections, transaction
 from django.utils import timezone
+from tinykraft_wire.client.failover import with_failover
 
 from servicekit.db import plain_sql
 from servicekit.db.pruning import Pruning
@@ -75,25 +76,24 @@ TABLE_POLL_SECONDS = 5.0
 
 def make_producer() -> Producer:
     """Create an idempotent producer with acks=all, whose delivery timeout is short enough for /readyz to report an outage."""
-    return Producer(
-        {
-            "bootstrap.servers": bootstrap_servers(),
-            "allow.auto.create.topics": outbox_creates_topics(),
-            **kafka_options(),
-            "client.id": f"{service_name()}-relay",
-            "enable.idempotence": True,
-            "acks": "all",
-            "linger.ms": 1,
-            "delivery.timeout.ms": DELIVERY_TIMEOUT_MS,
-            "topic.metadata.refresh.interval.ms": METADATA_REFRESH_MS,
-            "topic.metadata.propagation.max.ms": MISSING_AFTER_MS,
-            "reconnect.backoff.max.ms": 1000,
-            "error_cb": lambda error: log.warning("the broker: %s", error.str()),
-            # All producers of a topic must put a key into the same partition. This is Java's default, but not librdkafka's.
-            "partitioner": "murmur2_random",
-            **kafka_config.for_producer(),
-        }
-    )
+    config = {
+        "bootstrap.servers": bootstrap_servers(),
+        "allow.auto.create.topics": outbox_creates_topics(),
+        **kafka_options(),
+        "client.id": f"{service_name()}-relay",
+        "enable.idempotence": True,
+        "acks": "all",
+        "linger.ms": 1,
+        "delivery.timeout.ms": DELIVERY_TIMEOUT_MS,
+        "topic.metadata.refresh.interval.ms": METADATA_REFRESH_MS,
+        "topic.metadata.propagation.max.ms": MISSING_AFTER_MS,
+        "reconnect.backoff.max.ms": 1000,
+        "error_cb": lambda error: log.warning("the broker: %s", error.str()),
+        # All producers of a topic must put a key into the same partition. This is Java's default, but not librdkafka's.
+        "partitioner": "murmur2_random",
+        **kafka_config.for_producer(),
+    }
+    return Producer(with_failover(config))
 
 
 class Relay:

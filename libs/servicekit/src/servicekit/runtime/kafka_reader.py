@@ -1,6 +1,7 @@
 """A Kafka consumer that reads partitions without joining a group."""
 
 from confluent_kafka import Consumer, KafkaError, Message
+from tinykraft_wire.client.failover import with_failover
 
 from servicekit.runtime import kafka_config
 from servicekit.runtime.project import kafka_options
@@ -16,25 +17,24 @@ def reader(bootstrap_servers: str, name: str, *, tells_end: bool = False, is_qui
 
     With `tells_end`, it returns a message at the end of each partition (see `is_end`). With `is_quiet`, it logs no broker errors.
     """
-    return Consumer(
-        {
-            "bootstrap.servers": bootstrap_servers,
-            **kafka_options(),
-            "group.id": READER_GROUP,
-            "client.id": name,
-            "enable.auto.commit": False,
-            # Otherwise records deleted during the read would be skipped silently.
-            "auto.offset.reset": "error",
-            "enable.partition.eof": tells_end,
-            # Otherwise the client fetches 64 MB ahead, and pauses for a second when it has them.
-            "queued.max.messages.kbytes": READ_AHEAD_KB,
-            "fetch.queue.backoff.ms": 10,
-            # After `assign`, the client first waits for its pending Fetch of the previous partitions, so keep that wait short.
-            "fetch.wait.max.ms": 100,
-            **kafka_config.for_consumer(),
-            **({"log_level": 0} if is_quiet else {}),
-        }
-    )
+    config = {
+        "bootstrap.servers": bootstrap_servers,
+        **kafka_options(),
+        "group.id": READER_GROUP,
+        "client.id": name,
+        "enable.auto.commit": False,
+        # Otherwise records deleted during the read would be skipped silently.
+        "auto.offset.reset": "error",
+        "enable.partition.eof": tells_end,
+        # Otherwise the client fetches 64 MB ahead, and pauses for a second when it has them.
+        "queued.max.messages.kbytes": READ_AHEAD_KB,
+        "fetch.queue.backoff.ms": 10,
+        # After `assign`, the client first waits for its pending Fetch of the previous partitions, so keep that wait short.
+        "fetch.wait.max.ms": 100,
+        **kafka_config.for_consumer(),
+        **({"log_level": 0} if is_quiet else {}),
+    }
+    return Consumer(with_failover(config))
 
 
 def is_end(message: Message) -> bool:

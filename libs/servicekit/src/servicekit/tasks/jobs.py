@@ -26,6 +26,7 @@ from django.conf import settings
 from kombu.exceptions import OperationalError
 from redis import RedisError
 from tinykraft_celery.errors import TransportError
+from tinykraft_wire.client.failover import with_failover
 
 from servicekit.runtime import kafka_config
 from servicekit.runtime.health import HealthServer, Problems, check_valkey
@@ -108,6 +109,16 @@ def uses_share_groups(app: Celery) -> bool:
 
 
 def _classic_settings() -> dict[str, Any]:
+    # The producer repeats a batch after a timeout, which must not repeat its tasks.
+    producer = {**kafka_options(), "message.timeout.ms": DELIVERY_TIMEOUT_MS, "enable.idempotence": True, "acks": "all"}
+    consumer = {
+        **kafka_options(),
+        "group.id": queue(),
+        "fetch.wait.max.ms": fetch_wait_ms(),
+        "session.timeout.ms": SESSION_TIMEOUT_MS,
+        "heartbeat.interval.ms": SESSION_TIMEOUT_MS // 3,
+        **kafka_config.for_consumer(),
+    }
     return {
         # The addresses are those below: the transport would take one alone from here, and that broker may be down.
         "broker_url": "confluentkafka://cluster:9092",
@@ -123,15 +134,9 @@ def _classic_settings() -> dict[str, Any]:
                 "reconnect.backoff.max.ms": 1000,
                 **kafka_options(),
             },
-            "kafka_producer_config": {"message.timeout.ms": DELIVERY_TIMEOUT_MS, **kafka_config.for_producer()},
+            "kafka_producer_config": with_failover(producer | kafka_config.for_producer()),
             "kafka_admin_config": kafka_config.for_producer(),
-            "kafka_consumer_config": {
-                "group.id": queue(),
-                "fetch.wait.max.ms": fetch_wait_ms(),
-                "session.timeout.ms": SESSION_TIMEOUT_MS,
-                "heartbeat.interval.ms": SESSION_TIMEOUT_MS // 3,
-                **kafka_config.for_consumer(),
-            },
+            "kafka_consumer_config": with_failover(consumer),
         },
         # Nothing counts deliveries: a task that kills its worker would do so for ever.
         "task_acks_late": False,

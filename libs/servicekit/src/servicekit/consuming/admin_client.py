@@ -1,0 +1,35 @@
+"""An admin client for queries, which is replaced when a request times out.
+
+librdkafka keeps sending an admin client's requests to a broker that hangs, because a timeout does not make it refresh its list of
+brokers. A new client starts with the present list.
+"""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any
+
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient
+from tinykraft_wire.client.failover import with_failover
+
+_TIMEOUTS = (KafkaError._TIMED_OUT, KafkaError._TIMED_OUT_QUEUE)
+
+
+class RenewedAdminClient:
+    """Holds an `AdminClient` with these settings of librdkafka. Raises KafkaException if they are invalid."""
+
+    def __init__(self, settings: Mapping[str, Any]) -> None:
+        self._settings = with_failover(settings)
+        self._client = AdminClient(self._settings)
+
+    @contextmanager
+    def use(self) -> Iterator[AdminClient]:
+        """Yield the client for a block that sends requests and waits for their results."""
+        # Events about connections queue up in the client until it is polled.
+        self._client.poll(0)
+        try:
+            yield self._client
+        except (KafkaException, TimeoutError) as error:
+            if isinstance(error, TimeoutError) or error.args[0].code() in _TIMEOUTS:
+                self._client = AdminClient(self._settings)
+            raise

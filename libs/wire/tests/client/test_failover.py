@@ -1,0 +1,23 @@
+"""The timeouts with which librdkafka gives up on a broker that hangs. tests/hosts checks their effect."""
+
+import pytest
+from tinykraft_wire.client.failover import with_failover
+
+
+@pytest.mark.parametrize(
+    ("given", "timeout_ms"),
+    [
+        ({}, 5000),
+        ({"fetch.wait.max.ms": 4000}, 9000),
+        ({"fetch.wait.max.ms": "20000"}, 25_000),
+        ({"fetch.wait.max.ms": 300_000}, 300_000),
+        ({"fetch.wait.max.ms": "soon"}, 5000),
+    ],
+)
+def test_the_timeout_leaves_room_for_a_waiting_fetch(given: dict[str, str | int], timeout_ms: int) -> None:
+    assert with_failover(given)["socket.timeout.ms"] == timeout_ms
+
+
+def test_given_settings_are_kept() -> None:
+    given = {"socket.timeout.ms": "60000", "topic.metadata.refresh.interval.ms": -1, "acks": "all"}
+    assert with_failover(given).items() >= given.items()
