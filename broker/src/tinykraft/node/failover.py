@@ -120,6 +120,18 @@ class Failover:
             # The fence would take effect only after the network has healed.
             self._clock.call_at(self._clock.monotonic_ms() + UNHEARD_MS, lambda: self._detector.confirm(node_id))
 
+    def is_cut_off(self) -> bool:
+        """Whether neither the quorum nor any other broker responds. The others may then have replaced this node long ago."""
+        if not self._detector.silent or self._driver.is_up_to_date():
+            return False
+        brokers = self._metadata.image.brokers
+        others = {node_id for node_id, known in brokers.items() if not known.fenced} - {self._config.node_id}
+        return bool(others) and others <= self._detector.silent
+
+    def in_doubt(self, node_id: int) -> bool:
+        """Whether clients should be kept from a node. One that is cut off itself cannot tell, and must not hide all leaders."""
+        return self._detector.in_doubt(node_id) and not self.is_cut_off()
+
     def _reaches_a_majority(self) -> bool:
         """If not, it may be this node that is cut off. A sole voter is always a majority, so it counts the brokers too."""
         nodes = set(self._driver.voters)

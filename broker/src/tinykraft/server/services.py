@@ -87,6 +87,7 @@ class NodeServices:
         check_stores: Callable[[str, BrokerConfig], None],
         authorizer: Authorizer,
         intercept: Intercept | None,
+        is_cut_off: Callable[[], bool] = lambda: False,
     ) -> None:
         self.config = config
         self.cluster_id = cluster_id
@@ -103,6 +104,7 @@ class NodeServices:
         self.check_stores = check_stores
         self.authorizer = authorizer
         self.intercept = intercept
+        self.is_cut_off = is_cut_off
 
     @cached_property
     def missing(self) -> MissingFeatures:
@@ -153,6 +155,8 @@ class BrokerServices(NodeServices):
     throttled_ms: dict[str, int] = field(default_factory=lambda: {PRODUCER_BYTE_RATE: 0, CONSUMER_BYTE_RATE: 0})
     # Only `tinykraft.testing` has one.
     intercept: Intercept | None = None
+    # Whether neither the quorum nor any other broker responds to this node.
+    is_cut_off: Callable[[], bool] = lambda: False
     verifier: Verifier = field(init=False)
     transactions: TransactionCoordinator = field(init=False)
     peers: Peers = field(init=False)

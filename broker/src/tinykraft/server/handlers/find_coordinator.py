@@ -9,7 +9,7 @@ from tinykraft_wire.protocol.messages.find_coordinator import Coordinator, FindC
 
 from tinykraft.authorizer.port import CLUSTER_ACTION, DESCRIBE_GROUP, DESCRIBE_TRANSACTION
 from tinykraft.metadata.features import why_no_share_groups, why_no_transactions
-from tinykraft.server.services import BrokerServices, RequestContext
+from tinykraft.server.services import BrokerServices, CloseConnection, RequestContext
 
 GROUP_KEY, TRANSACTION_KEY, SHARE_KEY = 0, 1, 2
 BATCHED_SINCE, SHARE_KEY_SINCE = 4, 6
@@ -17,6 +17,9 @@ NOBODY = -1
 
 
 def handle(request: FindCoordinatorRequest, context: RequestContext, broker: BrokerServices) -> FindCoordinatorResponse:
+    if broker.is_cut_off():
+        # After any response, also an error, librdkafka would ask here again for as long as the connection is open.
+        raise CloseConnection("this broker reaches no other node, so the client must ask another one for its coordinator")
     if context.api_version >= BATCHED_SINCE:
         return FindCoordinatorResponse(
             coordinators=[_find(key, request.key_type, context, broker) for key in request.coordinator_keys], error_message=None
