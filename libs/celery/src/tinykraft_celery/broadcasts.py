@@ -22,7 +22,8 @@ MESSAGES_MAX = 10_000
 BYTES_MAX = 64 << 20
 # Beyond this, the oldest queue that nobody consumes is dropped with a warning. `rpc://` has one for each thread or greenlet.
 QUEUES_MAX = 10_000
-WAIT_S = 20.0
+# A leader that has fallen silent is noticed after this time and the timeout of a request.
+WAIT_S = 8.0
 STOP_TIMEOUT_S = 1.0
 _ADVICE = "If they are results of rpc://, read them sooner, set ignore_result, or use a result backend that stores them"
 

@@ -30,8 +30,8 @@ LEASE_S = 5.0
 CLAIM_AGE_MAX_S = 60
 ROUND_TASKS_MAX = 200
 ROUND_BYTES_MAX = 4 << 20
-# A leader that has fallen silent is noticed after this time.
-WAIT_MAX_S = 20.0
+# A leader that has fallen silent is noticed after this time and the timeout of a request.
+WAIT_MAX_S = 8.0
 # Between two reads, so that a busy topic does not keep every worker busy.
 PAUSE_S = 0.1
 # Workers claim at different moments, so that most see another's claim and write none.
