@@ -74,3 +74,23 @@ def test_a_task_that_always_fails_holds_back_no_later_task(monkeypatch: pytest.M
         tasks.enqueue("allowed", copies=2)
     assert Relay(FakeBroker().make_producer).drain_once(60) == 2
     assert sent == [("allowed", {"keywords": {"copies": 2}})]
+
+
+def test_tasks_are_sent_while_an_event_waits_for_its_broker(sent: list[tuple[Any, ...]], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("servicekit.outbox.relay.POLL_SECONDS", 0)
+    producer, names = FakeBroker().make_producer(), ["first", "second"]
+    acknowledge, waiting = producer.poll, OutboxEvent.objects.filter(topic=tasks.QUEUE, sent_at__isnull=True)
+
+    def acknowledge_after_the_tasks(timeout: float) -> int:
+        if waiting.exists():
+            return 0
+        if not names:
+            return acknowledge(timeout)
+        with transaction.atomic():
+            tasks.enqueue(names.pop(0))
+        return 0
+
+    monkeypatch.setattr(producer, "poll", acknowledge_after_the_tasks)
+    OutboxEvent.objects.create(topic="article-topic", key="a", value=b"event")
+    assert Relay(lambda: producer).drain_once() == 1
+    assert [name for name, *_ in sent] == ["first", "second"]

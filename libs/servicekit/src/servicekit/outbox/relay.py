@@ -294,6 +294,7 @@ class Relay:
     def _wait_for(self, delivery: Delivery) -> None:
         """Drive the delivery to its end. Give up on a timeout, soon after a stop, or when the lease is lost."""
         heard_at, stop_at = time.monotonic(), math.inf
+        tasks_due_at = heard_at + POLL_SECONDS
         while not delivery.is_done():
             if time.monotonic() > min(heard_at + FLUSH_SECONDS, stop_at):
                 delivery.errors.append("no acknowledgement within the time-out")
@@ -307,6 +308,17 @@ class Relay:
                 # Another relay sends these rows now. Records still in flight from here are duplicates at worst.
                 delivery.errors.append("the lease was lost to another relay")
                 break
+            if time.monotonic() >= tasks_due_at and not self._stop.is_set():
+                self._send_tasks_meanwhile()
+                tasks_due_at = time.monotonic() + POLL_SECONDS
+
+    def _send_tasks_meanwhile(self) -> None:
+        """Keep tasks moving while events wait, or a broker that hangs would cost a task their timeout and then its own."""
+        finished = Delivery(None, [])
+        self._sender.collect(finished, 0)
+        self._mark(finished, None)
+        if not self._sender.is_busy and (enqueued := refusals.sendable(BATCH_ROWS, self._alias, tasks=True)):
+            self._sender.start(enqueued)
 
     def _refuse_failing(self, events: Sequence[OutboxEvent], delivery: Delivery) -> None:
         """Treat rows as refused if their topic keeps failing while the cluster is up.

@@ -20,8 +20,8 @@ from servicekit.runtime.project import bootstrap_servers, fetch_wait_ms, kafka_o
 # The first part of the names of the transport's topics and share groups.
 NAMESPACE = "board"
 ASK_SECONDS = 3.0
-# Shorter than the lease of the relay, which waits for it.
-SEND_SECONDS = 5
+# Long enough to outlast a broker that hangs. The transport's own retries store a task once; a second send may store it twice.
+SEND_SECONDS = 20
 
 
 def queue() -> str:
