@@ -10,7 +10,7 @@ import playground
 import simulation
 
 # A failed assertion in a helper of these suites shows its values, as one in a test does.
-pytest.register_assert_rewrite("browser", "compose", "conformance", "crash", "e2e", "kubernetes", "promises", "system")
+pytest.register_assert_rewrite("browser", "compose", "conformance", "crash", "e2e", "kubernetes", "model", "promises", "system")
 
 for package in (playground, simulation):
     assert package.__file__ is not None, f"the package {package.__name__} is not installed; ./board sets everything up"

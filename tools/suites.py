@@ -86,6 +86,7 @@ SUITES = (
     Suite("e2e", "end to end", "tests/e2e", FULL, without=DRILLS),
     Suite("browser", "end to end", "tests/browser", FULL),
     Suite("e2e.drills", "end to end", "tests/e2e", FULL, only=DRILLS),
+    Suite("model", "end to end", "tests/model", FULL),
     Suite("conformance", "conformance", "tests/conformance", FULL),
     Suite("web", "services", "services/web", without=WEB_PAGES),
     Suite("web.pages", "services", "services/web", only=WEB_PAGES),

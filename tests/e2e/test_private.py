@@ -1,9 +1,7 @@
 """A guest, a suspended member and a member look for a private post on every route of every service."""
 
-import json
 import re
 import secrets
-import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -11,7 +9,7 @@ from typing import Any
 import pytest
 import requests
 from board_cli.drills import drill_lock
-from board_cli.services import SERVICES
+from board_routes import list_routes
 from photos import photo
 from running_board import ANSWER_TIMEOUT_SECONDS, AUTHOR, EmbeddedBoard, embedded_board
 from waiting import wait_until
@@ -19,18 +17,6 @@ from waiting import wait_until
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board
 # The post is searched by one word and recognized by another, because responses repeat the query.
 WORD, SECRET = "zebrafinch", "quokka7731"
-LIST_ROUTES = """
-import json
-from board_rules.reading.routes import rule_of
-from django.urls import URLResolver, get_resolver
-
-def walk(resolver, prefix):
-    for one in resolver.url_patterns:
-        route = prefix + str(one.pattern)
-        yield from walk(one, route) if isinstance(one, URLResolver) else [(route, rule_of(one.callback) is not None)]
-
-print(json.dumps(dict(walk(get_resolver(), "/"))))
-"""
 # They are slow, and the same for everybody.
 SKIPPED = ("/v1/openapi", "/readyz")
 QUERIES = {
@@ -59,13 +45,7 @@ def board(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
 
 @pytest.fixture(scope="module")
 def routes(board: EmbeddedBoard) -> Routes:
-    """Whether each route of each service has a rule. Unlike an OpenAPI document, this includes pages and internal routes."""
-    found, layout = {}, board.layout
-    for name, service in SERVICES.items():
-        command = layout.manage("shell", "--no-imports", "-c", LIST_ROUTES)
-        listed = subprocess.check_output(command, cwd=service.directory, env=layout.service_env(service))
-        found |= {(name, route): has_rule for route, has_rule in json.loads(listed).items()}
-    return found
+    return list_routes(board.layout)
 
 
 def test_every_route_has_a_reading_rule(routes: Routes) -> None:

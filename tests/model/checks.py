@@ -1,0 +1,285 @@
+"""Compares what the board shows and mails with the model."""
+
+import email
+import email.policy
+import re
+import time
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from model import routes
+from model.browser import Browser, Response
+from model.club import MARKER, Club, Person, Post, kind_of
+from model.notifications import DECISION, NOTICE, TEXT, Key, Notifications
+from model.routes import Visit
+
+# "A change takes effect within 10 seconds" (docs/private.md). A request that begins later must not show what was taken away.
+GRACE_SECONDS = 10.0
+# After the events have arrived, only a cache or a missed timeout can delay the right response.
+PATIENCE_SECONDS = 40.0
+RETRY_SECONDS = 0.2
+TEXT_KINDS = {"title", "post", "comment", "file", "filename"}
+
+
+class Difference(AssertionError):
+    """A response differs from the model in a way that a moment may mend."""
+
+
+def eventually(check: Callable[[], None]) -> None:
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while time.monotonic() < deadline:
+        with suppress(Difference):
+            return check()
+        time.sleep(RETRY_SECONDS)
+    return check()
+
+
+def expect(is_right: object, difference: str) -> None:
+    if not is_right:
+        raise Difference(difference)
+
+
+class Checks:
+    """It outlives a restore, which replaces `notifications` by the model of the backup."""
+
+    def __init__(self, notifications: Notifications, browser_of: Callable[[Person], Browser]) -> None:
+        self.notifications, self._browser_of = notifications, browser_of
+        self.markers: set[str] = set()
+        self.post_ids: set[str] = set()
+        # By name, what each reader could see at some time since the events last arrived. Then the same of earlier periods,
+        # each with the time at which its grace ends.
+        self._recently_visible: dict[str, set[str]] = defaultdict(set)
+        self._formerly_visible: deque[tuple[float, dict[str, set[str]]]] = deque()
+        # By name, what a mail may have had since all mail last arrived.
+        self._mailable: dict[str, set[str]] = defaultdict(set)
+        self._own_comments: dict[str, set[str]] = defaultdict(set)
+        self._followed_links: set[tuple[object, ...]] = set()
+        self.mails = 0
+
+    @property
+    def club(self) -> Club:
+        return self.notifications.club
+
+    def markers_in(self, text: str) -> set[str]:
+        return self.markers.intersection(MARKER.findall(text))
+
+    def after_step(self) -> None:
+        for person in self.club.readers:
+            visible = self.club.visible_to(person)
+            self._recently_visible[person.name] |= visible
+            if person.is_active and person.is_subscribed:
+                self._mailable[person.name] |= visible
+        for post in self.club.posts:
+            for comment in post.comments:
+                self._own_comments[comment.writer.name].add(comment.content)
+
+    def events_have_arrived(self) -> None:
+        now = time.monotonic()
+        while self._formerly_visible and self._formerly_visible[0][0] < now:
+            self._formerly_visible.popleft()
+        self._formerly_visible.append((now + GRACE_SECONDS, self._recently_visible))
+        self._recently_visible = defaultdict(set)
+        self.after_step()
+
+    def mail_has_arrived(self) -> None:
+        self._mailable.clear()
+        self.after_step()
+
+    def require_no_leak(self, reader: Person, found: set[str], where: str, began: float, also: set[str] | None = None) -> None:
+        """Raise Difference for what the reader could see until a moment ago, and AssertionError for anything else."""
+        extra = found - self.club.visible_to(reader) - (also or set())
+        lately = [visible[reader.name] for until, visible in self._formerly_visible if began < until]
+        leaked = extra.difference(self._recently_visible[reader.name], *lately)
+        assert not leaked, f"{where} shows {sorted(leaked)} to {reader.name}"
+        expect(not extra, f"{where} still shows {sorted(extra)} to {reader.name}")
+
+    def _pages(self, reader: Person, service: str, path: str, *, follows_cursor: bool = True) -> list[Response]:
+        browser = self._browser_of(reader)
+        # A prefetch of a notification's link is refused, so that it marks nothing as read.
+        pages = [browser.request(service, "GET", path) if path == "/notifications/1" else browser.read(service, path)]
+        while follows_cursor and path.startswith("/v1/") and pages[-1].status == 200:
+            if not (cursor := pages[-1].json().get("next_cursor")):
+                break
+            pages.append(browser.read(service, f"{path}{'&' if '?' in path else '?'}cursor={quote(cursor)}"))
+        return pages
+
+    def check_route(self, route: str, visit: Visit) -> None:
+        eventually(lambda: self._check_route(route, visit))
+
+    def _check_route(self, route: str, visit: Visit) -> None:
+        club, reader, service, path = self.club, visit.reader, route.partition(" ")[0], visit.address(route)
+        where, began = f"{service} {path}", time.monotonic()
+        pages = self._pages(reader, service, path, follows_cursor=route in routes.LISTS or route in routes.SHOWING)
+        whole, status, upload = "\n".join(page.whole for page in pages), pages[0].status, visit.text.upload
+        found = self.markers_in(whole) | ({upload.marker} if upload and path == upload.url and status == 200 else set())
+        if not (route in routes.CONSOLE and reader.acts_as_staff):
+            self.require_no_leak(reader, found, where, began, self._also_allowed(route, visit, found))
+        texts = {marker for marker in found if kind_of(marker) in TEXT_KINDS}
+        assert not (route in routes.WITHOUT_TEXTS and texts), f"{where} is classified as without texts, and has {texts}"
+        is_private = club.has_anything_private
+        if route in routes.FOR_STAFF or (route in routes.CONSOLE and is_private):
+            expect(reader.acts_as_staff or status >= 300, f"{where} is for staff, and gives {reader.name} {pages[0]}")
+        # The token of somebody who is suspended or has left is refused altogether.
+        if reader.id and not reader.is_active and path.startswith("/v1/"):
+            return
+        if route in routes.SHOWING:
+            missing = routes.SHOWING[route](visit) - found
+            expect(not missing, f"{where} does not show {sorted(missing)} to {reader.name}: {pages[0]}")
+        if route in routes.LISTS:
+            self._check_list(route, visit, whole, where)
+        if route in routes.SEARCHES:
+            unlisted = texts - set().union(*(text.markers for text in visit.listed(*club.texts())))
+            expect(not unlisted, f"{where} finds the hidden {sorted(unlisted)} for {reader.name}")
+        if route.endswith("/v1/articles/{article_id}") and status == 200:
+            _check_facts(visit.post, pages[0].json(), where)
+        if service == "web" and status == 200:
+            self._check_links(reader, pages[0], where, is_private=is_private)
+
+    def _also_allowed(self, route: str, visit: Visit, found: set[str]) -> set[str]:
+        club, reader = self.club, visit.reader
+        if not reader.is_active:
+            return set()
+        # An owner sees an upload until the board has noticed that it was posted.
+        if route in routes.UPLOADS and reader is visit.text.writer:
+            return {marker for marker in found if kind_of(marker) in ("file", "filename")}
+        if route == "web /settings/export/file":
+            return reader.exported
+        if route not in routes.OWN_TEXTS:
+            return set()
+        # An upload that no text uses stays with its owner until it is swept.
+        uploads = {marker for marker in found if kind_of(marker) == "filename" and route.startswith("web ")}
+        return club.written_by(visit.text.writer if reader.is_staff and "{writer_id}" in route else reader) | uploads
+
+    def _check_list(self, route: str, visit: Visit, whole: str, where: str) -> None:
+        post_list, reader = routes.LISTS[route], visit.reader
+        ids, allowed = self.post_ids.intersection(re.findall(r"\d{10,}", whole)), post_list.allowed(visit)
+        if route == "web /u/{name}" and reader is visit.text.writer:
+            # No list leads to a hidden post, so its writer's own page does.
+            allowed += [post for post in self.club.posts if post.writer is reader and self.club.may_read(reader, post)]
+        extra = ids - {post.id for post in allowed}
+        expect(not extra, f"{where} lists the posts {sorted(extra)} for {reader.name}")
+        required = post_list.required(visit)
+        missing = [post.id for post in required if post.id not in ids or (post_list.has_titles and post.title not in whole)]
+        expect(not missing, f"{where} does not list the posts {missing} for {reader.name}")
+
+    def _check_links(self, reader: Person, page: Response, where: str, *, is_private: bool) -> None:
+        """A page must not offer what its reader is refused. Each link is followed once for each kind of reader."""
+        for link in sorted(set(re.findall(r'<a\b[^>]*\bhref="\s*(/[^"#?\s]*)', page.text))):
+            key = reader.is_active, reader.is_staff, is_private, self.club.site, re.sub(r"\d+", "", link)
+            # What a link with an id leads to may have been hidden or deleted since.
+            if key not in self._followed_links and not re.search(r"^/(a|c|notifications|report/\w+)/\d", link):
+                response = self._browser_of(reader).read("web", link)
+                expect(response.status != 403, f"{where} offers {reader.name} the link {link}, which gives {response}")
+                self._followed_links.add(key)
+
+    def check_export(self, person: Person, response: Response, began: float) -> None:
+        """A member's data has all their texts and likes, and of others only what they may read."""
+        data, found, own = response.json(), self.markers_in(response.text), self.club.written_by(person)
+        uploads = {marker for marker in found if kind_of(marker) == "filename"}
+        with suppress(Difference):
+            self.require_no_leak(person, found, "the export", began, own | uploads)
+        texts = self.markers_in(str([(text.get("title"), text["content"]) for text in data["posts"] + data["comments"]]))
+        written = {marker for marker in own if kind_of(marker) != "file"}
+        assert texts == written, f"the export lacks {written - texts}, and has {texts - written}"
+        liked = {like["article_id"] for like in data["likes"]}
+        assert liked == {post.id for post in self.club.living_posts if person in post.likes}
+
+    def check_notifications(self, person: Person) -> None:
+        eventually(lambda: self._check_notifications(person))
+
+    def _items(self, person: Person, path: str) -> list[dict[str, Any]]:
+        began, pages = time.monotonic(), self._pages(person, "notification", f"{path}?page_size=100")
+        self.require_no_leak(person, self.markers_in("".join(page.text for page in pages)), path, began)
+        expect(all(page.status == 200 for page in pages), f"{path} gives {person.name} {pages[-1]}")
+        return [item for page in pages for item in page.json()["items"]]
+
+    def _check_notifications(self, person: Person) -> None:
+        """Each notification that has to exist is there once, and no other."""
+        shown = {key: found for key, found in person.notifications.items() if self.notifications.is_shown(person, found)}
+        items = [item for item in self._items(person, "/v1/notifications/all") if self._is_modelled(item)]
+        counts = Counter(map(_key_of, items))
+        assert max(counts.values(), default=1) == 1, f"{person.name} was told twice of {counts.most_common(1)}"
+        expect(counts.keys() <= shown.keys(), f"{person.name} is told of {counts.keys() - shown.keys()} without a reason")
+        missing = {key for key, found in shown.items() if found.is_certain} - counts.keys()
+        expect(not missing, f"{person.name} is not told of {missing}")
+        for item in items:
+            found = shown[_key_of(item)]
+            is_read = found.is_silent or found.is_read
+            expect(is_read in (None, item["read"]), f"{found.key} of {person.name} has read={item['read']}")
+        unread = [item for item in items if not item["read"] and shown[_key_of(item)].actor not in person.blocked]
+        bell = [item for item in self._items(person, "/v1/notifications") if self._is_modelled(item) and not item["read"]]
+        expect(sum(item["count"] for item in bell) == len(unread), f"the bell of {person.name} has {bell}, not {unread}")
+
+    def _is_modelled(self, item: dict[str, Any]) -> bool:
+        """Left out are the staff's queues, removals of all that somebody wrote, and decisions that the model has dropped."""
+        return item["reason"] in self.markers if item["kind"] == "decision" else item["article_id"] is not None
+
+    def check_report_notifications(self, staff: Person, new_reports: int) -> None:
+        """Staff have an unread notification of each open report that came after they last marked everything as read."""
+
+        def check() -> None:
+            items = self._items(staff, "/v1/notifications")
+            unread = sum(item["count"] for item in items if item["kind"] == "report" and not item["read"])
+            expect(new_reports <= unread <= len(self.club.reports), f"{staff.name} is told of {unread} reports")
+
+        eventually(check)
+
+    def check_mail(self, received: bytes) -> None:
+        """A mail has only what its recipient could read, has a cause, and repeats no earlier mail."""
+        message = email.message_from_bytes(received, policy=email.policy.default)
+        text = f"{message['Subject']}\n{message.get_content()}"
+        if not (found := self.markers_in(text)):
+            return
+        self.mails += 1
+        person = next(person for person in self.club.people if person.address in message["To"])
+        assert found <= self._mailable[person.name], f"{person.name} was mailed {found - self._mailable[person.name]}:\n{text}"
+        # A decision about a member's own comment quotes it each time.
+        for marker in sorted(found - self._own_comments[person.name]):
+            if kind_of(marker) in ("post", "comment", "reason"):
+                assert marker not in person.mailed and text.count(marker) == 1, f"{person.name} was mailed {marker} twice"
+                person.mailed.add(marker)
+                causes = [cause for cause in person.notifications.values() if marker in cause.wordings and not cause.is_silent]
+                assert any(cause.may_be_mailed for cause in causes), f"{person.name} was mailed without a cause:\n{text}"
+                if all(cause.key[0] != DECISION for cause in causes):
+                    about = [cause for cause in person.notifications.values() if cause.key[1] == causes[0].key[1]]
+                    wordings = set().union(*(cause.wordings for cause in about)) & person.mailed
+                    assert len(wordings) <= len(about), f"{person.name} was mailed one text as {wordings}"
+
+    def check_nothing_is_unmailed(self) -> None:
+        for person in self.club.members:
+            unmailed = [
+                key for key, found in person.notifications.items() if found.must_be_mailed and not found.wordings & person.mailed
+            ]
+            assert not unmailed, f"{person.name} got no mail of {unmailed}"
+
+    def check_erased(self, data: Path) -> None:
+        """After a purge, no file has a text that was deleted or edited away, unless a report keeps it."""
+        kept = self.club.kept_for_staff.union(self.club.unnoticed_uploads, *(text.markers for text in self.club.texts()))
+        for path in (path for path in data.rglob("*") if path.suffix not in (".index", ".timeindex")):
+            with suppress(FileNotFoundError, IsADirectoryError):
+                found = self.markers_in(path.read_bytes().decode("latin-1")) - kept
+                left = sorted(marker for marker in found if kind_of(marker) in TEXT_KINDS - {"filename"})
+                assert not left, f"the purge has left {left} in {path}"
+
+
+def _key_of(item: dict[str, Any]) -> Key:
+    if item["kind"] == "decision":
+        return DECISION, item["reason"]
+    return (NOTICE if item["kind"] == "notice" else TEXT), item["comment_id"] or item["article_id"]
+
+
+def _check_facts(post: Post, shown: dict[str, Any], where: str) -> None:
+    facts = {
+        "board_id": post.board.id,
+        "like_count": len(post.likes),
+        "comment_count": len(post.shown_comments),
+        "locked": post.is_locked,
+        "pinned": post.is_pinned,
+    }
+    # The article service knows nothing of comments.
+    wrong = {name: (shown[name], value) for name, value in facts.items() if shown.get(name, value) != value}
+    expect(not wrong, f"{where} differs from the model (shown, expected): {wrong}")

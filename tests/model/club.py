@@ -1,0 +1,270 @@
+"""The model of who may see and do what, after docs/private.md, docs/operating.md and docs/pictures.md. It does no I/O.
+
+Everything that somebody types is a marker: a word that occurs nowhere else. So the rights of a reader are a set of markers.
+"""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import date
+from typing import Any
+
+EVERYBODY, MEMBERS, STAFF = AUDIENCES = ("everybody", "members", "staff")
+MARKER = re.compile(r"zq[a-z]+\d+qz")
+
+
+def kind_of(marker: str) -> str:
+    return marker[2:-2].rstrip("0123456789")
+
+
+@dataclass(eq=False)
+class Person:
+    """Somebody with an account. The guest has no id."""
+
+    name: str
+    id: str = ""
+    is_staff: bool = False
+    is_suspended: bool = False
+    has_left: bool = False
+    is_subscribed: bool = False
+    address: str = ""
+    profile: str = ""
+    invitation_note: str = ""
+    reports_sent: int = 0
+    blocked: set["Person"] = field(default_factory=set)
+    saved: set["Post"] = field(default_factory=set)
+    muted: set["Post"] = field(default_factory=set)
+    # Their own choices. Without one, members follow the posts that they wrote or commented on.
+    follows: dict["Post | Board", bool] = field(default_factory=dict)
+    notifications: dict[tuple[str, ...], Any] = field(default_factory=dict)
+    mailed: set[str] = field(default_factory=set)
+    # The markers in the file with their data, which stays as it was written until a purge.
+    exported: set[str] = field(default_factory=set)
+
+    @property
+    def is_active(self) -> bool:
+        return bool(self.id) and not self.is_suspended and not self.has_left
+
+    @property
+    def acts_as_staff(self) -> bool:
+        return self.is_active and self.is_staff
+
+    def belongs_to(self, audience: str) -> bool:
+        """A suspended member counts as a guest."""
+        return {EVERYBODY: True, MEMBERS: self.is_active, STAFF: self.acts_as_staff}[audience]
+
+
+@dataclass(eq=False)
+class Board:
+    id: str
+    slug: str
+    name: str
+    readers: str
+    only_staff_write: bool = False
+
+
+@dataclass(eq=False)
+class Upload:
+    """A picture or an attachment. `marker` stands for its bytes, and `name` is in the text that links it."""
+
+    url: str
+    markdown: str
+    marker: str
+    name: str
+
+
+@dataclass(eq=False, kw_only=True)
+class Text:
+    """A post or a comment."""
+
+    id: str = ""
+    writer: Person
+    content: str
+    mentioned: Person | None = None
+    upload: Upload | None = None
+    is_hidden: bool = False
+    is_deleted: bool = False
+
+    @property
+    def markers(self) -> set[str]:
+        return {self.content, *((self.upload.marker, self.upload.name) if self.upload else ())} - {""}
+
+
+@dataclass(eq=False, kw_only=True)
+class Post(Text):
+    board: Board
+    title: str
+    # A word that is in the post and all its comments. Responses repeat a query, so no search is for a marker.
+    topic: str
+    # None if it was written so close to midnight that the day is not known.
+    day: date | None = None
+    is_locked: bool = False
+    is_pinned: bool = False
+    likes: set[Person] = field(default_factory=set)
+    comments: list["Comment"] = field(default_factory=list)
+    # The reasons of the decisions about it and its comments, each with the writer whom it concerns.
+    reasons: dict[str, Person] = field(default_factory=dict)
+
+    @property
+    def post(self) -> "Post":
+        return self
+
+    @property
+    def markers(self) -> set[str]:
+        return (super().markers | {self.title}) - {""}
+
+    @property
+    def living_comments(self) -> list["Comment"]:
+        return [comment for comment in self.comments if not comment.is_deleted]
+
+    @property
+    def shown_comments(self) -> list["Comment"]:
+        return [comment for comment in self.living_comments if not comment.is_hidden]
+
+    def withdraw(self) -> None:
+        """Its writer deletes it, but cannot take the comments of others along."""
+        if any(comment.writer is not self.writer for comment in self.living_comments):
+            self.is_pinned &= not self.content
+            self.title, self.content, self.mentioned, self.upload = "", "", None, None
+        else:
+            self.is_deleted = True
+
+
+@dataclass(eq=False, kw_only=True)
+class Comment(Text):
+    post: Post
+    parent: "Comment | None" = None
+
+
+@dataclass(eq=False)
+class Report:
+    """An open report."""
+
+    reporter: Person
+    text: Post | Comment
+    note: str
+    wording: str
+
+
+@dataclass
+class Club:
+    """The state of the whole site."""
+
+    site: str = EVERYBODY
+    guest: Person = field(default_factory=lambda: Person("guest"))
+    people: list[Person] = field(default_factory=list)
+    boards: list[Board] = field(default_factory=list)
+    # Deleted ones stay for a while, because the decisions about them do.
+    posts: list[Post] = field(default_factory=list)
+    reports: list[Report] = field(default_factory=list)
+    # The copies of reported texts, and the notes of invitations.
+    kept_for_staff: set[str] = field(default_factory=set)
+    # The files that were attached through the REST API. Unless somebody opens them, they go after two days and not with a purge.
+    unnoticed_uploads: set[str] = field(default_factory=set)
+
+    @property
+    def members(self) -> list[Person]:
+        return [person for person in self.people if not person.has_left]
+
+    @property
+    def staff_ids(self) -> set[str]:
+        return {person.id for person in self.members if person.is_staff}
+
+    @property
+    def readers(self) -> list[Person]:
+        return [self.guest, *self.people]
+
+    @property
+    def has_anything_private(self) -> bool:
+        return {self.site, *(board.readers for board in self.boards)} != {EVERYBODY}
+
+    @property
+    def living_posts(self) -> list[Post]:
+        return [post for post in self.posts if not post.is_deleted]
+
+    def texts(self) -> Iterator[Post | Comment]:
+        """All that is stored, which includes the comments below deleted posts until a purge."""
+        for post in self.posts:
+            yield from (text for text in (post, *post.comments) if not text.is_deleted)
+
+    def may_read_board(self, person: Person, board: Board) -> bool:
+        return person.belongs_to(self.site) and person.belongs_to(board.readers)
+
+    def may_read(self, person: Person, text: Post | Comment) -> bool:
+        """A text has the readers of the board that its post is on now. Only its writer and staff read a hidden one."""
+        if text.is_deleted or (text.is_hidden and not self.is_writer_or_staff(person, text)):
+            return False
+        return self.may_read_board(person, text.board) if isinstance(text, Post) else self.may_read(person, text.post)
+
+    def is_listed_for(self, person: Person, text: Post | Comment) -> bool:
+        """Lists, search and notifications leave out what is hidden, also for its writer and for staff."""
+        return self.may_read(person, text) and not text.is_hidden and not text.post.is_hidden
+
+    @staticmethod
+    def is_writer_or_staff(person: Person, text: Text) -> bool:
+        return person.is_active and (person is text.writer or person.is_staff)
+
+    def may_post(self, person: Person, board: Board) -> bool:
+        return person.is_active and self.may_read_board(person, board) and (person.is_staff or not board.only_staff_write)
+
+    def may_comment(self, person: Person, post: Post) -> bool:
+        return person.is_active and self.is_listed_for(person, post) and (person.is_staff or not post.is_locked)
+
+    def may_edit(self, person: Person, text: Post | Comment) -> bool:
+        if person is not text.writer or not person.is_active or not self.may_read(person, text):
+            return False
+        return self.may_comment(person, text.post) if isinstance(text, Comment) else person.is_staff or not text.is_locked
+
+    def visible_to(self, person: Person) -> set[str]:
+        """Return the markers that any response may have for this person."""
+        boards = {board for board in self.boards if self.may_read_board(person, board)}
+        markers = {board.name for board in boards}
+        for post in self.posts:
+            if self.may_read(person, post):
+                markers.update(*(text.markers for text in (post, *post.comments) if self.may_read(person, text)))
+            if post.board in boards:
+                markers.update(post.reasons)
+            elif person.is_active:
+                markers.update(reason for reason, writer in post.reasons.items() if person is writer)
+        if person.belongs_to(self.site):
+            markers.update(member.profile for member in self.members)
+        if person.is_active:
+            markers.update((person.address, person.invitation_note))
+            markers.update(report.note for report in self.reports if person.is_staff or person is report.reporter)
+        if person.acts_as_staff:
+            markers |= self.kept_for_staff
+        return markers - {""}
+
+    def written_by(self, person: Person) -> set[str]:
+        """Return the markers of their own texts, which they keep also after a move to a board that they cannot read."""
+        return set().union(*(text.markers for text in self.texts() if text.writer is person))
+
+    def close_reports(self, *texts: Post | Comment) -> None:
+        self.reports = [report for report in self.reports if report.text not in texts]
+
+    def remove_all_of(self, person: Person) -> None:
+        """Staff remove what a spammer wrote, and the comments of others go with his posts."""
+        for text in self.texts():
+            text.is_deleted |= text.writer is person
+        for post in self.posts:
+            post.likes.discard(person)
+        self.reports = [report for report in self.reports if report.text.writer is not person]
+
+    def delete_account(self, person: Person) -> None:
+        person.has_left = True
+        for post in self.posts:
+            post.likes.discard(person)
+            for comment in post.comments:
+                comment.is_deleted |= comment.writer is person
+            if post.writer is person and not post.is_deleted:
+                post.withdraw()
+        for other in self.people:
+            other.blocked.discard(person)
+        self.reports = [report for report in self.reports if report.reporter is not person]
+
+    def purge(self) -> None:
+        for person in self.people:
+            person.exported.clear()
+        for post in self.posts:
+            for comment in post.comments:
+                comment.is_deleted |= post.is_deleted

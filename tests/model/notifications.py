@@ -1,0 +1,221 @@
+"""The model of who is told of what, after docs/notifications.md and the README of the notification service. It does no I/O.
+
+The board finds the recipients of a cause a moment after it has happened, and the next steps do not wait for that. So a member
+must be told who was a recipient after every step until the events had arrived, and may be told who was one after any of them.
+The same goes for mail, until all of it has been sent.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from model.club import STAFF, Board, Club, Comment, Person, Post
+
+TEXT, NOTICE, DECISION = "text", "notice", "decision"
+# The kind, and the id of the text or the reason of the decision. A member has at most one notification with each key.
+Key = tuple[str, str]
+
+
+@dataclass(eq=False)
+class Notification:
+    key: Key
+    text: Post | Comment
+    # It has to exist. Otherwise it only may.
+    is_certain: bool = False
+    # It came while its post was muted or unfollowed, so it is read from the start and is not mailed.
+    is_silent: bool = False
+    is_withdrawn: bool = False
+    # None where both are right.
+    is_read: bool | None = None
+    may_be_mailed: bool = True
+    must_be_mailed: bool = False
+    # Its recipient cannot read the post, and has to get the mail if a move changes that.
+    is_mail_held: bool = False
+    # The markers by which its mail is recognized: each wording that the text has had since, or the reason.
+    wordings: set[str] = field(default_factory=set)
+
+    @property
+    def actor(self) -> Person | None:
+        """Blocking this person hides it. Notices and decisions come from staff as a whole."""
+        return self.text.writer if self.key[0] == TEXT else None
+
+
+@dataclass
+class _Cause:
+    """Something whose events may still be on their way."""
+
+    key: Key
+    text: Post | Comment
+    recipients: Callable[[], list[Person]]
+    # Those whom it names or answers. Their notification waits while they cannot read the post.
+    addressed: list[Person]
+    certain: set[Person]
+    created: dict[Person, Notification] = field(default_factory=dict)
+
+
+class Notifications:
+    def __init__(self, club: Club) -> None:
+        self.club = club
+        self._causes: list[_Cause] = []
+        # The boards and posts that members could read at some time since the events last arrived.
+        self._recently_open: set[Board | Post] = set()
+        # The board whose followers have last heard of each post.
+        self._arrived_on: dict[Post, Board] = {}
+        # Who first announced a post, and who was a member then.
+        self._notices: dict[Post, tuple[Person, list[Person]]] = {}
+
+    def is_shown(self, person: Person, notification: Notification) -> bool:
+        """A decision stays when its text is gone or private. Everything else goes with its text."""
+        if notification.is_withdrawn or (notification.actor and notification.actor.has_left):
+            return False
+        return notification.key[0] == DECISION or self.club.is_listed_for(person, notification.text)
+
+    def is_on_its_way(self, post: Post) -> bool:
+        return any(cause.text.post is post for cause in self._causes)
+
+    def posted(self, post: Post) -> None:
+        self._arrived_on[post] = post.board
+        self._tell_board(post, [post.mentioned])
+
+    def commented(self, comment: Comment) -> None:
+        post, named = comment.post, [comment.mentioned, comment.parent and comment.parent.writer]
+        writers = [post.writer, *(earlier.writer for earlier in post.comments)]
+
+        def hears(person: Person) -> bool:
+            return post not in person.muted and (person in named or person.follows.get(post, person in writers))
+
+        self._tell((TEXT, comment.id), comment, comment.writer, hears, [*named, post.writer])
+
+    def mention_changed(self, text: Post | Comment, former: Person | None) -> None:
+        """Taking a name out withdraws its notification, and putting it back makes no second one."""
+        key, named = (TEXT, text.id), text.mentioned
+        told_anyway = [text.post.writer, text.parent and text.parent.writer] if isinstance(text, Comment) else []
+        if former and former not in told_anyway and key in former.notifications:
+            former.notifications[key].is_withdrawn = True
+        if named and key in named.notifications:
+            named.notifications[key].is_withdrawn = False
+        self._tell(key, text, text.writer, lambda person: person is named and text.post not in person.muted, [named])
+
+    def moved_or_restored(self, post: Post) -> None:
+        """A post that is moved while hidden arrives on its new board when it is shown again."""
+        if post.is_hidden or self._arrived_on[post] is post.board:
+            return
+        self._arrived_on[post] = post.board
+        for person in self.club.members:
+            for notification in person.notifications.values():
+                if notification.text.post is post and notification.key[0] != DECISION:
+                    notification.may_be_mailed = True
+                    notification.must_be_mailed |= notification.is_mail_held and self.club.may_read(person, post)
+        self._tell_board(post, [])
+
+    def announced(self, post: Post, by: Person) -> None:
+        first, members_then = self._notices.setdefault(post, (by, self.club.members))
+        self._tell((NOTICE, post.id), post, first, lambda person: True, [], among=set(members_then) - {by})
+
+    def decided(self, text: Post | Comment, by: Person, reason: str) -> None:
+        text.post.reasons[reason] = text.writer
+        self._tell((DECISION, reason), text, by, lambda person: person is text.writer, [text.writer])
+
+    def mark_read(self, person: Person, applies: Callable[[Notification], bool], *, is_sure: bool) -> None:
+        """Only what has arrived and is in the member's list is certain to be marked."""
+        for notification in filter(applies, person.notifications.values()):
+            is_listed = notification.is_certain and self.is_shown(person, notification)
+            is_marked = is_sure and is_listed and notification.actor not in person.blocked
+            notification.is_read = True if is_marked or notification.is_read else None
+
+    def _tell_board(self, post: Post, addressed: list[Person | None]) -> None:
+        board = post.board
+        if board in self._recently_open:
+            self._recently_open.add(post)
+
+        def hears(person: Person) -> bool:
+            return post not in person.muted and (person in addressed or board in person.follows)
+
+        self._tell((TEXT, post.id), post, post.writer, hears, addressed)
+
+    def _tell(
+        self,
+        key: Key,
+        text: Post | Comment,
+        actor: Person,
+        hears: Callable[[Person], bool],
+        addressed: list[Person | None],
+        among: set[Person] | None = None,
+    ) -> None:
+        """Nobody is told of their own texts and decisions. Only those `among` are certain to be told."""
+        others = [person for person in self.club.members if person is not actor]
+        named = [person for person in others if person in addressed]
+        cause = _Cause(key, text, lambda: list(filter(hears, others)), named, set(others if among is None else among))
+        for person in others:
+            if key in person.notifications:
+                # If it does not exist yet, this cause makes it.
+                person.notifications[key].may_be_mailed |= not person.notifications[key].is_certain
+                if not person.notifications[key].is_certain and hears(person):
+                    person.notifications[key].is_read = None
+            elif person in named:
+                cause.created[person] = person.notifications[key] = Notification(key, text, is_silent=True)
+        self._causes.append(cause)
+        self._update(cause)
+        for person, notification in cause.created.items():
+            if person in cause.certain:
+                notification.is_read = False
+                notification.must_be_mailed = self.is_shown(person, notification)
+                notification.is_mail_held = not notification.must_be_mailed
+
+    def _update(self, cause: _Cause) -> None:
+        post, recipients = cause.text.post, cause.recipients()
+        for person in recipients:
+            is_reached = person.is_staff or post.board.readers != STAFF or post in self._recently_open
+            if is_reached and cause.key not in person.notifications:
+                cause.created[person] = person.notifications[cause.key] = Notification(cause.key, cause.text)
+            if person in cause.created:
+                cause.created[person].is_silent = False
+        cause.certain &= {person for person in recipients if person in cause.addressed or self.club.may_read(person, post)}
+        for person, notification in cause.created.items():
+            if person not in cause.certain:
+                notification.is_read, notification.must_be_mailed, notification.is_mail_held = None, False, False
+
+    def after_step(self) -> None:
+        club = self.club
+        open_boards = [board for board in club.boards if board.readers != STAFF]
+        self._recently_open.update(open_boards, (post for post in club.posts if post.board in self._recently_open))
+        for cause in self._causes:
+            self._update(cause)
+        for person in club.members:
+            for notification in person.notifications.values():
+                self._update_mail(person, notification)
+
+    def _update_mail(self, person: Person, notification: Notification) -> None:
+        """What has been read, deleted or hidden in the meantime is left out. Suspended members get no mail."""
+        text, is_decision = notification.text, notification.key[0] == DECISION
+        notification.wordings.add(notification.key[1] if is_decision else text.content)
+        is_wanted = person.is_active and person.is_subscribed and notification.is_read is False
+        if not is_decision:
+            is_gone = any(part.is_deleted or part.is_hidden for part in (text, text.post)) or not text.content
+            is_wanted &= not is_gone and not notification.is_withdrawn and text.writer not in person.blocked
+        notification.must_be_mailed &= is_wanted and self.is_shown(person, notification)
+        notification.is_mail_held &= is_wanted and not self.is_shown(person, notification)
+
+    def events_have_arrived(self) -> None:
+        for cause in self._causes:
+            for person in cause.certain:
+                person.notifications[cause.key].is_certain = True
+        self._causes.clear()
+        self._recently_open.clear()
+        self.after_step()
+
+    def forget(self, post: Post) -> None:
+        """Drop all that the model has of a post that is gone for good."""
+        self.club.posts.remove(post)
+        self._arrived_on.pop(post, None)
+        self._notices.pop(post, None)
+        for person in self.club.people:
+            person.notifications = {key: found for key, found in person.notifications.items() if found.text.post is not post}
+            person.follows.pop(post, None)
+            person.saved.discard(post)
+            person.muted.discard(post)
+
+    def mail_has_arrived(self) -> None:
+        """From here on no earlier notification is mailed, unless its post is moved."""
+        for person in self.club.people:
+            for notification in person.notifications.values():
+                notification.may_be_mailed = notification.must_be_mailed = False

@@ -1,0 +1,81 @@
+"""Waits until the board has finished its background work. Only this file looks into the databases, and it judges nothing."""
+
+import sqlite3
+from contextlib import closing
+from typing import Any
+
+from board_cli.services import SERVICES, TOPICS
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException
+from confluent_kafka.admin import AdminClient, OffsetSpec
+from running_board import EmbeddedBoard
+from servicekit.consuming.topics import list_offsets
+from waiting import wait_until
+
+# After `kill -9`, a consumer's partitions and a relay's lease are free only when they have expired.
+TIMEOUT_SECONDS = 240.0
+REQUEST_SECONDS = 10.0
+PARTITIONS = 3
+
+
+class Progress:
+    def __init__(self, board: EmbeddedBoard) -> None:
+        self._board = board
+        self._admin = AdminClient({"bootstrap.servers": board.bootstrap_servers, "log_level": 0, "reconnect.backoff.max.ms": 500})
+
+    def _rows(self, service: str, query: str) -> list[Any]:
+        path = self._board.layout.database_file(SERVICES[service])
+        with closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True, timeout=REQUEST_SECONDS * 6)) as database:
+            return database.execute(query).fetchall()
+
+    def _wait_for_none(self, service: str, rows: str) -> None:
+        wait_until(lambda: not self._rows(service, f"SELECT 1 FROM {rows} LIMIT 1"), f"no {rows} in {service}", TIMEOUT_SECONDS)
+
+    def wait_for_events(self) -> None:
+        """Until every group has handled all that was written before, and followers have been notified."""
+        for service in ("article", "comment", "web"):
+            self._wait_for_none(service, "outbox_event WHERE sent_at IS NULL")
+        ends: dict[tuple[str, int], int] = {}
+        wait_until(lambda: self._read_ends(ends), "the ends of the partitions", TIMEOUT_SECONDS)
+        for service in SERVICES.values():
+            if service.group:
+                wait_until(
+                    lambda s=service: self._has_read(s.group, s.reads or TOPICS, ends), f"group {service.group}", TIMEOUT_SECONDS
+                )
+        self._wait_for_none("notification", "broadcast WHERE after_id IS NOT NULL")
+
+    def _read_ends(self, ends: dict[tuple[str, int], int]) -> bool:
+        partitions = [(topic, number) for topic in TOPICS for number in range(PARTITIONS)]
+        try:
+            ends |= list_offsets(self._admin, partitions, OffsetSpec.latest(), timeout_seconds=REQUEST_SECONDS)
+        except KafkaException:
+            return False
+        return True
+
+    def _has_read(self, group: str, topics: tuple[str, ...], ends: dict[tuple[str, int], int]) -> bool:
+        asked = self._admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)], request_timeout=REQUEST_SECONDS)
+        try:
+            committed = {(found.topic, found.partition): found.offset for found in asked[group].result().topic_partitions}
+        except KafkaException:
+            return False
+        return all(committed.get(partition, 0) >= end for partition, end in ends.items() if partition[0] in topics)
+
+    def wait_for_mail(self) -> None:
+        """Call it after `wait_for_events`."""
+        self._wait_for_none("notification", "notification WHERE mail_priority > 0")
+        self._wait_for_none("web", "mail_item WHERE due_at IS NOT NULL")
+
+    def wait_for_exports(self) -> None:
+        self._wait_for_none("web", "data_export WHERE due_at IS NOT NULL")
+
+    def wait_for_staff(self, ids: set[str]) -> None:
+        """Until the notification service knows who is staff, which web tells it every few seconds."""
+        wait_until(
+            lambda: {str(row[0]) for row in self._rows("notification", "SELECT id FROM staff")} == ids,
+            "the staff's ids",
+            TIMEOUT_SECONDS,
+        )
+
+    def wait_for_removals(self) -> None:
+        """Until the texts of deleted accounts and of spammers are gone from their services."""
+        self._wait_for_none("web", "account_departure WHERE NOT is_done")
+        self._wait_for_none("web", "removal WHERE clean_at IS NULL")

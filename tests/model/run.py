@@ -1,0 +1,308 @@
+"""One run: a real board beside its model, the people's browsers, and the schedule of the checks."""
+
+import copy
+import email
+import email.policy
+import re
+import shutil
+import subprocess
+import time
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import count
+from pathlib import Path
+from random import Random
+from typing import Any
+
+from board_cli.services import SERVICES
+from mail_server import MailServer
+from model import routes
+from model.browser import Browser, Connections, Response
+from model.checks import GRACE_SECONDS, RETRY_SECONDS, Checks, Difference
+from model.club import Club, Comment, Person, Post, Report
+from model.notifications import Notifications
+from model.progress import Progress
+from model.routes import Visit
+from running_board import EmbeddedBoard
+from waiting import wait_until
+
+PASSWORD = "outbox before broker"
+# After at most so many steps the run waits for the events and checks what was touched.
+STEPS_PER_CHECK_MAX = 40
+# The shares of these checks that also wait for the mail, and that read every route.
+CHECKS_WITH_MAIL, CHECKS_WITH_SWEEP = 0.1, 0.04
+STEPS_PER_PROGRESS_LINE = 500
+READS_PER_TEXT = 4
+DELETED_POSTS_KEPT = 8
+# A token lasts an hour.
+TOKEN_SECONDS = 1800
+SAMPLED = sorted({*routes.LISTS, *routes.SHOWING})
+# A request to a page is its path and its fields. One to the REST API is its service, method, path and body.
+Form, Call = tuple[str, dict[str, str]], tuple[str, str, str, dict[str, Any] | None]
+
+
+class Run:
+    def __init__(self, board: EmbeddedBoard, mail: MailServer, directory: Path, seed: int, *, races: bool) -> None:
+        """Without `races`, each step waits for its events."""
+        self.board, self._mail, self._backup_file = board, mail, directory / "backup.zip"
+        self.connections, self.progress = Connections(board.urls), Progress(board)
+        self.checks = Checks(Notifications(Club()), self.browser_of)
+        self.steps: list[str] = []
+        self.counts = Counter[str]()
+        self._seconds: dict[str, float] = defaultdict(float)
+        self._seed, self._races, self._began, self._next_check = seed, races, time.monotonic(), 0
+        # Whether texts or rights have changed since the events last arrived.
+        self.is_changing = False
+        self._rights_changed_at = 0.0
+        # By name, the open reports that a member of staff may have marked as read.
+        self.old_reports: dict[str, list[Report]] = {}
+        self._browsers: dict[str, Browser] = {}
+        self._touched: dict[Post | Comment, None] = {}
+        self._sample, self._numbers = Random(f"checks {seed}"), count(1)
+        self._backup: Notifications | None = None
+
+    @property
+    def notifications(self) -> Notifications:
+        return self.checks.notifications
+
+    @property
+    def club(self) -> Club:
+        return self.notifications.club
+
+    def number(self) -> int:
+        return next(self._numbers)
+
+    def marker(self, kind: str) -> str:
+        marker = f"zq{kind}{self.number()}qz"
+        self.checks.markers.add(marker)
+        return marker
+
+    def browser_of(self, person: Person) -> Browser:
+        browser = self._browsers.setdefault(person.name, Browser(self.connections))
+        if person.is_active and time.monotonic() - browser.token_made_at > TOKEN_SECONDS and browser.token:
+            self.get_token(person)
+        return browser
+
+    def get_token(self, person: Person) -> None:
+        browser = self._browsers[person.name]
+        browser.token, browser.token_made_at = "", time.monotonic()
+        made = browser.call("web", "POST", "tokens", {"name": person.name, "password": PASSWORD})
+        assert made.status == 201, made
+        browser.token, person.id = made.json()["token"], made.json()["id"]
+
+    def log_in(self, person: Person) -> None:
+        browser = self._browsers[person.name] = Browser(self.connections)
+        response = browser.submit("/login", name=person.name, password=PASSWORD)
+        assert response.status == 303, response
+        self.get_token(person)
+
+    def confirmation_link(self, person: Person) -> str:
+        def links() -> list[str]:
+            messages = (email.message_from_bytes(raw, policy=email.policy.default) for raw in self._mail.received)
+            texts = [message.get_content() for message in messages if person.address in message["To"]]
+            return re.findall(r"/mail/confirm\S+", "\n".join(texts))
+
+        wait_until(links, f"the confirmation mail of {person.name}")
+        return links()[-1]
+
+    def log(self, line: str) -> None:
+        self.steps[-1] += f"\n      {line}"
+
+    def attempt(
+        self,
+        person: Person,
+        form: Form | None = None,
+        call: Call | None = None,
+        *,
+        is_allowed: bool = True,
+        pick: Random | None = None,
+    ) -> Response | None:
+        """Do something on a page or through the REST API, and return the response. Return None if it is rightly refused."""
+        # A session ends at once, but a token only within seconds.
+        has_token = person.is_active or not person.id
+        if form is not None and (call is None or not has_token or pick is None or pick.random() < 0.5):
+            call = None
+        key, browser = f"00000000-0000-4000-8000-{self.number():012}", self.browser_of(person)
+        while True:
+            began = time.monotonic()
+            if call is not None:
+                response = browser.call(*call, Idempotency_Key=key)
+            else:
+                assert form is not None
+                response = browser.submit(form[0], **form[1], key=key)
+            # A service may not have heard yet of a right that was just given.
+            if not (is_allowed and response.is_refusal and began < self._rights_changed_at + GRACE_SECONDS):
+                break
+            time.sleep(RETRY_SECONDS)
+        self.log(f"{person.name}: {call or form} -> {response.status} {response.location}")
+        is_done = not response.is_refusal or (is_allowed and response.is_repeat and response.status in (404, 410))
+        assert is_done == is_allowed, f"the model {'allows' if is_allowed else 'forbids'} this, but the response is {response}"
+        if is_allowed:
+            return response
+        # A refused form comes back with what was typed into it.
+        found = self.checks.markers_in(response.whole) - self.checks.markers_in(str(call or form))
+        with suppress(Difference):
+            self.checks.require_no_leak(person, found, "the refusal", began)
+        return None
+
+    def touch(self, *texts: Post | Comment) -> None:
+        self.is_changing = True
+        self._touched |= dict.fromkeys(texts)
+
+    def rights_changed(self, *texts: Post | Comment) -> None:
+        """Without texts, the change concerns any of them."""
+        self._rights_changed_at = time.monotonic()
+        living = [text for text in self.club.texts() if not text.post.is_deleted]
+        self.touch(*(texts or self._sample.sample(living, min(3, len(living)))))
+
+    def after_step(self) -> None:
+        self.observe()
+        if len(self.steps) % STEPS_PER_PROGRESS_LINE == 0:
+            print(self.progress_line(), flush=True)
+        if not self._races:
+            self.wait_for_events()
+        if len(self.steps) >= self._next_check:
+            self._next_check, draw = len(self.steps) + self._sample.randint(1, STEPS_PER_CHECK_MAX), self._sample.random()
+            with self.timed("checks"):
+                if draw < CHECKS_WITH_SWEEP:
+                    self.sweep()
+                    return
+                self.check_touched()
+                if draw < CHECKS_WITH_SWEEP + CHECKS_WITH_MAIL:
+                    self.wait_for_mail()
+
+    @contextmanager
+    def timed(self, name: str) -> Iterator[None]:
+        began = time.monotonic()
+        yield
+        self._seconds[name] += time.monotonic() - began
+
+    def progress_line(self) -> str:
+        traffic = f"{self.connections.requests} requests ({self.connections.unavailable} repeated after a 503)"
+        seconds = time.monotonic() - self._began
+        return f"seed {self._seed}: {len(self.steps)} steps, {traffic} and {self.checks.mails} mails in {seconds:.0f} s"
+
+    def summary(self) -> str:
+        kinds = [f"{name} {count} ({self._seconds[name]:.0f} s)" for name, count in self.counts.most_common()]
+        return f"{self.progress_line()}, {self._seconds['checks']:.0f} s of them in checks\n{', '.join(kinds)}"
+
+    def observe(self) -> None:
+        """Call it after each change of the model."""
+        self.notifications.after_step()
+        self.checks.after_step()
+
+    def wait_for_events(self) -> None:
+        self.observe()
+        self.progress.wait_for_events()
+        self.notifications.events_have_arrived()
+        self.checks.events_have_arrived()
+        self.is_changing = False
+
+    def wait_for_mail(self) -> None:
+        self.wait_for_events()
+        self.progress.wait_for_mail()
+        while self._mail.received:
+            self.checks.check_mail(self._mail.received.pop(0))
+        self.checks.check_nothing_is_unmailed()
+        self.notifications.mail_has_arrived()
+        self.checks.mail_has_arrived()
+        self._mail.texts.clear()
+
+    def check_touched(self) -> None:
+        """Read each touched text in a few ways, as readers who may and who may not read it."""
+        self.wait_for_events()
+        club, sample = self.club, self._sample
+        for text in self._touched:
+            groups = [[person for person in club.readers if club.may_read(person, text) == may] for may in (True, False)]
+            for route in sample.sample(SAMPLED, READS_PER_TEXT):
+                self.checks.check_route(route, Visit(club, sample.choice(sample.choice([*filter(None, groups)])), text))
+            if text.upload:
+                route = "web /files/{name}" if text.upload.url.startswith("/files/") else "web /pictures/{name}"
+                self.checks.check_route(route, Visit(club, sample.choice(club.readers), text))
+        self._touched.clear()
+        active = [person for person in club.people if person.is_active]
+        for person in sample.sample(active, min(2, len(active))):
+            self.checks.check_notifications(person)
+
+    def sweep(self) -> None:
+        """Read every route, the lists as every reader, and everybody's notifications and mail."""
+        self.check_touched()
+        club, sample = self.club, self._sample
+        # Deleted posts pile up until a purge, and must not crowd out the others.
+        deleted = [post for post in club.posts if post.is_deleted]
+        posts = club.living_posts + sample.sample(deleted, min(2, len(deleted)))
+        if texts := [text for post in posts for text in (post, *post.comments)]:
+            for route in routes.CHECKED:
+                for reader in club.readers if route in routes.LISTS else [sample.choice(club.readers)]:
+                    self.checks.check_route(route, Visit(club, reader, sample.choice(texts)))
+        self.wait_for_mail()
+        for person in (person for person in club.people if person.is_active):
+            self.checks.check_notifications(person)
+            if person.is_staff:
+                new = [report for report in club.reports if report not in self.old_reports.get(person.name, [])]
+                self.checks.check_report_notifications(person, len(new))
+        self._drop_history()
+
+    def _drop_history(self) -> None:
+        """Keep the model small. The markers of dropped texts stay known, so they are leaks wherever they appear."""
+        club = self.club
+        for post in [post for post in club.posts if post.is_deleted and not post.living_comments][:-DELETED_POSTS_KEPT]:
+            self.notifications.forget(post)
+            self.checks.markers -= post.reasons.keys()
+        gone = [person for person in club.people if person.has_left][:-1]
+        club.people = [person for person in club.people if person not in gone]
+
+    def kill(self, name: str) -> None:
+        if name == "web worker":
+            # A mail that it is sending would be tried again after two minutes, and might arrive twice.
+            self.wait_for_mail()
+        pid = self.board.pid(name)
+        self.board.kill(name)
+        wait_until(lambda: self.board.processes()[name]["pid"] not in (None, pid), f"a new process {name}")
+        self.board.wait_ready()
+        self.connections.close()
+
+    def rebuild(self, name: str) -> None:
+        layout, service = self.board.layout, SERVICES[name]
+        done = subprocess.run(
+            layout.manage("rebuild"), cwd=service.directory, env=layout.service_env(service), capture_output=True, check=False
+        )
+        assert done.returncode == 0, done.stderr.decode()
+
+    def purge(self) -> None:
+        self.board.must("purge")
+        self.club.purge()
+        self.checks.check_erased(self.board.layout.data)
+
+    @property
+    def has_backup(self) -> bool:
+        return self._backup is not None
+
+    def back_up(self) -> None:
+        self.wait_for_mail()
+        self._backup_file.unlink(missing_ok=True)
+        self.board.must("backup", str(self._backup_file))
+        self._backup = copy.deepcopy(self.notifications)
+
+    def restore(self) -> None:
+        """The board and its model go back to the backup, so whatever was written since then is a leak."""
+        assert self._backup is not None
+        self.wait_for_mail()
+        self.board.down()
+        self.connections.close()
+        shutil.rmtree(self.board.layout.data)
+        self.board.must("restore", str(self._backup_file))
+        self.board.up()
+        self.checks.notifications, self._backup, self.progress = self._backup, None, Progress(self.board)
+        self.checks.markers.update(*(post.reasons for post in self.club.posts))
+        self._browsers.clear()
+        self._touched.clear()
+        for person in self.club.people:
+            self.old_reports[person.name] = list(self.club.reports)
+            person.exported.clear()
+            for notification in person.notifications.values():
+                notification.is_mail_held = False
+            if person.is_active:
+                self.log_in(person)
+        self.sweep()

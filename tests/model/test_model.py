@@ -1,0 +1,96 @@
+"""A real board agrees with a model of who may see what, whatever people do. README.md has the design."""
+
+import os
+import shutil
+import sys
+import sysconfig
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from random import Random
+
+import pytest
+from board_routes import list_routes
+from mail_server import MailServer
+from model import routes
+from model.machine import take_random_steps
+from model.run import Run
+from model.steps import STEPS, Steps
+from running_board import EmbeddedBoard, embedded_board
+
+SHORT_STEPS = 100
+LONG_STEPS = int(os.environ.get("BOARD_MODEL_STEPS") or 400)
+SHORT_RUN_KINDS = STEPS.keys() - {"kill", "rebuild", "purge", "back_up", "restore", "open_everything"}
+PRINTED_STEPS = 60
+# Services take every post that they have for readable, and so rely on the board in their own copy.
+PLANTED_BUG = "from board_rules.reading.policy import Scope; Scope.readable = lambda self, article_ids: set(article_ids)"
+
+
+@contextmanager
+def club(directory: Path, seed: int, *, races: bool, environment: dict[str, str] | None = None) -> Iterator[Steps]:
+    """Start a board and found a club on it. A failure gets the seed and the steps."""
+    mail = MailServer()
+    settings = mail.environment | {"BOARD_SIGN_UP": "invitation", "BOARD_ZONE": routes.ZONE} | (environment or {})
+    with mail.up(), embedded_board(directory / "data", brokers=1, environment=settings) as board:
+        run = Run(board, mail, directory, seed, races=races)
+        try:
+            steps = Steps(run)
+            steps.found_club(Random(f"founding {seed}"))
+            yield steps
+            with run.timed("checks"):
+                run.sweep()
+        except Exception as error:
+            error.add_note(
+                f"BOARD_SEED={seed} failed in step {len(run.steps)}. All steps are in {directory / 'steps.txt'}; the last:"
+            )
+            error.add_note("\n".join(run.steps[-PRINTED_STEPS:]))
+            raise
+        finally:
+            run.connections.close()
+            (directory / "steps.txt").write_text("\n".join(run.steps))
+            print(run.summary())
+
+
+def environment_with(bug: str, directory: Path) -> Path:
+    """Make a virtual environment that uses this one's packages, and runs `bug` whenever its Python starts.
+
+    `./board` passes no PYTHONPATH on, so a sitecustomize would not reach the services.
+    """
+    prefix, packages = Path(sys.prefix), Path(sysconfig.get_path("purelib"))
+    shutil.copytree(prefix / "bin", directory / "bin", copy_function=os.symlink)
+    for file in (prefix / "pyvenv.cfg", *prefix.glob(".board-installed*")):
+        shutil.copy(file, directory)
+    (own_packages := directory / packages.relative_to(prefix)).mkdir(parents=True)
+    (own_packages / "planted.pth").write_text(f"import site; site.addsitedir({str(packages)!r}); {bug}\n")
+    return directory
+
+
+def unclassified_and_obsolete_routes(board: EmbeddedBoard) -> tuple[set[str], set[str]]:
+    found = {routes.pattern_of(*route) for route in list_routes(board.layout) if route[1] not in routes.NOT_READ}
+    return found - set(routes.CHECKED), set(routes.CHECKED) - found
+
+
+@pytest.mark.timeout(900)
+def test_every_route_is_classified_and_agrees_with_the_model_in_a_short_run(tmp_path: Path) -> None:
+    with club(tmp_path, seed=0, races=False) as steps:
+        assert unclassified_and_obsolete_routes(steps.run.board) == (set(), set()), "classify routes in tests/model/routes.py"
+        take_random_steps(steps, SHORT_RUN_KINDS, SHORT_STEPS, seed=0)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(0)  # Every wait has its own timeout, and the number of steps has no limit.
+def test_the_board_agrees_with_the_model_in_a_long_run(tmp_path: Path) -> None:
+    seed = int(os.environ.get("BOARD_SEED") or 0)
+    with club(tmp_path, seed, races=True) as steps:
+        take_random_steps(steps, STEPS.keys(), LONG_STEPS, seed)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+def test_a_planted_leak_is_found_and_reported_with_the_seed(tmp_path: Path) -> None:
+    environment = {"BOARD_VENV": str(environment_with(PLANTED_BUG, tmp_path / "venv"))}
+    leak = pytest.raises(AssertionError, match=r"shows \['zq|the model forbids this")
+    with leak as failure, club(tmp_path, seed=0, races=False, environment=environment) as steps:
+        take_random_steps(steps, SHORT_RUN_KINDS, SHORT_STEPS, seed=0)
+    assert "BOARD_SEED=0 failed in step" in failure.value.__notes__[0]
+    print(failure.value)
