@@ -39,6 +39,7 @@ def origins(tmp_path_factory: pytest.TempPathFactory, server: ValkeyServer) -> I
         for name in ("article", "comment"):
             manage = ROOT / "services" / name / "manage.py"
             env = urls | {"DJANGO_SETTINGS_MODULE": f"{name}.settings", "DATABASE_URL": f"sqlite:///{directory / name}"}
+            env["READING_CHECKS"] = "strict"
             subprocess.run([sys.executable, manage, "migrate"], env=os.environ | env, check=True, capture_output=True)
             urls[f"{name.upper()}_URL"] = stack.enter_context(ServiceProcess(manage, "web", directory / f"{name}.log", **env)).url
         yield urls
@@ -184,3 +185,25 @@ def test_all_goes_but_the_threads_of_others_whatever_interrupts_it(story: Story,
     assert clear(clearer).due_at is not None and story.left_of_minji() == left
     Departure.objects.update(left_at=now() - revoking.LIFETIME_MAX - timedelta(seconds=1))
     assert clear(clearer).due_at is None
+
+
+def test_a_post_whose_only_comment_of_another_is_hidden_stays(story: Story) -> None:
+    ask("PUT", f"{story.comments}/{story.ids['about discussed']}/hidden", user=story.olga, body={"reason": "spam"})
+    leaving.account_delete(story.minji, by=story.minji)
+    assert clear(account_eraser.AccountEraser()).is_done
+    assert story.ids["discussed"] in [post["id"] for post in story.left_of_minji()["posts"]]
+
+
+def test_posts_on_a_board_that_is_closed_to_their_writer_go_like_any_others(story: Story, settings: Any) -> None:
+    boards = f"{settings.ARTICLE_URL}/v1/boards"
+    body = {"slug": "committee", "name_ko": "운영", "name_en": "Committee", "reading": "staff"}
+    closed = ask("POST", boards, user=story.olga, body=body).body["id"]
+    try:
+        for title in ("alone", "monologue", "discussed", "hidden"):
+            ask("PUT", f"{story.articles}/{story.ids[title]}/board", user=story.olga, body={"board_id": closed})
+        leaving.account_delete(story.minji, by=story.minji)
+        assert clear(account_eraser.AccountEraser()).is_done
+        left = {post["id"] for post in story.left_of_minji()["posts"]}
+        assert left == {story.ids["discussed"], story.ids["hidden and discussed"]}
+    finally:
+        ask("PATCH", f"{boards}/{closed}", user=story.olga, body={"reading": "everybody"})

@@ -66,11 +66,16 @@ def may_read_post(request: Request, article_id: int) -> bool:
     return bool(scope_of(request).readable([article_id]))
 
 
+def _has_service_key(request: HttpRequest | Request) -> bool:
+    key = request.META.get(service_key.META_NAME)
+    return bool(key and service_key.is_valid(key))
+
+
 def _find_scope(request: Any) -> Scope:
     scope_for: Callable[[str], Scope] = import_string(getattr(settings, "READING_SCOPE", "board_rules.reading.lease.scope"))
     caller, _ = TokenAuthentication().authenticate(request) or (None, None)
     key = request.META.get(service_key.META_NAME)
-    if key and service_key.is_valid(key):
+    if _has_service_key(request):
         return scope_for(STAFF)
     scope = scope_for(audience_of(caller))
     # A service that silently got a guest's view would take private posts for deleted ones.
@@ -95,7 +100,8 @@ def credentials_of(request: HttpRequest | Request) -> str | None:
     """Return the `authorization` with which `Neighbours` reads from another service what the sender may read."""
     authorization: str | None = request.META.get("HTTP_AUTHORIZATION")
     if authorization and authorization.lower().startswith(KEYWORD.lower()):
-        return authorization
+        # The key opens private posts, and the token the user's own hidden ones. A sender who has both needs both.
+        return f"{service_key.AS_SERVICE} {authorization}" if _has_service_key(request) else authorization
     return service_key.AS_SERVICE if scope_of(request).audience == STAFF else None
 
 

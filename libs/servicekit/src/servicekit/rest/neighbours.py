@@ -36,7 +36,7 @@ class Neighbours:
         """
         headers = {HEADER: require_id()}
         if authorization := authorization or self._default_authorization:
-            headers |= service_key.headers() if authorization == service_key.AS_SERVICE else {"Authorization": authorization}
+            headers |= service_key.headers_for(authorization)
         address, timeout = f"{url}?{urlencode(query)}" if query else url, self._timeout_seconds or TIMEOUT_SECONDS
         send = partial(self._http.urlopen, "GET", address, headers=headers, timeout=timeout, redirect=False)
         try:

@@ -15,7 +15,7 @@ from servicekit.runtime.valkey import client_for
 
 HEADER, META_NAME = "X-Service-Key", "HTTP_X_SERVICE_KEY"
 KEY = "servicekit:service-key"
-# As the `authorization` of `Neighbours.get`, this sends the key in place of a token.
+# As the `authorization` of `Neighbours.get`, this sends the key. A space and a user's header may follow, to send both.
 AS_SERVICE = "service"
 TIMEOUT_SECONDS = 0.5
 # How long a key is accepted without another look at Valkey, and how long Valkey is left alone after an error.
@@ -54,6 +54,14 @@ _stored = cache(_Stored)
 def headers() -> dict[str, str]:
     """Return the headers that identify a request as a service's."""
     return {HEADER: _stored(valkey_url()).read()}
+
+
+def headers_for(authorization: str) -> dict[str, str]:
+    """Return the headers for an `authorization` of `Neighbours.get`."""
+    first_word, _, of_user = authorization.partition(" ")
+    if first_word != AS_SERVICE:
+        return {"Authorization": authorization}
+    return headers() | ({"Authorization": of_user} if of_user else {})
 
 
 def is_valid(sent: str) -> bool:

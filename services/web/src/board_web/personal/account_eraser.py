@@ -23,6 +23,7 @@ from servicekit.rest.problems import Unavailable
 from board_web.accounts import revoking
 from board_web.accounts.models import Departure, User
 from board_web.clients import writings
+from board_web.clients.board import Json
 from board_web.clients.http import Refused, ask
 from board_web.clients.schemas import Article
 from board_web.personal import export_files
@@ -99,12 +100,21 @@ def _round(departure: Departure) -> Iterator[None]:
 
 
 def _commented(user: User, articles: list[Article]) -> set[str]:
-    query = {"ids": ",".join(article["id"] for article in articles)}
-    # Without the key, a post that is closed to its writer is `withheld` even if it has no comments.
-    counts = ask("GET", f"{settings.COMMENT_URL}/v1/comment-counts", user=user, query=query, headers=service_key.headers()).body[
-        "items"
-    ]
-    return {one["article_id"] for one in counts if one["comment_count"] or one.get("withheld")}
+    """Return the ids of those that have comments. Hidden ones count, because staff may show them again."""
+
+    def items(path: str, **query: str | int) -> list[Json]:
+        # Without the key, a post that is closed to its writer is `withheld` even if it has no comments.
+        response = ask("GET", f"{settings.COMMENT_URL}/v1/{path}", user=user, query=query, headers=service_key.headers())
+        return list(response.body["items"])
+
+    def has_comments(thread: Json) -> bool:
+        if thread["comment_count"] or thread.get("withheld"):
+            return True
+        # The count leaves out hidden comments, and the list does not.
+        return bool(thread["comment_version"] and items("comments", article_id=thread["article_id"], page_size=1))
+
+    threads = items("comment-counts", ids=",".join(article["id"] for article in articles))
+    return {thread["article_id"] for thread in threads if has_comments(thread)}
 
 
 def _remove_article(user: User, article_id: str, *, keeps_shell: bool) -> None:
