@@ -28,3 +28,13 @@ def test_its_author_alone_empties_an_article_once(database: Any) -> None:
     updated, moderated = (decode(bytes(row.value)).data for row in OutboxEvent.objects.order_by("id"))
     assert (updated["title"], updated["content"], updated["version"], moderated["pinned"]) == ("[deleted]", "", 2, False)
     assert author.delete("/v1/articles/1/text").status_code == 404
+
+
+def test_emptying_an_article_again_keeps_a_pin_that_staff_have_set_since(database: Any) -> None:
+    author, staff = client_of(5), client_of(6, staff=True)
+    written = author.post("/v1/articles", {"board_id": "1", "title": "제목", "content": "본문"}, JSON).json()
+    path = f"/v1/articles/{written['id']}"
+    assert author.delete(f"{path}/text").status_code == 204
+    assert staff.put(f"{path}/pinned", {}, JSON).status_code == 200
+    assert author.delete(f"{path}/text").status_code == 204
+    assert staff.get(path).json()["pinned"] is True

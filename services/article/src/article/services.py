@@ -173,12 +173,14 @@ def article_empty(*, article_id: int, by: Caller) -> None:
             audiences.require_readable(article, by)
             raise PermissionDenied("only its author may empty an article")
         emptied = dict.fromkeys(POST_TEXTS, "") | {"title": EMPTY_TITLE}
-        if any(getattr(article, name) != text for name, text in emptied.items()):
-            for name, text in emptied.items():
-                setattr(article, name, text)
-            article.modified_at = now()
-            article.version += 1
-            publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
+        # The erasure of an account repeats this call, and must not undo a pin that staff have set in between.
+        if all(getattr(article, name) == text for name, text in emptied.items()):
+            return
+        for name, text in emptied.items():
+            setattr(article, name, text)
+        article.modified_at = now()
+        article.version += 1
+        publish(events.updated(article, audiences.of_article(article)), time=article.modified_at)
         if article.pinned:
             article.pinned = False
             article.moderation_version += 1
