@@ -17,7 +17,9 @@ from typing import Any
 from peers.apache_kafka import CLUSTER_ID, KafkaNode, tool
 from tinykraft.cli.failures import Failure
 from tinykraft.testing import BrokerProcess, Cluster
+from tinykraft.testing.ports import free_ports
 from tinykraft.testing.security import Credentials
+from tinykraft.testing.settings import HOST
 from tinykraft_wire.protocol.errors import KafkaError
 from waiting import wait_until
 
@@ -111,6 +113,7 @@ class SystemCluster(Cluster):
 
     def __init__(self, brokers: int, settings: Mapping[str, str], directory: Path, **options: Any) -> None:
         self.kind = chosen_broker()
+        (self._observer_port,) = free_ports(1)
         replicas = min(3, brokers)
         internal = {
             **{f"{log}.replication.factor": str(replicas) for log in ("transaction.state.log", "share.coordinator.state.topic")},
@@ -139,11 +142,16 @@ class SystemCluster(Cluster):
             node.kill()
         super().__exit__(*error)
 
+    @property
+    def bootstrap_controllers(self) -> str:
+        """Includes the controller of `add_observer` from the start: Apache Kafka's nodes look for a lost leader only here."""
+        return ",".join(f"{HOST}:{port}" for port in dict.fromkeys([*self._controller_ports.values(), self._observer_port]))
+
     def add_observer(self, roles: str) -> int:
-        """Start a new controller without making it a voter, and return its id."""
+        """Start a new controller without making it a voter, and return its id. A cluster takes one such node."""
         node_id = self._reserve(roles)
+        self._controller_ports[node_id] = self._observer_port
         self._make_process(node_id, {})
-        self._update_bootstrap_servers()
         self.start(node_id)
         return node_id
 
