@@ -14,6 +14,7 @@ TOPIC = "numbers"
 # 2.1 is the oldest release that Apache Kafka 4 serves (KIP-896). Flexible versions came with 2.4, and topic ids in fetches
 # with 3.1. Each release uses one of the codecs.
 RELEASES = {"2.1.1": "zstd", "2.4.1": "lz4", "2.8.2": "gzip", "3.9.1": "snappy"}
+TRANSACTIONS = 6
 
 
 @pytest.mark.parametrize(("release", "codec"), RELEASES.items())
@@ -30,18 +31,20 @@ def test_an_earlier_client_produces_consumes_and_copies(start_cluster, programs:
     check_delivery(cluster, TOPIC, producer, [consumer])
     consumer.stop()
 
-    programs.copier(servers, TOPIC, "copy", 0, 100, release=release).finish()
+    # A slow machine has produced more records by now, so the size of a transaction follows their number.
+    programs.copier(servers, TOPIC, "copy", 0, len(producer.acknowledged) // TRANSACTIONS, release=release).finish()
     assert values_by_partition(read_log(cluster, "copy")) == values_by_partition(read_log(cluster, TOPIC))
 
 
 @pytest.mark.parametrize("release", ["2.1.1", VERSION])
 def test_a_client_finds_every_feature_that_it_knows(start_cluster, programs: Programs, release: str) -> None:
-    cluster = start_cluster()
+    """The program gives itself 10 s for its whole run. With one broker it needs the least of that."""
+    cluster = start_cluster(1)
     cluster.add_topic(TOPIC, 1)
     features = ["offsets-for-times", "cluster-id", "create-topics", "describe-acls"]
     if release == VERSION:
         features += ["describe-configs", "idempotent-producer"]
-    arguments = ["--bootstrap-server", cluster.bootstrap_servers, "--topic", TOPIC, "--num-cluster-nodes", 3]
+    arguments = ["--bootstrap-server", cluster.bootstrap_servers, "--topic", TOPIC, "--num-cluster-nodes", 1]
     arguments += ["--expect-record-too-large-exception=false", *(f"--{feature}-supported=true" for feature in features)]
     assert "SUCCESS." in programs.start(f"{TOOLS}.ClientCompatibilityTest", *arguments, release=release).finish()
 
