@@ -44,6 +44,18 @@ def test_what_a_blocked_person_writes_is_left_out(guest: Visitor, join: Join, se
 
 
 @pytest.mark.full
+def test_a_post_of_a_blocked_person_stays_out_of_the_lists_of_staff_who_lock_it(join: Join, services: BoardServices) -> None:
+    staff, pest = join("olga", is_staff=True), join("pest")
+    services.article(title="A good post")
+    post = services.article(title="Noise", writer_id=pest.id)["id"]
+    staff.post("/u/pest/block", form_at="/u/pest")
+    assert staff.post(f"/mod/article/{post}", action="lock").status == 303
+    for path in ("/", "/b/free"):
+        page = staff.get(path)
+        assert "Noise" not in page.html and "A good post" in page.text
+
+
+@pytest.mark.full
 def test_blocks_are_bounded(join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blocks, "BLOCKS_MAX", 1)
     member, _, _ = join("minji", language="en"), join("pest"), join("other")

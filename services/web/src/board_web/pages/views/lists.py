@@ -61,7 +61,8 @@ def home(request: HttpRequest) -> HttpResponse:
     own, items, older = OwnWrites(request.session), None, None
     if newest is not None:
         items, older = _page_of_home(newest, cursor, below, blocked)
-        items = _with_own(own, items, None) if is_first else own.complete_items(items)
+        # The session also has the posts of others that staff have decided about.
+        items = _without(blocked, _with_own(own, items, None)) if is_first else own.complete_items(items)
     _complete([*(popular or []), *(items or [])])
     add_views(items or [], user_of(request))
     leave_out(blocked, items or [], user_of(request))
