@@ -341,6 +341,13 @@ def test_a_segment_that_began_before_the_clock_was_set_back_is_rolled() -> None:
     assert not should_roll(segment, timestamp=10_001, now_ms=9000, segment_ms=500)
 
 
+def test_producers_whose_clocks_differ_do_not_get_a_segment_for_each_batch() -> None:
+    segment = make(Disk())
+    add(segment, 0, timestamp=WALL_START_MS + 200_000)
+    assert not should_roll(segment, segment_ms=60_000)
+    assert should_roll(segment, timestamp=WALL_START_MS + 60_001, now_ms=WALL_START_MS + 60_001, segment_ms=60_000)
+
+
 def test_rolling_by_time_without_timestamps_counts_from_the_making() -> None:
     segment = make(Disk())
     add(segment, 0, timestamp=-1, step=0)

@@ -163,10 +163,12 @@ class Segment:
         began = self.first_batch_timestamp()
         # The age is measured between record timestamps. The clock is used only if the segment's first batch has none.
         waited = first.max_timestamp - began if began >= 0 else now_ms - self.created_ms
+        # After the clock was set back, Apache Kafka would keep the segment open, and its records, until the clock has caught up.
+        # A producer whose clock is ahead looks the same, so a new segment is spared: else every batch could begin another.
+        began_in_the_future = began - max(first.max_timestamp, now_ms) > segment_ms and abs(now_ms - self.created_ms) > segment_ms
         return (
             waited > segment_ms
-            # The clock was set back. Apache Kafka would keep the segment open, and its records, until the clock has caught up.
-            or began - max(first.max_timestamp, now_ms) > segment_ms
+            or began_in_the_future
             or last_offset - self.base_offset > RELATIVE_OFFSET_MAX
             # An entry of the offset index has 8 bytes.
             or self.offset_index.size_bytes + 8 > index_bytes
