@@ -75,6 +75,20 @@ def test_one_step_removes_everything(join: Join, services: BoardServices, monkey
         assert bool(services.asked) == is_watching
 
 
+def test_a_removal_continues_after_the_clock_was_set_back(
+    join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    staff, member = join("olga", is_staff=True, language="en"), join("minji")
+    services.article(writer_id=member.id)
+    with monkeypatch.context() as patch:
+        patch.setattr(removals, "ROUND_SECONDS", 0)
+        staff.post("/mod/u/minji", **REMOVE)
+    assert len(services.now.articles) == 1
+    Removal.objects.update(started_at=timezone.now() + timedelta(days=5))
+    removals.resume_all()
+    assert not services.now.articles
+
+
 def test_a_removal_ends_with_its_suspension(join: Join, services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
     staff, member = join("olga", is_staff=True, language="en"), join("minji")
     services.article(writer_id=member.id)

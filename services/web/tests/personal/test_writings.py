@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from board_rules.decisions.models import Decision
 from board_services import BoardServices
-from board_web.accounts import keys, limits, revoking
+from board_web.accounts import erasing, keys, limits, revoking
 from board_web.accounts.models import Departure, User
 from board_web.clients import writings
 from board_web.clients.http import ask
@@ -26,6 +26,7 @@ from page_visitor import Visitor
 from peers.valkey import ValkeyServer
 from service_suite import ROOT, ServiceProcess
 from servicekit.outbox.publishing import now
+from servicekit.upkeep.erasing.waiting import NotErased
 
 pytestmark = pytest.mark.full
 Json = dict[str, Any]
@@ -156,6 +157,21 @@ def clear(clearer: account_eraser.AccountEraser, stop: threading.Event | None = 
     Departure.objects.update(due_at=now())
     clearer.erase_due(stop or threading.Event())
     return Departure.objects.get()
+
+
+@pytest.mark.parametrize("left_days_ago", [0, 10])
+def test_a_clock_that_was_set_back_postpones_no_erasure(
+    story: Story, monkeypatch: pytest.MonkeyPatch, left_days_ago: int
+) -> None:
+    leaving.account_delete(story.minji, by=story.minji)
+    before_the_step = now() + timedelta(days=5)
+    Departure.objects.update(left_at=before_the_step - timedelta(days=left_days_ago), due_at=before_the_step)
+    monkeypatch.setattr(erasing, "WAIT_SECONDS", 0.0)
+    with pytest.raises(NotErased):
+        erasing.wait_for_departures(now())
+    account_eraser.AccountEraser().erase_due(threading.Event())
+    erasing.wait_for_departures(now())
+    assert story.left_of_minji()["comments"] == [] and Departure.objects.get().left_at <= now()
 
 
 def test_all_goes_but_the_threads_of_others_whatever_interrupts_it(story: Story, services: BoardServices, settings: Any) -> None:

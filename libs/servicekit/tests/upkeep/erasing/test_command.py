@@ -17,6 +17,7 @@ from servicekit.outbox.idempotency import claim
 from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.outbox.publishing import unit_of_work
 from servicekit.upkeep.erasing import outbox, postgresql
+from servicekit.upkeep.erasing.batches import written_before
 from waiting import wait_until
 
 SECRET = b"call me at 010-5555-0123"
@@ -68,6 +69,22 @@ def test_what_was_written_before_the_clock_was_set_back_is_erased_too(database: 
         model.objects.update(created_at=timezone.now() + timedelta(days=5))
     purge("after")
     assert not files_with(SECRET) and IdempotencyKey.objects.get().digest == ""
+
+
+def test_an_unsent_event_from_before_the_clock_was_set_back_is_waited_for(
+    database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(outbox, "SEND_SECONDS", 0.0)
+    OutboxEvent.objects.create(topic="t", key="k", value=b"new")
+    OutboxEvent.objects.update(created_at=timezone.now() + timedelta(days=5))
+    with pytest.raises(CommandError, match="1 events wait in the outbox"):
+        purge("before")
+
+
+def test_a_row_that_is_written_during_a_purge_does_not_count_as_earlier(database: Database) -> None:
+    earlier = OutboxEvent.objects.filter(written_before("created_at", timezone.now()))
+    OutboxEvent.objects.create(topic="t", key="k", value=b"new")
+    assert not earlier.exists()
 
 
 def test_unsent_events_stay_and_are_waited_for(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:

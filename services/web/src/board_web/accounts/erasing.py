@@ -11,6 +11,8 @@ WAIT_SECONDS = 300.0
 
 def wait_for_departures(began: datetime) -> None:
     """Raises NotErased if the work cannot be finished."""
-    waiting = Departure.objects.filter(is_done=False, left_at__lte=began)
+    unfinished = Departure.objects.filter(is_done=False)
+    # Later departures are not waited for. Their times would not tell them apart after the clock was set back.
+    waiting = unfinished.filter(user_id__in=list(unfinished.values_list("user_id", flat=True)))
     why = f"the posts of a deleted account were not removed within {WAIT_SECONDS:.0f} s; see the log of web's worker"
     wait_until(lambda: not waiting.exists(), WAIT_SECONDS, why)

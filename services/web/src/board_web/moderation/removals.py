@@ -70,7 +70,9 @@ def resume_all() -> bool:
     """
     unfinished = Removal.objects.filter(Q(clean_at=None) | Q(clean_at__lt=F("watch_until")))
     has_more = False
-    for removal in unfinished.filter(started_at__lte=timezone.now() - HEAD_START).select_related("user", "staff"):
+    now = timezone.now()
+    # A start in the future was stored before the clock was set back.
+    for removal in unfinished.exclude(started_at__range=(now - HEAD_START, now)).select_related("user", "staff"):
         if not removal.user.is_suspended:
             removal.delete()
             continue

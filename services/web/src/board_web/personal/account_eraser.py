@@ -14,6 +14,7 @@ from http import HTTPStatus
 from django.conf import settings
 from django.contrib.auth import SESSION_KEY
 from django.contrib.sessions.models import Session
+from django.db.models import Q
 from servicekit.db import plain_sql
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now
@@ -53,7 +54,10 @@ class AccountEraser(LeaderPeriodic):
 
     def erase_due(self, stop: threading.Event) -> None:
         """One round for each. Raises DatabaseError if the database fails."""
-        for departure in Departure.objects.filter(due_at__lte=now()).order_by("due_at"):
+        # These times cannot occur unless the clock was set back, which must not postpone the erasure.
+        is_too_late = Q(left_at__gt=now()) | Q(is_done=False, due_at__gt=now() + PAUSE)
+        for departure in Departure.objects.filter(Q(due_at__lte=now()) | is_too_late, due_at__isnull=False).order_by("due_at"):
+            departure.left_at = min(departure.left_at, now())
             age = now() - departure.left_at
             try:
                 if any(stop.is_set() for _ in _round(departure)):

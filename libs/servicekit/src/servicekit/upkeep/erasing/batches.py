@@ -2,9 +2,11 @@
 
 from collections.abc import Iterator
 from datetime import datetime
-from typing import TypeVar
+from typing import Any, TypeVar
 
-from django.db.models import Model, Q, QuerySet
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.models import DateTimeField, Expression, Model, Q, QuerySet, Value
+from django.db.models.sql.compiler import SQLCompiler
 from django.utils import timezone
 
 M = TypeVar("M", bound=Model)
@@ -19,6 +21,13 @@ def batches(rows: QuerySet[M]) -> Iterator[QuerySet[M]]:
         rest = rows.filter(pk__gt=keys[-1])
 
 
+class _TimeOfQuery(Expression):
+    """This machine's time whenever a query runs. The database's `Now()` would be the time of another machine."""
+
+    def as_sql(self, compiler: SQLCompiler, connection: BaseDatabaseWrapper) -> tuple[str, Any]:
+        return compiler.compile(Value(timezone.now()))
+
+
 def written_before(field: str, began: datetime) -> Q:
     """Select the rows from before a purge began. A time in the future was written before the clock was set back."""
-    return Q(**{f"{field}__lt": began}) | Q(**{f"{field}__gt": timezone.now()})
+    return Q(**{f"{field}__lt": began}) | Q(**{f"{field}__gt": _TimeOfQuery(DateTimeField())})

@@ -2,7 +2,7 @@
 
 from datetime import datetime
 
-from django.utils import timezone
+from django.db.models import Max
 
 from servicekit.db.sqlite_lock import write_lock
 from servicekit.outbox import databases, refusals
@@ -21,7 +21,9 @@ def wait_until_sent(began: datetime) -> None:
 
 
 def _wait_until_sent(alias: str) -> None:
-    unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True, created_at__lte=timezone.now())
+    unsent = OutboxEvent.objects.using(alias).filter(sent_at__isnull=True)
+    # Later events are not waited for. Ids tell them apart even after the clock was set back.
+    unsent = unsent.filter(id__lte=unsent.aggregate(last=Max("id", default=-1))["last"])
     while count := unsent.count():
         if refused := refusals.summary(alias):
             raise NotErased(f"events wait in the outbox, {refused[0]}; see `manage.py outbox`")
