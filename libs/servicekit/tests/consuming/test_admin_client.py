@@ -1,4 +1,4 @@
-"""An admin client is replaced after a timeout, and only then."""
+"""An admin client is replaced after a timeout or on request, but not after a refusal."""
 
 import socket
 
@@ -17,3 +17,12 @@ def test_the_client_is_replaced_when_a_broker_does_not_respond() -> None:
         with holder.use() as after_a_timeout:
             assert first is after_a_refusal
             assert after_a_timeout is not first
+
+
+def test_the_client_is_replaced_on_request() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as hanging:
+        holder = RenewedAdminClient({"bootstrap.servers": f"127.0.0.1:{hanging.getsockname()[1]}", "log_level": 0})
+        with holder.use() as before:
+            holder.renew()
+        with holder.use() as after:
+            assert after is not before

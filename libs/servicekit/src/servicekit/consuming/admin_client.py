@@ -22,6 +22,10 @@ class RenewedAdminClient:
         self._settings = with_failover(settings)
         self._client = AdminClient(self._settings)
 
+    def renew(self) -> None:
+        """Replace the client by one that asks the bootstrap servers for the present list of brokers."""
+        self._client = AdminClient(self._settings)
+
     @contextmanager
     def use(self) -> Iterator[AdminClient]:
         """Yield the client for a block that sends requests and waits for their results."""
@@ -31,5 +35,5 @@ class RenewedAdminClient:
             yield self._client
         except (KafkaException, TimeoutError) as error:
             if isinstance(error, TimeoutError) or error.args[0].code() in _TIMEOUTS:
-                self._client = AdminClient(self._settings)
+                self.renew()
             raise

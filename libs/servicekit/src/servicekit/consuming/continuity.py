@@ -65,6 +65,10 @@ class Continuity:
         counts = ", ".join(f"{count} of {topic}-{number}" for (topic, number), count in sorted(self.lost.copy().items()))
         return f"records were deleted before they were read: {counts}. Restart the worker to clear this" if counts else None
 
+    def assigned(self) -> None:
+        """Call it after a rebalance. Its cause may be a broker that hangs, which the idle admin client would still ask first."""
+        self._topics.reconnect()
+
     def check_ids(self, consumer: Consumer, partitions: Sequence[Partition], *, is_idle: bool) -> None:
         """Compare the topics' ids with the stored ones. Call it after polling, and before applying the records.
 

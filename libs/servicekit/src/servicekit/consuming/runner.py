@@ -248,6 +248,8 @@ class GroupConsumer:
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
         """Rebalance callback: start each new partition at the projection's position, and not at the committed offset."""
         self._protocol.assigned()
+        if self._continuity is not None:
+            self._continuity.assigned()
         try:
             stored = self._projection.store.begin([(p.topic, p.partition) for p in partitions])
             self._uncommitted |= stored.keys()

@@ -3,9 +3,10 @@
 from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import Future
 from dataclasses import dataclass
+from typing import Any
 
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCollection, TopicPartition
-from confluent_kafka.admin import AdminClient, OffsetSpec, TopicDescription
+from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from servicekit.consuming.admin_client import RenewedAdminClient
 from servicekit.runtime import kafka_config
@@ -61,13 +62,17 @@ class Topics:
             }
         )
 
+    def reconnect(self) -> None:
+        """Forget the known brokers, so that the next request is not sent to one that the cluster has given up."""
+        self._admin.renew()
+
     def describe(self, names: Iterable[str]) -> dict[str, Topic]:
         """Return those of the topics that exist. Raises KafkaException if the request fails."""
         with self._admin.use() as admin:
             futures = admin.describe_topics(TopicCollection(sorted(names)), request_timeout=TIMEOUT_SECONDS)
             return self._existing(futures)
 
-    def _existing(self, futures: Mapping[str, "Future[TopicDescription]"]) -> dict[str, Topic]:
+    def _existing(self, futures: Mapping[str, "Future[Any]"]) -> dict[str, Topic]:
         found = {}
         for name, future in futures.items():
             try:
