@@ -10,10 +10,13 @@ import math
 import threading
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
+from functools import partial
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from kafka import KafkaProducer
+from tinykraft_wire.client.failover import METADATA_REFRESH_MS, RESPONSE_TIMEOUT_MS, with_failover
 
 TOPIC = "ledger"
 PARTITIONS = 4
@@ -33,8 +36,23 @@ QUIET = {"log_level": 2, "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms":
 class Load:
     """Producers, a group, and the ledger. Numbers of a partition's records are 0, 1, 2, … in the order of sending."""
 
-    def __init__(self, bootstrap_servers: str, *, dense: bool = True, per_second: int = 200, pipelined: bool = True) -> None:
-        """`per_second`: records of each partition. Unless `pipelined`, librdkafka has one record of each in flight."""
+    CLIENTS = (*(f"producer-{index}" for index in range(PARTITIONS)), *(f"member-{index}" for index in range(MEMBERS)))
+
+    def __init__(
+        self,
+        bootstrap_servers: str,
+        *,
+        dense: bool = True,
+        per_second: int = 200,
+        pipelined: bool = True,
+        short_timeouts: bool = False,
+        on_host: Callable[[str], AbstractContextManager[object]] = nullcontext,
+    ) -> None:
+        """`per_second`: records of each partition. Unless `pipelined`, librdkafka has one record of each in flight.
+
+        With `short_timeouts`, the clients soon give up on a broker that hangs. Each of `CLIENTS` is made in `on_host(name)`.
+        """
+        self._short_timeouts, self._on_host = short_timeouts, on_host
         self._bootstrap = bootstrap_servers
         self._pipelined = pipelined
         self._pause_seconds = DENSE_SECONDS if dense else SPARSE_SECONDS
@@ -55,17 +73,23 @@ class Load:
         self._producing = [
             threading.Thread(target=self._guarded(run), daemon=True) for run in (self._produce, self._produce_otherwise)
         ]
-        self._reading = [threading.Thread(target=self._guarded(self._consume), daemon=True) for _ in range(MEMBERS)]
+        self._reading = [
+            threading.Thread(target=self._guarded(self._consume), args=(index,), daemon=True) for index in range(MEMBERS)
+        ]
 
-    def _guarded(self, run: Callable[[], None]) -> Callable[[], None]:
-        def guarded() -> None:
+    def _guarded(self, run: Callable[..., None]) -> Callable[..., None]:
+        def guarded(*arguments: int) -> None:
             try:
-                run()
+                run(*arguments)
             except Exception as error:
                 self.failed.append(f"{run.__name__} ended: {error!r}")
                 raise
 
         return guarded
+
+    def _client(self, name: str, kind: Callable[[dict[str, Any]], Any], settings: dict[str, Any]) -> Any:
+        with self._on_host(name):
+            return kind(with_failover(settings) if self._short_timeouts else settings)
 
     def start(self) -> None:
         for thread in [*self._producing, *self._reading]:
@@ -105,7 +129,7 @@ class Load:
             "error_cb": lambda error: self._note_fatal("producer", error),
             **QUIET,
         }
-        producers = [Producer(settings) for partition in range(PARTITIONS) if partition != OTHER_CLIENT]
+        producers = [self._client(f"producer-{index}", Producer, settings) for index in range(OTHER_CLIENT)]
         while not self._producing_ends.is_set():
             for partition, producer in enumerate(producers):
                 producer.poll(0)
@@ -144,7 +168,9 @@ class Load:
         """The same with kafka-python, a client that shares no code with the others."""
         logging.getLogger("kafka").setLevel(logging.CRITICAL)
         partition = OTHER_CLIENT
-        producer = KafkaProducer(
+        timeouts = {"request_timeout_ms": RESPONSE_TIMEOUT_MS, "metadata_max_age_ms": METADATA_REFRESH_MS}
+        make_producer = partial(
+            KafkaProducer,
             bootstrap_servers=self._bootstrap,
             enable_idempotence=True,
             acks="all",
@@ -153,6 +179,8 @@ class Load:
             reconnect_backoff_ms=50,
             reconnect_backoff_max_ms=500,
         )
+        with self._on_host(f"producer-{partition}"):
+            producer = make_producer(**timeouts) if self._short_timeouts else make_producer()
         while not self._producing_ends.is_set():
             for _ in range(self._burst):
                 number = self.sent[partition]
@@ -172,7 +200,7 @@ class Load:
 
     # Reading.
 
-    def _consume(self) -> None:
+    def _consume(self, index: int) -> None:
         starts: dict[int, int] = {}
 
         def assigned(_: Consumer, partitions: list[TopicPartition]) -> None:
@@ -190,7 +218,7 @@ class Load:
             "error_cb": lambda error: self._note_fatal("consumer", error),
             **QUIET,
         }
-        consumer = Consumer(settings)
+        consumer = self._client(f"member-{index}", Consumer, settings)
         consumer.subscribe([TOPIC], on_assign=assigned)
         uncommitted = False
         while not self._reading_ends.is_set():

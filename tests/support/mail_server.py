@@ -13,9 +13,9 @@ from tinykraft.testing.ports import free_ports
 class MailServer:
     """Down, except inside of `up`."""
 
-    def __init__(self) -> None:
-        (self._port,) = free_ports(1)
-        self.environment = {"BOARD_SMTP_URL": f"smtp://127.0.0.1:{self._port}", "BOARD_MAIL_FROM": "board@example.org"}
+    def __init__(self, host: str = "127.0.0.1") -> None:
+        self._host, (self._port,) = host, free_ports(1)
+        self.environment = {"BOARD_SMTP_URL": f"smtp://{host}:{self._port}", "BOARD_MAIL_FROM": "board@example.org"}
         self.texts: list[str] = []
         self.received: list[bytes] = []
         # The reply to each command that is refused. With `refused_text`, only the mails that have it are.
@@ -51,7 +51,7 @@ class MailServer:
     @contextmanager
     def up(self) -> Iterator[None]:
         # With `decode_data`, aiosmtpd offers no 8BITMIME, and refuses mail that is not ASCII.
-        controller = Controller(self, hostname="127.0.0.1", port=self._port, server_hostname="mail", decode_data=True)
+        controller = Controller(self, hostname=self._host, port=self._port, server_hostname="mail", decode_data=True)
         controller.start()
         try:
             yield
