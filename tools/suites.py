@@ -99,6 +99,7 @@ SUITES = (
     *(Suite(name, "services", f"services/{name}") for name in SERVICES if name != "web"),
     Suite("cluster", "unit", "libs/cluster/tests"),
     Suite("python", "python", "tests/python", SOAK, alone=True),
+    Suite("hosts", "hosts", "tests/hosts", SOAK, alone=True),
     Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL),
     # It comes last and runs nearly alone: beside other suites, its thirty containers miss their timeouts on two slow cores.
     Suite("compose", "compose", "tests/compose", FULL),
