@@ -98,6 +98,7 @@ SUITES = (
     Suite("fuzz", "fuzz", "tests/fuzz", FULL),
     *(Suite(name, "services", f"services/{name}") for name in SERVICES if name != "web"),
     Suite("cluster", "unit", "libs/cluster/tests"),
+    Suite("year", "year", "tests/year", SOAK),
     Suite("python", "python", "tests/python", SOAK, alone=True),
     Suite("hosts", "hosts", "tests/hosts", SOAK, alone=True),
     Suite("kubernetes", "kubernetes", "tests/kubernetes", FULL),

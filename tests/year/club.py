@@ -1,13 +1,11 @@
 """The members of a small club, who use a board through its pages as browsers without JavaScript do."""
 
-import email
-import email.policy
 import random
 import re
+import time
 import uuid
 from collections.abc import Callable
-from dataclasses import dataclass
-from email.message import EmailMessage
+from dataclasses import dataclass, field
 from typing import Any
 
 import requests
@@ -20,6 +18,9 @@ BOARD = "free"
 WORDS = ["hike", "summit", "등산", "모임", "lunch", "map", "사진", "train", "주말", "trail", "날씨", "boots"]
 # One round in this many has a picture, an edit and a deletion.
 RARE = 5
+DELETED_TEXT = "Call me at 010-5555-0123"
+# A session lasts 30 days.
+LOG_IN_SECONDS = 29 * 86_400
 # Waits until the condition holds, and fails with the description otherwise.
 Wait = Callable[[Callable[[], object], str], None]
 
@@ -33,6 +34,7 @@ class Member:
         self._cookies: dict[str, str] = {}
         self.get("/signup")
         self.send("/signup", name=name, password=PASSWORD, email=self.address)
+        self.logged_in_at = time.time()
 
     def request(self, method: str, path: str, **options: Any) -> requests.Response:
         """Return the response, whatever its status. A redirect is not followed."""
@@ -58,11 +60,17 @@ class Member:
         return self.request("GET", "/settings/blocks").status_code == 200
 
     def log_in(self) -> None:
+        self._cookies.clear()
+        self.get("/login")
         self.send("/login", name=self.name, password=PASSWORD)
+        self.logged_in_at = time.time()
+
+    def ask_for_token(self) -> requests.Response:
+        return self._board.ask("web", "POST", "tokens", {"name": self.name, "password": PASSWORD})
 
     def token(self) -> dict[str, str]:
         """Return the header with a new token of the REST API."""
-        response = self._board.ask("web", "POST", "tokens", {"name": self.name, "password": PASSWORD})
+        response = self.ask_for_token()
         assert response.ok, response.text
         return {"Authorization": f"Bearer {response.json()['token']}"}
 
@@ -84,6 +92,7 @@ class Post:
     title: str
     comments: int
     likes: int
+    author: Member = field(repr=False)
 
 
 class Club:
@@ -92,7 +101,6 @@ class Club:
     def __init__(self, board: EmbeddedBoard, mail: MailServer, wait: Wait) -> None:
         self.board, self._mail, self._wait = board, mail, wait
         self._random = random.Random(0)
-        self._parsed: list[EmailMessage] = []
         self.posts: list[Post] = []
         self.staff = Member(board, "chair")
         board.must("staff", self.staff.name)
@@ -104,13 +112,17 @@ class Club:
         member.send(f"/b/{BOARD}/follow")
         assert member.send("/settings/mail", frequency=frequency, language="en").endswith("sent=1")
         self._wait(lambda: self.mails_to(member), f"the confirmation link of {name}")
-        member.send(re.findall(r"/mail/confirm\?key=\S+", self.mails_to(member)[0].get_content())[0])
+        member.send(re.findall(r"/mail/confirm\?key=\S+", self.mails_to(member)[0])[0])
         return member
 
-    def mails_to(self, member: Member) -> list[EmailMessage]:
-        new = self._mail.received[len(self._parsed) :]
-        self._parsed += [email.message_from_bytes(raw, policy=email.policy.default) for raw in new]
-        return [mail for mail in self._parsed if member.address in _recipient(mail)]
+    def mails_to(self, member: Member) -> list[str]:
+        address = member.address.encode()
+        return [text for raw, text in zip(self._mail.received, self._mail.texts, strict=False) if address in raw]
+
+    def renew_sessions(self) -> None:
+        for member in (self.staff, *self.writers):
+            if time.time() - member.logged_in_at > LOG_IN_SECONDS:
+                member.log_in()
 
     def use(self) -> Post:
         """One round: a post with comments and likes, and what people read meanwhile."""
@@ -126,29 +138,26 @@ class Club:
             reader.send(f"/a/{article_id}/like")
         if is_rare:
             author.send(f"/a/{article_id}/edit", title=title, content=self._words(60), version="1")
-            author.send(f"/c/{author.comment(article_id, 'wrong thread')}/delete")
+            author.send(f"/c/{author.comment(article_id, DELETED_TEXT)}/delete")
         assert title in others[0].get(f"/a/{article_id}")
         others[1].get(self._random.choice(("/", f"/b/{BOARD}", "/popular", "/notifications", "/search?q=summit")))
-        self.posts.append(Post(article_id, title, comments, likes))
+        self.posts.append(Post(article_id, title, comments, likes, author))
         return self.posts[-1]
 
     def wait_for_mail_about(self, post: Post) -> None:
         """When it has arrived, the post has passed the outbox, the brokers, the notification service and Celery."""
-        member = self.mailed_at_once
-        self._wait(lambda: any(post.title in mail.get_content() for mail in self.mails_to(member)[-3:]), f"a mail of {post}")
+        self._wait(lambda: self.was_mailed(self.mailed_at_once, post), f"a mail of {post}")
+
+    def was_mailed(self, member: Member, post: Post) -> bool:
+        return any(post.title in text for text in self.mails_to(member))
 
     def check_each_post_was_mailed_once(self, member: Member) -> None:
-        text = "".join(mail.get_content() for mail in self.mails_to(member))
+        text = "".join(self.mails_to(member))
         wrong = {post.title: text.count(post.title) for post in self.posts if text.count(post.title) != 1}
         assert not wrong, f"how often {member.name} got these posts: {wrong}"
 
     def _words(self, count: int) -> str:
         return " ".join(self._random.choices(WORDS, k=count))
-
-
-def _recipient(mail: EmailMessage) -> str:
-    """The raw header: parsing it each time would take most of the driver's CPU time."""
-    return next(value for name, value in mail.raw_items() if name == "To")
 
 
 def _id_in(location: str) -> str:

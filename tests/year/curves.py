@@ -60,17 +60,18 @@ def _processes(board: EmbeddedBoard) -> Sample:
 
 
 def _disk(data: Path, backups: Path) -> Sample:
-    sample: Counter[str] = Counter()
-    for root in (data, backups):
-        for directory, _, names in os.walk(root):
-            for name in names:
-                path = os.path.join(directory, name)
-                subject = "backups" if root == backups else _subject(os.path.relpath(path, data).split("/"))
-                with suppress(FileNotFoundError):
-                    found = os.stat(path)
-                    # Indexes of segments are sparse files.
-                    sample[f"bytes:{subject}"] += min(found.st_size, found.st_blocks * 512)
-                    sample[f"files:{subject}"] += 1
+    # Each backup has all content, so their sum grows with its square until the oldest are deleted.
+    newest = max(backups.glob("*.zip"), default=None)
+    sample = Counter({"bytes:newest backup": newest.stat().st_size if newest else 0})
+    for directory, _, names in os.walk(data):
+        place = os.path.relpath(directory, data).split("/") if directory != str(data) else []
+        for name in names:
+            subject = _subject([*place, name])
+            with suppress(FileNotFoundError):
+                found = os.stat(os.path.join(directory, name))
+                # Indexes of segments are sparse files.
+                sample[f"bytes:{subject}"] += min(found.st_size, found.st_blocks * 512)
+                sample[f"files:{subject}"] += 1
     return dict(sample)
 
 

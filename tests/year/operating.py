@@ -24,11 +24,13 @@ class Operator:
         self.samples: list[curves.Sample] = []
         self._began = time.time()
 
-    def back_up(self) -> None:
-        self.board.must("backup", str(self._backups / f"board-{datetime.now(ZONE):%F-%H%M%S}.zip"))
+    def back_up(self) -> Path:
+        backup = self._backups / f"board-{datetime.now(ZONE):%F-%H%M%S}.zip"
+        self.board.must("backup", str(backup))
         for path in self._backups.glob("board-*.zip"):
             if path.stat().st_mtime < time.time() - BACKUP_DAYS * 86_400:
                 path.unlink()
+        return backup
 
     def measure(self) -> None:
         position = {"hours": round((time.time() - self._began) / 3600, 3), "posts": len(self.club.posts)}

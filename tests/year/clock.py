@@ -1,0 +1,44 @@
+"""A wall clock that a board and its driver share, and that the driver sets. `clock.c` is the side that reads it."""
+
+import mmap
+import subprocess
+import time
+from datetime import datetime
+from pathlib import Path
+
+HERE = Path(__file__).parent
+JUMPS_MAX = 10_000
+# The file is an array of 64-bit integers: these two, and then the real time and the new offset of each jump.
+SKIPPED_MS, COUNT, FIRST_JUMP = 0, 1, 2
+
+
+def build(directory: Path) -> dict[str, str]:
+    """Compile the library into `directory`, and return the variables of a process that runs on its clock."""
+    file, library = directory / "clock", directory / "clock.so"
+    file.write_bytes(bytes(8 * (FIRST_JUMP + 2 * JUMPS_MAX)))
+    names = (f'-DCLOCK_FILE="{file}"', f'-DSTARTUP_DIRECTORY="{HERE / "startup"}"')
+    subprocess.run(["cc", "-O2", "-shared", "-fPIC", *names, "-o", library, HERE / "clock.c"], check=True)
+    return {"LD_PRELOAD": str(library), "BOARD_YEAR_CLOCK": str(file)}
+
+
+class ShiftedClock:
+    """Use it in a process that has the variables of `build`."""
+
+    def __init__(self, file: Path) -> None:
+        with file.open("r+b") as opened:
+            self._shared = memoryview(mmap.mmap(opened.fileno(), 0)).cast("q")
+        self._offset_ns = 0
+
+    def set(self, moment: datetime) -> None:
+        """Jump to this time, from which the clock goes on at its usual speed. Housekeeping that was due meanwhile runs."""
+        now_ns, place = time.time_ns(), FIRST_JUMP + 2 * self._shared[COUNT]
+        jump_ns = int(moment.timestamp() * 1e9) - now_ns
+        self._shared[place], self._shared[place + 1] = now_ns - self._offset_ns, self._offset_ns + jump_ns
+        self._offset_ns += jump_ns
+        self._shared[COUNT] += 1
+        assert abs(time.time() - moment.timestamp()) < 60, "this process does not run on the shifted clock"
+        self.hurry(max(0, jump_ns / 1e9))
+
+    def hurry(self, seconds: float) -> None:
+        """Take this much off the pauses of housekeeping (`startup/sitecustomize.py`), and leave the time as it is."""
+        self._shared[SKIPPED_MS] += int(seconds * 1000)

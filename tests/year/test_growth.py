@@ -1,0 +1,24 @@
+"""The judge of the curves, on made-up ones."""
+
+from collections.abc import Callable
+
+import pytest
+from year.growth import MB, problems
+
+
+@pytest.mark.parametrize(
+    ("name", "value_on", "is_reported"),
+    [
+        ("memory:web", lambda day: 90 * MB + min(day, 100) * MB / 10, False),
+        ("memory:web", lambda day: 90 * MB + day * 32 * 1024, True),
+        ("descriptors:broker-1", lambda day: 160 + day // 20, True),
+        ("rows:web visit", lambda day: min(day, 180), False),
+        ("rows:web visit", lambda day: day, True),
+        ("bytes:database article", lambda day: day * 2000, False),
+        ("bytes:database article", lambda day: day * day * 20, True),
+        ("restarts:all", lambda day: day == 7, True),
+    ],
+)
+def test_only_growth_beyond_the_content_is_reported(name: str, value_on: Callable[[int], float], is_reported: bool) -> None:
+    samples = [{"hours": day * 24.0, "posts": day, name: value_on(day)} for day in range(1, 401)]
+    assert bool(problems(samples)) == is_reported

@@ -1,0 +1,39 @@
+"""Runs the driver, which needs a process of its own for the shifted clock; see README.md."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from year.shifted import CLOCK_CHANGES
+
+pytestmark = pytest.mark.skipif(
+    sys.platform != "linux" or shutil.which("cc") is None, reason="the shifted clock needs Linux and the C compiler cc"
+)
+
+
+def deviations(directory: Path, *options: str, **environment: str) -> list[str]:
+    """Run the board on the shifted clock. Its progress goes to standard error, which pytest shows after a failure."""
+    command = [sys.executable, Path(__file__).parent, "shifted", *options, directory / "board", directory / "curves.csv"]
+    with subprocess.Popen(command, env=os.environ | environment, stdout=subprocess.PIPE, text=True) as driver:
+        try:
+            output = driver.communicate()[0]
+        finally:
+            # After a timeout, this lets the driver stop its board.
+            driver.terminate()
+    assert driver.returncode == bool(output), f"the driver has failed with {driver.returncode}"
+    return output.splitlines()
+
+
+@pytest.mark.timeout(3600)
+def test_a_club_uses_its_board_for_400_days(tmp_path: Path) -> None:
+    assert deviations(tmp_path) == []
+
+
+@pytest.mark.timeout(600)
+def test_a_digest_that_ignores_the_change_of_the_clocks_is_noticed(tmp_path: Path) -> None:
+    eve = CLOCK_CHANGES[1].replace(day=CLOCK_CHANGES[1].day - 1)
+    found = deviations(tmp_path, "--first-day", str(eve), "--days", "1", BOARD_YEAR_PLANTED_BUG="1")
+    assert found and all("too early: the digest" in line for line in found), found
