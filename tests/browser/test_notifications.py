@@ -15,6 +15,8 @@ def test_an_answer_shows_in_its_authors_badge_and_keys_lead_to_the_new_comments(
     title = f"글 {author.name}"
     path = author.write(title)
     page = author.open("/rules")
+    # A long name would be cut short to make room, and so hide a bell that grows.
+    page.locator(".me .person").evaluate("name => name.textContent = '가'")
     place = page.locator(".bell").bounding_box()
     other.join()
     other.comment(path, "첫 댓글")
