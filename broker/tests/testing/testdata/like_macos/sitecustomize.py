@@ -14,11 +14,14 @@ ABSENT = {
     socket: "MSG_MORE SO_PEERCRED TCP_CORK TCP_INFO TCP_KEEPIDLE TCP_QUICKACK TCP_USER_TIMEOUT",
     resource: "prlimit",
 }
+# Outgoing connections still take their ports from Linux's range, so the ports of servers must stay below that range.
+EPHEMERAL_PORTS = "/proc/sys/net/ipv4/ip_local_port_range"
 real_getrlimit, real_setrlimit = resource.getrlimit, resource.setrlimit
 
 
 def hide_proc(event: str, arguments: tuple[object, ...]) -> None:
-    if event in ("open", "os.listdir") and str(arguments[0]).startswith(("/proc/", "/sys/")):
+    path = str(arguments[0]) if event in ("open", "os.listdir") else ""
+    if path.startswith(("/proc/", "/sys/")) and path != EPHEMERAL_PORTS:
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), arguments[0])
 
 
