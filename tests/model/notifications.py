@@ -123,12 +123,12 @@ class Notifications:
             notification.is_read = True if is_marked or notification.is_read else None
 
     def _tell_board(self, post: Post, addressed: list[Person | None]) -> None:
-        board = post.board
-        if board in self._recently_open:
+        """A move may overtake the notifications of the former board's followers, so only the present board's are certain."""
+        if post.board in self._recently_open:
             self._recently_open.add(post)
 
         def hears(person: Person) -> bool:
-            return post not in person.muted and (person in addressed or board in person.follows)
+            return post not in person.muted and (person in addressed or post.board in person.follows)
 
         self._tell((TEXT, post.id), post, post.writer, hears, addressed)
 
