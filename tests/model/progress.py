@@ -5,9 +5,10 @@ from contextlib import closing
 from typing import Any
 
 from board_cli.services import SERVICES, TOPICS
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException
+from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, OffsetSpec
 from running_board import EmbeddedBoard
+from servicekit.consuming.committed_offsets import CommittedOffsets
 from servicekit.consuming.topics import list_offsets
 from waiting import wait_until
 
@@ -20,7 +21,11 @@ PARTITIONS = 3
 class Progress:
     def __init__(self, board: EmbeddedBoard) -> None:
         self._board = board
-        self._admin = AdminClient({"bootstrap.servers": board.bootstrap_servers, "log_level": 0, "reconnect.backoff.max.ms": 500})
+        settings = {"bootstrap.servers": board.bootstrap_servers, "log_level": 0, "reconnect.backoff.max.ms": 500}
+        self._admin = AdminClient(settings)
+        self._offsets = {
+            service.group: CommittedOffsets(service.group, settings) for service in SERVICES.values() if service.group
+        }
 
     def _rows(self, service: str, query: str) -> list[Any]:
         path = self._board.layout.database_file(SERVICES[service])
@@ -52,9 +57,8 @@ class Progress:
         return True
 
     def _has_read(self, group: str, topics: tuple[str, ...], ends: dict[tuple[str, int], int]) -> bool:
-        asked = self._admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)], request_timeout=REQUEST_SECONDS)
         try:
-            committed = {(found.topic, found.partition): found.offset for found in asked[group].result().topic_partitions}
+            committed = self._offsets[group].read(topics, REQUEST_SECONDS)
         except KafkaException:
             return False
         return all(committed.get(partition, 0) >= end for partition, end in ends.items() if partition[0] in topics)

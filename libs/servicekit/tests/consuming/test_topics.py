@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 import pytest
-from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from servicekit.consuming.metrics import ConsumerLag
 from servicekit.consuming.topics import Topics
@@ -36,3 +36,31 @@ def test_offsets_are_unknown_while_their_leader_is_down_and_known_again_after_an
             topics.offsets("orders", 0)
         cluster.start(victim)
         wait_until(are_known, "the offsets in the leader's new epoch")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("subscription", [["orders", "absent"], ["^ord.*"]], ids=["names", "pattern"])
+def test_the_first_scrape_after_a_restart_of_all_brokers_has_the_lag(settings, monkeypatch, subscription: list[str]) -> None:
+    with Cluster(1, {"offsets.topic.num.partitions": "1"}) as cluster:
+        settings.KAFKA_BOOTSTRAP_SERVERS = cluster.bootstrap_servers
+        options = {"bootstrap.servers": cluster.bootstrap_servers, "log_level": 0}
+        producer, consumer = Producer(options), Consumer(options | {"group.id": "billing"})
+        for value in (b"first", b"second", b"third"):
+            producer.produce("orders", value, partition=0)
+        assert producer.flush(60) == 0
+        consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
+        consumer.close()
+        monkeypatch.setattr("servicekit.consuming.metrics.TIMEOUT_SECONDS", 30)
+        scraped, control = ConsumerLag([("billing", subscription)]), ConsumerLag([("billing", subscription)])
+
+        def is_known(lag: ConsumerLag) -> bool:
+            with suppress(KafkaException, TimeoutError):
+                return [(sample.labels["topic"], sample.value) for sample in lag()] == [("orders", 2)]
+            return False
+
+        wait_until(lambda: is_known(scraped), "the lag")
+        cluster.kill(1)
+        cluster.start(1)
+        wait_until(lambda: is_known(control), "the lag as new clients read it")
+        assert is_known(scraped)
+        assert "absent" not in {topic.name for topic in cluster.metadata().topics}
