@@ -72,7 +72,7 @@ BUGS = [
     (every_throttled_replica_is_removed, "commands-meet-a-throttle-set-by-hand", "has changed the cluster.*is not registered"),
     (overwritten_rates_are_forgotten, "commands-meet-a-throttle-set-by-hand", "has not left the settings.*throttled.rate"),
     (new_replicas_join_without_an_fsync, "power-fails-after-a-decommission", "a power cut would now lose it"),
-    (full_disks_have_no_reserve, "broker-with-a-full-disk-is-decommissioned", "decommission ended by a signal"),
+    (full_disks_have_no_reserve, "broker-with-a-full-disk-is-decommissioned", "ended by a signal|has deleted its replica"),
     (half_copied_replicas_are_elected, "only-old-replica-restarts-during-a-move", "of the ISR has b'nothing' there"),
 ]
 

@@ -108,7 +108,7 @@ class GrowingCluster(Cluster):
         return host.ready and host.broker is not None and host.broker.metadata.image.offset >= self.voters.upgraded_at
 
     def waits_for(self) -> str | None:
-        return super().waits_for() or self._unfinished_change() or self._leftover()
+        return super().waits_for() or self._unfinished_change() or self.removed_log_left()
 
     def _unfinished_change(self) -> str | None:
         for key, partition in self.audit.view.partitions.items():
@@ -118,7 +118,7 @@ class GrowingCluster(Cluster):
             return next((f"node {one} is no voter" for one in self._controllers if not self.voters.has(self.nodes[one])), None)
         return None
 
-    def _leftover(self) -> str | None:
+    def removed_log_left(self) -> str | None:
         """A directory of an existing topic, under any name, that is not a replica of its node."""
         view = self.audit.view
         for node_id, host in self.nodes.items():

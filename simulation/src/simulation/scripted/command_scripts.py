@@ -105,6 +105,7 @@ def broker_with_a_full_disk_is_decommissioned(run: ScriptedCommands) -> None:
     full.storage.capacity_bytes = full.storage.used_bytes
     deadline_ms = run.simulation.clock.now_ms + DECOMMISSION_MS_MAX
     run.succeed("decommission", broker=run.id_of(full), until=lambda: run.simulation.clock.now_ms >= deadline_ms)
+    run.wait_until("the full broker has deleted its replica", lambda: run.under_test.removed_log_left() is None)
     run.wait_for_writes()
 
 
