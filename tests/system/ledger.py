@@ -11,6 +11,7 @@ from system.programs import Consumer, Producer
 from waiting import TIMEOUT_SECONDS, wait_until
 
 SHOWN = 10
+INTERRUPTED_BY_STOP = "Producer closed while send in progress"
 # The value of each record, by partition and offset.
 Records = dict[tuple[int, int], str]
 
@@ -51,7 +52,9 @@ def read_log(cluster: SystemCluster, topic: str, isolation: str = "read_committe
 
 def check_log(cluster: SystemCluster, topic: str, producer: Producer) -> Records:
     """Check that the log has each record of a producer that has ended: once, in order, at the acknowledged offset."""
-    assert producer.events("producer_send_error")[:SHOWN] == []
+    # Stopping a producer that waits for metadata interrupts that one call of send(), before any broker has seen the record.
+    errors = [error for error in producer.events("producer_send_error") if error["message"] != INTERRUPTED_BY_STOP]
+    assert errors[:SHOWN] == []
     assert producer.acknowledged, "nothing was acknowledged"
     log = read_log(cluster, topic)
     lost = [event for event in producer.acknowledged if log.get((event["partition"], event["offset"])) != event["value"]]
