@@ -15,8 +15,11 @@ Plant = Callable[[pytest.MonkeyPatch], None]
 
 
 def with_seeds(bugs: Iterable[tuple[Plant, str, str]]) -> list[Any]:
-    """Parameters (plant, script, invariant, seed). A script finds its bug with any seed."""
-    return [case for plant, script, invariant in bugs for case in seeds(plant.__name__, plant, script, invariant)]
+    """Parameters (plant, script, invariant, seed).
+
+    A further seed would test the script and not the broker, so there is only the fixed one unless BOARD_FRESH_SEEDS is set.
+    """
+    return [case for plant, *expected in bugs for case in seeds(plant.__name__, plant, *expected, fresh_by_default=0)]
 
 
 def assert_found(script: str, seed: int, invariant: str) -> None:

@@ -13,13 +13,13 @@ from simulation.scripted import run
 
 # `./board test --soak` sets it to a fresh number, and prints that.
 TEST_SEED = os.environ.get("BOARD_SEED", "0")
-FRESH_SEEDS = int(os.environ.get("BOARD_FRESH_SEEDS") or 1)
+FRESH_SEEDS = os.environ.get("BOARD_FRESH_SEEDS")
 FIXED_SEED = 0
 
 
-def seeds(name: str, *values: object, tier: str = "full") -> list[Any]:
+def seeds(name: str, *values: object, tier: str = "full", fresh_by_default: int = 1) -> list[Any]:
     """Parameters (*values, seed): the fixed seed from `tier` on, and fresh seeds in the soak tier."""
-    fresh = random.Random(f"{TEST_SEED} {name}").sample(range(FIXED_SEED + 1, 10**9), FRESH_SEEDS)
+    fresh = random.Random(f"{TEST_SEED} {name}").sample(range(FIXED_SEED + 1, 10**9), int(FRESH_SEEDS or fresh_by_default))
     tiers = {FIXED_SEED: tier, **dict.fromkeys(fresh, "soak")}
     return [pytest.param(*values, seed, id=f"{name}-{seed}", marks=getattr(pytest.mark, mark)) for seed, mark in tiers.items()]
 

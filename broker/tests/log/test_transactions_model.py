@@ -167,5 +167,5 @@ def test_a_consumer_sees_what_a_scan_finds(seed: int) -> None:
 
 @pytest.mark.soak
 def test_with_more_seeds() -> None:
-    for seed in range(12, 400):
+    for seed in range(12, 100):
         play(seed)

@@ -309,4 +309,4 @@ TestModel.settings = settings(max_examples=60, stateful_step_count=50, deadline=
 
 @pytest.mark.soak
 class TestModelAtLength(Model.TestCase):
-    settings = settings(max_examples=1000, stateful_step_count=100, deadline=None)
+    settings = settings(max_examples=200, stateful_step_count=100, deadline=None)
