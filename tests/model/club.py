@@ -17,7 +17,8 @@ def kind_of(marker: str) -> str:
     return marker[2:-2].rstrip("0123456789")
 
 
-@dataclass(eq=False)
+# People and texts have no repr. They refer to each other, so pytest would take hours to print the arguments of a failure.
+@dataclass(eq=False, repr=False)
 class Person:
     """Somebody with an account. The guest has no id."""
 
@@ -73,7 +74,7 @@ class Upload:
     name: str
 
 
-@dataclass(eq=False, kw_only=True)
+@dataclass(eq=False, repr=False, kw_only=True)
 class Text:
     """A post or a comment."""
 
@@ -90,7 +91,7 @@ class Text:
         return {self.content, *((self.upload.marker, self.upload.name) if self.upload else ())} - {""}
 
 
-@dataclass(eq=False, kw_only=True)
+@dataclass(eq=False, repr=False, kw_only=True)
 class Post(Text):
     board: Board
     title: str
@@ -130,7 +131,7 @@ class Post(Text):
             self.is_deleted = True
 
 
-@dataclass(eq=False, kw_only=True)
+@dataclass(eq=False, repr=False, kw_only=True)
 class Comment(Text):
     post: Post
     parent: "Comment | None" = None
