@@ -186,3 +186,14 @@ def test_the_form_that_moves_a_post_preselects_no_board(club: Club, join: Join) 
     assert re.search('<select id="board" name="board">\\s*<option value="">', staff.get(path).html)
     refused = staff.post(path, action="move", board="")
     assert refused.status == 422 and "Choose one of these boards." in refused.text
+
+
+@pytest.mark.parametrize(("is_staff", "listed"), [(False, [PUBLIC, LOUNGE]), (True, [PUBLIC, LOUNGE, COMMITTEE])])
+def test_a_writers_page_lists_their_hidden_posts_only_of_boards_that_they_may_read(
+    club: Club, join: Join, is_staff: bool, listed: list[str]
+) -> None:
+    writer = join("jun", is_staff=is_staff, language="en")
+    for slug in (PUBLIC, LOUNGE, COMMITTEE):
+        club.post(slug, writer_id=writer.id, title=f"title-{slug}", hidden_reason=f"reason-{slug}")
+    page = writer.get("/u/jun").html
+    assert sorted(re.findall(r"title-(\w+)", page)) == sorted(re.findall(r"reason-(\w+)", page)) == sorted(listed)

@@ -115,7 +115,9 @@ def articles_by(writer_id: int, *, page_size: int, cursor: str | None) -> Articl
 def hidden_articles_by(writer_id: int, user: User, *, among: int) -> list[Article]:
     """Those of a writer's newest articles that staff have hidden. For that writer and staff."""
     url = f"{settings.ARTICLE_URL}/v1/writers/{writer_id}/articles"
-    return [one for one in ask("GET", url, user=user, query={"page_size": among}).body["items"] if one["hidden_reason"]]
+    written = ask("GET", url, user=user, query={"page_size": among}).body["items"]
+    # That route also serves the data export, so it includes the boards that the writer may no longer read.
+    return [post for post in written if post["hidden_reason"] and reader.scope().may_read_board(post["board_id"])]
 
 
 def articles_by_id(article_ids: list[str]) -> list[Article]:
