@@ -73,6 +73,9 @@ class FakePosting:
     def __exit__(self, *_: object) -> None:
         return
 
+    def longest_wait(self, began: float, ended: float) -> float:
+        return self.silence_seconds
+
     def stop(self) -> None:
         return
 

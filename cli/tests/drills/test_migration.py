@@ -2,6 +2,7 @@
 
 import subprocess
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from board_cli.deployment import apache_kafka
@@ -67,6 +68,18 @@ def test_a_move_that_was_interrupted_continues(drill: FakeDrill) -> None:
 )
 def test_what_a_move_takes(stopped: bool, copied: bool, answer: int) -> None:
     assert migration.after_move(stopped=stopped, copied=copied) == answer
+
+
+@pytest.mark.parametrize(("waits", "answer"), [((12, 1, 1), migration.SAME_FILES), ((1, 1, 9), migration.BOARD_STOPS)])
+def test_the_board_has_stopped_if_a_post_waited_longer_than_its_own_move(
+    drill: FakeDrill, monkeypatch: pytest.MonkeyPatch, waits: tuple[int, ...], answer: int
+) -> None:
+    moves = [(0, 30), (31, 51), (52, 60)]
+    times = iter([time for move in moves for time in move])
+    monkeypatch.setattr(migration, "time", SimpleNamespace(monotonic=lambda: next(times)))
+    monkeypatch.setattr(drill.fake_posting, "longest_wait", lambda *move: waits[moves.index(move)])
+    drill.fake_posting.silence_seconds = max(waits)
+    assert migration.move_to_kafka(drill).answer == answer
 
 
 def test_a_copied_file_is_seen(drill: FakeDrill, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -37,6 +37,8 @@ def test_every_post_is_counted_and_looked_for_in_the_list(people: FakePeople, po
     assert posting.refused == people.asked // 2
     assert posting.silence_seconds > 0.0
     assert posting.newest_shown > began
+    assert max(posting.longest_wait(0, began), posting.longest_wait(began, time.monotonic())) == posting.silence_seconds
+    assert posting.longest_wait(began, began) == 0.0
 
 
 @pytest.mark.parametrize("silent", [False, True])

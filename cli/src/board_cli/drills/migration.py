@@ -52,18 +52,19 @@ BOARD_STOPS, FILES_ARE_COPIED, SAME_FILES = range(3)
 
 def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options: str) -> Outcome:
     """Move one broker after the other, in the order of `tinykraft migrate check`."""
-    took = []
+    moves = []
     with drill.posting() as posting, ExitStack() as stack:
         segments = {path: stack.enter_context(path.open("rb")) for path in _segments(drill)}
         while left := check(drill, *options):
             began = time.monotonic()
             move_next(left)
-            took.append(time.monotonic() - began)
-        if not took:
+            moves.append((began, time.monotonic()))
+        if not moves:
             raise CliError("every broker has been moved already, so there is nothing to measure")
         copied = not all(_is_same(path, file) for path, file in segments.items())
         facts = drill.settle(posting)
-    stopped = bool(posting.refused) or posting.silence_seconds > min(took)
+    # Each move is compared with its own posts, because one move can take several times as long as another.
+    stopped = bool(posting.refused) or any(posting.longest_wait(began, ended) > ended - began for began, ended in moves)
     answer = after_move(stopped=stopped, copied=copied)
     return Outcome(answer, answer == SAME_FILES and not facts["lost"], facts)
 

@@ -32,6 +32,8 @@ class Posting:
         self._people, self._interval_seconds = people, interval_seconds
         # Id -> when it was written; what has not been shown yet.
         self._waiting: dict[str, float] = {}
+        # When each post that is shown was written, and how long it waited.
+        self._waits: list[tuple[float, float]] = []
         self._lock = threading.Lock()
         self._stop, self._all_written = threading.Event(), threading.Event()
         self._writers = [threading.Thread(target=self._write, args=(one,), daemon=True) for one in people.ids]
@@ -51,6 +53,10 @@ class Posting:
     def waiting(self) -> int:
         """Posts that were taken and are not shown yet."""
         return len(self._waiting)
+
+    def longest_wait(self, began: float, ended: float) -> float:
+        """Like `silence_seconds`, for the posts that were written between these times of time.monotonic()."""
+        return max((seconds for written, seconds in self._waits if began <= written < ended), default=0.0)
 
     def stop(self) -> None:
         """Write no further posts."""
@@ -109,7 +115,9 @@ class Posting:
                     return
                 since = waiting.get(item["id"])
                 if since is not None:
-                    self.silence_seconds = max(self.silence_seconds, time.monotonic() - since)
+                    waited = time.monotonic() - since
+                    self._waits.append((since, waited))
+                    self.silence_seconds = max(self.silence_seconds, waited)
                     self.newest_shown = max(self.newest_shown, since)
                     self.shown += 1
                     # Last, because `lost` returns when nothing is waited for.
