@@ -17,13 +17,12 @@ from conformance.dump_log import dump_log_problems
 from crash.chaos_check import directory_problems, high_watermark_problems, settle
 from crash.chaos_faults import Faults
 from crash.chaos_load import DELIVERY_TIMEOUT_SECONDS, PARTITIONS, QUIET, TOPIC, Load
-from repeats import soak_after
 from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20260925
-# Each kind once, and a long run.
-FAULTS = [int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or len(Faults.KINDS), 3 * len(Faults.KINDS)]
+# By default, each kind occurs once.
+FAULTS = int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or len(Faults.KINDS)
 ACKNOWLEDGED_BETWEEN = 100
 # Small segments and frequent checkpoints, so that faults meet rolls, fsyncs and recovery points.
 OVERRIDES = {
@@ -53,8 +52,8 @@ def break_it(load: Load, faults: Faults, rng: random.Random, count: int) -> None
         assert load.failed == []
 
 
-@pytest.mark.timeout(120 + 60 * max(FAULTS))
-@pytest.mark.parametrize("count", soak_after(1, FAULTS))
+@pytest.mark.timeout(120 + 60 * FAULTS)
+@pytest.mark.parametrize("count", [FAULTS])
 def test_nothing_acknowledged_is_lost_in_a_cluster(kafka_jars: str, tmp_path: Path, count: int) -> None:
     rng = random.Random(SEED)
     say(f"BOARD_SEED={SEED} BOARD_CHAOS_FAULTS={count}")

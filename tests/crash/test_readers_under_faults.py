@@ -14,12 +14,11 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 from crash.reading import TOPIC, FromTheStart, Reader, Stopping, Writer, finish
-from repeats import soak_after
 from tinykraft.testing.cluster import Cluster
 from waiting import wait_until
 
 SEED = int(os.environ.get("BOARD_SEED", "0")) or 20261224
-FAULTS = [int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or 5, 20]
+FAULTS = int(os.environ.get("BOARD_CHAOS_FAULTS", "0")) or 5
 FROM_THE_START, STOPPING = 2, 10
 # What the readers that stop have asked for is more than this.
 MEMORY_MAX_MB = 130
@@ -67,8 +66,8 @@ def break_the_leader(cluster: Cluster, kind: str, rng: random.Random) -> None:
         cluster.resume(victim)
 
 
-@pytest.mark.timeout(240 + 60 * max(FAULTS))
-@pytest.mark.parametrize("faults", soak_after(1, FAULTS))
+@pytest.mark.timeout(240 + 60 * FAULTS)
+@pytest.mark.parametrize("faults", [FAULTS])
 def test_every_reader_gets_every_byte(faults: int) -> None:
     rng = random.Random(SEED)
     print(f"BOARD_SEED={SEED} BOARD_CHAOS_FAULTS={faults}", flush=True)

@@ -162,8 +162,9 @@ def test_after_the_declaration_a_test_fails_for_each_other_step(tmp_path: Path) 
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("skipped", STEPS, ids=lambda step: step.title)
+@pytest.mark.parametrize("skipped", [STEPS[0], STEPS[-1]], ids=lambda step: step.title)
 def test_a_test_fails_when_one_step_is_skipped(tmp_path: Path, skipped: Step) -> None:
+    """The test above checks the steps between these two."""
     copy = Copy(tmp_path)
     copy.apply(step for step in STEPS if step is not skipped)
     assert copy.failing([skipped.test]) == {skipped.test}

@@ -37,9 +37,16 @@ CASES = [
     # Last, since they leave little to compare.
     *(("lost", name, {name}, "the database was lost") for name in reversed(DATABASES)),
 ]
+# The number of brokers matters only where their own stores are lost.
+RUNS = [
+    pytest.param(brokers, *case, id=f"{brokers}-{case[0]} {case[1]}")
+    for brokers in (1, 3)
+    for case in CASES
+    if brokers == 1 or "broker" in case[1]
+]
 
 
-@pytest.fixture(scope="module", params=[1, 3], ids=["one broker", "three brokers"])
+@pytest.fixture(scope="module")
 def board(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedBoard]:
     with embedded_board(tmp_path_factory.mktemp("losing"), brokers=request.param) as board:
         board.must("seed", "--small")
@@ -87,7 +94,7 @@ def rebuild(board: EmbeddedBoard, name: str) -> "subprocess.CompletedProcess[str
     )
 
 
-@pytest.mark.parametrize(("how", "stores", "who", "said"), CASES, ids=[f"{case[0]} {case[1]}" for case in CASES])
+@pytest.mark.parametrize(("board", "how", "stores", "who", "said"), RUNS, indirect=["board"], scope="module")
 def test_a_store(board: EmbeddedBoard, tmp_path: Path, how: str, stores: str, who: set[str], said: str) -> None:
     if how == "older":
         board.down()
