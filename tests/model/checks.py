@@ -147,7 +147,7 @@ class Checks:
         if route in routes.UPLOADS and reader is visit.text.writer:
             return {marker for marker in found if kind_of(marker) in ("file", "filename")}
         if route == "web /settings/export/file":
-            return reader.exported
+            return reader.exported | reader.uploaded
         if route not in routes.OWN_TEXTS:
             return set()
         # An upload that no text uses stays with its owner until it is swept.
@@ -179,9 +179,8 @@ class Checks:
     def check_export(self, person: Person, response: Response, began: float) -> None:
         """A member's data has all their texts and likes, and of others only what they may read."""
         data, found, own = response.json(), self.markers_in(response.text), self.club.written_by(person)
-        uploads = {marker for marker in found if kind_of(marker) == "filename"}
         with suppress(Difference):
-            self.require_no_leak(person, found, "the export", began, own | uploads)
+            self.require_no_leak(person, found, "the export", began, own | person.uploaded)
         texts = self.markers_in(str([(text.get("title"), text["content"]) for text in data["posts"] + data["comments"]]))
         written = {marker for marker in own if kind_of(marker) != "file"}
         assert texts == written, f"the export lacks {written - texts}, and has {texts - written}"

@@ -41,6 +41,8 @@ class Person:
     mailed: set[str] = field(default_factory=set)
     # The markers in the file with their data, which stays as it was written until a purge.
     exported: set[str] = field(default_factory=set)
+    # The names of their uploads. Those that they have now are added to that file whenever it is downloaded.
+    uploaded: set[str] = field(default_factory=set)
 
     @property
     def is_active(self) -> bool:

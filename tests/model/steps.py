@@ -192,6 +192,7 @@ class Steps:
             response = browser.request("web", "POST", f"/v1/files?name={name}.txt", marker.encode(), Content_Type="text/plain")
         assert response.status == 201, response
         upload = Upload(response.json()["url"], response.json()["markdown"], marker, name)
+        text.writer.uploaded.add(name)
         self._edit(text, pick, text.mentioned, upload, by=text.writer)
 
     def _edit(
