@@ -15,7 +15,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -23,7 +23,7 @@ from typing import Any
 import requests
 from board_cli.deployment.layout import BROKERS, Layout
 from board_cli.services import ROOT, SERVICES
-from tinykraft.testing.ports import claim
+from tinykraft.testing.ports import claim_all
 from waiting import wait_until
 
 ORIGINS = ("article", "comment")
@@ -36,8 +36,9 @@ ANSWER_TIMEOUT_SECONDS = 30.0
 COMMAND_TIMEOUT_SECONDS = 900.0
 # A token is valid for an hour.
 TOKEN_REUSE_SECONDS = 600.0
-# Below the ports of outgoing connections (`tinykraft.testing.ports`).
-PORT_BASES = range(15_000, 31_500, 30)
+# All ports of a board lie below those of outgoing connections (`tinykraft.testing.ports`). The range begins below the single
+# ports that test clusters reserve, because a few thousand of those leave no block free that is large enough for a board.
+PORT_BASES = range(10_100, 31_300, 30)
 
 
 @dataclass
@@ -145,7 +146,7 @@ class EmbeddedBoard(RunningBoard):
     def __init__(
         self, data: Path, *, external_broker: str = "", brokers: int = BROKERS, environment: dict[str, str] | None = None
     ) -> None:
-        self.layout = _free_layout(data, external_broker, brokers)
+        self.layout, self.reserved_ports = _free_layout(data, external_broker, brokers)
         super().__init__(self.layout.urls(), self.layout.bootstrap_servers)
         # The processes of this interpreter's environment, whichever it is.
         self.environment = {**os.environ, "BOARD_VENV": sys.prefix, **NO_LIMITS, **(environment or {})}
@@ -248,14 +249,13 @@ def embedded_board(
         yield board
     finally:
         board.down()
+        board.reserved_ports.close()
 
 
-def _free_layout(data: Path, external_broker: str, brokers: int) -> Layout:
-    """A layout none of whose ports is taken. Chosen by chance, so that two test runs hardly meet."""
+def _free_layout(data: Path, external_broker: str, brokers: int) -> tuple[Layout, ExitStack]:
+    """A layout none of whose ports is taken, and their reservation. Chosen by chance, so that two test runs hardly meet."""
     for port_base in random.SystemRandom().sample(PORT_BASES, len(PORT_BASES)):
         layout = Layout(data, port_base, external_broker, brokers)
         with suppress(OSError):
-            for port in (*layout.ports(), *layout.service_metrics_ports().values()):
-                claim(port)
-            return layout
+            return layout, claim_all([*layout.ports(), *layout.service_metrics_ports().values()])
     raise AssertionError("no free ports for a board")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from tinykraft.testing import ports
-from tinykraft.testing.ports import FIRST_PORT, TRIED, free_ports
+from tinykraft.testing.ports import FIRST_PORT, TRIED, claim_all, free_ports
 from tinykraft.testing.settings import HOST
 
 
@@ -68,3 +68,19 @@ def test_too_many_are_an_error(outgoing: Path) -> None:
     outgoing.write_text("32768\t60999\n")
     with pytest.raises(OSError, match=f"found no {TRIED + 1} free ports on {HOST}"):
         free_ports(TRIED + 1)
+
+
+@pytest.mark.full
+def test_a_block_of_ports_is_reserved_whole_or_not_at_all_and_can_be_released(monkeypatch: pytest.MonkeyPatch) -> None:
+    def is_free_for_others(port: int) -> bool:
+        program = f"from tinykraft.testing.ports import claim; claim({port})"
+        return subprocess.run([sys.executable, "-c", program], capture_output=True, check=False).returncode == 0
+
+    first, taken = free_ports(2)
+    monkeypatch.setattr(ports, "_own", {taken})
+    with pytest.raises(OSError, match="given away"):
+        claim_all([first, taken])
+    assert is_free_for_others(first)
+    with claim_all([first]):
+        assert not is_free_for_others(first)
+    assert is_free_for_others(first)

@@ -1,8 +1,8 @@
 """Reserves ports for servers that must know theirs in advance, and listen on the same one after a restart.
 
 The ports lie below the kernel's ephemeral range, in which an outgoing connection could take a port that was free a moment ago. A
-file lock reserves each for this process until it exits, so no other test run takes the port of a server that is about to start or
-restart.
+file lock reserves each for this process until it exits or releases it, so no other test run takes the port of a server that is
+about to start or restart.
 """
 
 import errno
@@ -10,8 +10,8 @@ import fcntl
 import os
 import socket
 import tempfile
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, suppress
 from functools import cache
 from pathlib import Path
 from random import SystemRandom
@@ -52,6 +52,19 @@ def claim(port: int) -> int:
         raise OSError(errno.EADDRINUSE, f"port {chosen} was given away before")
     _own.add(chosen)
     return chosen
+
+
+def claim_all(ports: Iterable[int]) -> ExitStack:
+    """Reserve all of these ports, or raise OSError and reserve none. Closing the result releases them."""
+    with ExitStack() as claimed:
+        for port in ports:
+            claimed.callback(_release, claim(port))
+        return claimed.pop_all()
+
+
+def _release(port: int) -> None:
+    fcntl.lockf(_claims(), fcntl.LOCK_UN, 1, port)
+    _own.discard(port)
 
 
 @cache
