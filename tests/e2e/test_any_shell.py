@@ -60,10 +60,19 @@ class StrangersBoard(EmbeddedBoard):
         shutil.copytree(ROOT, self.root, ignore=NOT_COPIED)
         subprocess.run([sys.executable, "-m", "venv", "--without-pip", self.root / ".venv"], check=True)
         packages = sysconfig.get_path("purelib", vars={"base": str(self.root / ".venv")})
-        Path(packages, "borrowed.pth").write_text(sysconfig.get_path("purelib") + "\n")
+        Path(packages, "borrowed.pth").write_text(f"{borrow_libraries(self.project.parent / 'libraries')}\n")
         for package in PACKAGES_OF_ANOTHER_PROJECT:
             (self.project / package).mkdir(parents=True)
             (self.project / package / "__init__.py").write_text(f"raise ImportError('{package} of another project')\n")
+
+
+def borrow_libraries(directory: Path) -> Path:
+    """Link the installed packages there, but not the members' metadata: pip would take the members for installed."""
+    directory.mkdir()
+    for path in Path(sysconfig.get_path("purelib")).iterdir():
+        if not (path / "direct_url.json").is_file():
+            (directory / path.name).symlink_to(path)
+    return directory
 
 
 @pytest.fixture(scope="module")
