@@ -28,7 +28,8 @@ from waiting import wait_until
 
 OURS, KAFKA = "ours", "Apache Kafka"
 HEAP = "512m"
-IN_SYNC_SECONDS = 120.0
+# Beside other suites on two cores, the fourth JVM alone can take two minutes to start.
+IN_SYNC_SECONDS = 300.0
 # Each question occupies a broker and the active controller, and takes CPU time from the JVM that is starting.
 QUORUM_POLL_SECONDS = 0.5
 END_SECONDS = 120.0

@@ -87,7 +87,8 @@ def test_a_rolling_restart_and_one_command(cluster: Cluster, run: Callable[..., 
 
         # There and back: no transaction has been used yet.
         wait_until(lambda: run(*UPGRADE) == "0: transaction.version was upgraded to 2.", "all controllers have registered")
-        assert run("features", "disable", "--feature", "transaction.version") == "0: transaction.version was disabled."
+        said = run("features", "disable", "--feature", "transaction.version")
+        assert said.startswith("0: transaction.version was disabled. Warning: transaction.version: at level 0,")
         with earlier():
             restart(cluster, first)
         assert f"Broker {first} does not support this feature." in run(*UPGRADE, node_id=others[0])

@@ -23,6 +23,8 @@ CLUSTER_ID = "AAAAAAAAAAAAAAAAAAAAAA"
 TOOL_TIMEOUT_SECONDS = 120
 START_TIMEOUT_SECONDS = 60
 STOP_TIMEOUT_SECONDS = 30
+# A JVM that was started without the class archive writes it when it exits.
+ARCHIVE_TIMEOUT_SECONDS = 120
 HEAP = "1g"
 # Those of Kafka's own start script.
 SHIPPED_FLAGS = (
@@ -107,8 +109,9 @@ class KafkaNode:
         assert self.process is not None
         process, self.process = self.process, None
         process.terminate()
+        writes_archive = "ArchiveClassesAtExit" in str(process.args)
         try:
-            process.wait(STOP_TIMEOUT_SECONDS)
+            process.wait(STOP_TIMEOUT_SECONDS + (ARCHIVE_TIMEOUT_SECONDS if writes_archive else 0))
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
