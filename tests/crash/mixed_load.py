@@ -53,7 +53,8 @@ class MixedLoad:
         for future in admin.create_topics([NewTopic(name, count, 3) for name, count in TOPICS.items()]).values():
             future.result(TIMEOUT_SECONDS)
         assert run(cluster, "configs", "--alter", "--group", SHARE_GROUP, "--add-config=share.auto.offset.reset=earliest") == 0
-        self._ledger = Load(servers, dense=False, per_second=PER_SECOND)
+        # By default a client may keep its list of brokers for five minutes, in which a test can replace all of them.
+        self._ledger = Load(servers, dense=False, per_second=PER_SECOND, short_timeouts=True)
         stack.callback(self._ledger.end)
         self._ledger.start()
         self._application = Application(cluster, python_worker("copy_librdkafka.py"), directory, PER_SECOND)

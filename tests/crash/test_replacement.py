@@ -91,7 +91,8 @@ def test_every_node_is_replaced(tmp_path: Path, controllers: int) -> None:
                 replace(cluster, load, old, fault)
         load.finish()
         # The new nodes must restart without the old ones. This needs new clients: one that has lost all brokers goes back to
-        # its bootstrap servers (KIP-899), which are gone.
+        # its bootstrap servers (KIP-899), which are gone, and would take minutes to close.
+        stack.close()
         cluster.kill(*cluster.ids)
         cluster.mend()
         load.check_spanning_transactions()
