@@ -23,8 +23,12 @@ LONG = 60.0
 
 
 @pytest.fixture(autouse=True)
-def fresh_waker(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(waking, "_waker", waking._Waker())
+def fresh_waker(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.setattr(waking, "_waker", waker := waking._Waker())
+    yield
+    # Left to the garbage collector, its socket would fail a later test with a ResourceWarning.
+    if waker._client is not None:
+        waker._client.connection_pool.disconnect()
 
 
 @pytest.fixture
