@@ -21,7 +21,8 @@ from peers.java import PeerMissing, class_archive, java, run_program
 HOST = "127.0.0.1"
 CLUSTER_ID = "AAAAAAAAAAAAAAAAAAAAAA"
 TOOL_TIMEOUT_SECONDS = 120
-START_TIMEOUT_SECONDS = 60
+# Three JVMs that start beside other suites on two cores can take more than a minute.
+START_TIMEOUT_SECONDS = 180
 STOP_TIMEOUT_SECONDS = 30
 # A JVM that was started without the class archive writes it when it exits.
 ARCHIVE_TIMEOUT_SECONDS = 120
