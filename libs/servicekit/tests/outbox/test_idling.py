@@ -61,7 +61,7 @@ def test_an_idle_relay_wakes_for_an_event_the_loss_of_valkey_and_its_stop(
         monkeypatch.setattr(module, name, value)
     monkeypatch.setattr(waking, "QUIET_SECONDS", 0.0)
     monkeypatch.setattr(waking, "TIMEOUT_SECONDS", 30.0)
-    monkeypatch.setattr(waking, "_waker", waking._Waker())
+    monkeypatch.setattr(waking, "_waker", waker := waking._Waker())
     broker, waits, wait = FakeBroker(), [0.0], waking.WakeupListener.wait
 
     def noted(listener: waking.WakeupListener, seconds: float) -> None:
@@ -81,6 +81,8 @@ def test_an_idle_relay_wakes_for_an_event_the_loss_of_valkey_and_its_stop(
             write_when_idle()
             waking.wake_relay()
             wait_until(lambda: len(broker.log) == 1, "the event after a ring")
+            # Left to the garbage collector, its socket would fail a later test with a ResourceWarning.
+            waker._client.connection_pool.disconnect()
             write_when_idle()
             server.kill()
             wait_until(lambda: len(broker.log) == 2, "the event without a ring")
