@@ -72,9 +72,7 @@ class MixedLoad:
 
         before = counts()
         self._application.catch_up()
-        names = [*(f"partition {index} of the ledger" for index in range(chaos_load.PARTITIONS)), "the member", "the sharer"]
-        for index, name in enumerate(names):
-            wait_until(lambda index=index: counts()[index] > before[index], f"{name} passes {before[index]}")
+        wait_until(lambda: all(new > old for new, old in zip(counts(), before, strict=True)), f"the groups pass {before}")
 
     @contextmanager
     def change(self) -> Iterator[None]:

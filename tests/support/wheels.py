@@ -1,7 +1,6 @@
 """Our packages as strangers install them: wheels of some members, in an environment that has nothing else of this checkout."""
 
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -46,8 +45,8 @@ def build(directory: Path, *members: str) -> list[Path]:
     checkout = copy_sources(directory)
     for member in members:
         said = must(checkout, sys.executable, "-m", "build", "--no-isolation", "--outdir", directory / "dist", member)
-        # A whole word or the end of one, as in DeprecationWarning, but not the file _warnings.html.
-        assert not re.search(r"warning\b", said, re.IGNORECASE), said
+        # The output lists every file, and one template has that word in its name.
+        assert "warning" not in said.replace("_warnings.html", "").lower(), said
     shutil.rmtree(checkout)
     wheels = sorted((directory / "dist").glob("*.whl"))
     assert len(wheels) == len(members)
