@@ -7,6 +7,6 @@ from tinykraft_wire.aliases import install
 
 from tinykraft._aliases import ALIASES
 
-__version__ = "0.14.0"
+__version__ = "0.15.0"
 
 install(ALIASES)

@@ -1,3 +1,3 @@
 """The command `board`, which runs, maintains and checks a board. cli/README.md has a map of the packages."""
 
-__version__ = "0.14.0"
+__version__ = "0.15.0"
