@@ -24,7 +24,7 @@ from simulation.scenario import KINDS
 
 WEB, DIST = ROOT / "playground/web", ROOT / "dist"
 SCRIPTS = ("map.js", "lesson.js", "worker.js", "live.js", "replay.js", "examples.js")
-BOARD_STYLES = ROOT / "services/web/src/board_web/pages/static/board.css"
+BOARD_STYLES = ROOT / "services/web/src/board_web/pages/static/styles"
 EXAMPLES = {"en": ROOT / "docs/examples.md", "ko": ROOT / "docs/examples.ko.md"}
 EXAMPLE = re.compile(r"```python\n(.*?)```\n\n```text\n(.*?)```\n", re.DOTALL)
 # Lines of a document that are for those who read it elsewhere.
@@ -37,8 +37,7 @@ def read(name: str) -> str:
 
 def styles() -> str:
     """The tokens and ground rules of the board's pages, and what this page adds."""
-    ground, _, _ = BOARD_STYLES.read_text("utf-8").partition("\n}\n")
-    return f"{ground}\n}}\n{read('page.css')}"
+    return "".join((BOARD_STYLES / name).read_text("utf-8") for name in ("_tokens.css", "base.css")) + read("page.css")
 
 
 def script(place: str) -> str:

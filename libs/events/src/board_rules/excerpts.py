@@ -35,6 +35,9 @@ _QUOTATION_MARK = re.compile(r"^(\s*+(?:(?:[-*+]|\d{1,3}[.)])\s++)?)>")
 _FENCE = re.compile(r"\s*+(`{3,}+(?!.*`)|~~~(?= ?[a-z]*$))(.*)")
 _TABLE_RULE = re.compile(r"(?=.*\|)(?=.*--)[-:|\s]+")
 _NUMBER_START = re.compile(r"(?:[-+] ?)?\d")
+_CODE_OR_PICTURE = re.compile(
+    r"\\.|`[^`]*+`|!\[(?:[^][\\]|\\.)*+\]\((/pictures/[0-9a-f]{24}-[0-9]{1,5}x[0-9]{1,5}\.(?:page\.)?(?:jpg|png|webp))[ )]"
+)
 _MARK = re.compile("[“”]|~+|`+")
 
 
@@ -70,6 +73,14 @@ def _first_lines(markdown: str) -> Iterator[Line]:
         own_lines += bool(not line.is_quoted and _inline(line).strip())
         if own_lines > LENGTH_MAX:
             return
+
+
+def first_picture(markdown: str) -> str | None:
+    """Return the path of the first uploaded picture that a text shows, outside of quotations and code."""
+    if "](/pictures/" not in markdown:
+        return None
+    lines = (line.text for line in lines_of(markdown) if not (line.is_code or line.is_quoted))
+    return next((found[1] for line in lines for found in _CODE_OR_PICTURE.finditer(line) if found[1]), None)
 
 
 def with_ellipsis(stored: str) -> str:

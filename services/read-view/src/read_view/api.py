@@ -41,6 +41,7 @@ class SummaryOutput(serializers.Serializer[Any]):
     board_id = IdField()
     title = serializers.CharField()
     excerpt = serializers.CharField()
+    picture = serializers.CharField(allow_null=True, help_text="The path of its first picture at the web service.")
     content = serializers.CharField(
         required=False,
         allow_null=True,

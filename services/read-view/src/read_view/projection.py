@@ -18,7 +18,7 @@ from board_events import article as article_types
 from board_events import comment as comment_types
 from board_events import user as user_types
 from board_events.fields import OPTIONAL_POST_TEXTS, POST_HEADINGS
-from board_rules.excerpts import excerpt
+from board_rules.excerpts import excerpt, first_picture
 from servicekit.consuming.comparing import OwnerResponses
 from servicekit.consuming.projecting import DocumentProjection, Handler
 from servicekit.consuming.store import Change, Document
@@ -26,7 +26,7 @@ from servicekit.envelope import Envelope, format_time
 
 # The version of the documents' format. When it grows, the worker rebuilds the projection from the log. Raise the first number
 # when you change the parts, the indexes or HANDLERS; a new text of a post raises the sum by itself.
-SHAPE = 7 + len(OPTIONAL_POST_TEXTS)
+SHAPE = 8 + len(OPTIONAL_POST_TEXTS)
 ARTICLE, USER = "article", "user"
 # The part with the whole text. It is stored under a key of its own, so that lists need not load it and `tasks.prune` can drop it.
 TEXT = "text"
@@ -122,6 +122,8 @@ def take_content(document: Document | None, article: dict[str, Any]) -> Document
     if "content" not in article:
         return {**others, "content": {**content, "excerpt": article["excerpt"]}}
     text = {"version": article["version"], "content": article["content"]}
+    if picture := first_picture(article["content"]):
+        content["picture"] = picture
     return {**others, "content": {**content, "excerpt": excerpt(article["content"])}, TEXT: text}
 
 
@@ -288,6 +290,7 @@ def summary(article_id: str, document: Document, writer: Document | None) -> dic
         **_content_fields(content),
         # A document in the oldest format has no excerpt, and its whole text in this part. It is read until the rebuild ends.
         "excerpt": content["excerpt"] if "excerpt" in content else excerpt(content["content"]),
+        "picture": content.get("picture"),
         "writer_name": writer["account"]["name"] if writer is not None else None,
         "version": content["version"],
         **moderation(document),

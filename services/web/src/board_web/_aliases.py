@@ -43,6 +43,7 @@ ALIASES = {
     "board_web.pictures.sizes": "board_web.picture_sizes",
     "board_web.visits.noting": "board_web.visits.recording",
     # Names.
+    "board_web.members.portraits:CROP_SECONDS": "board_web.pictures.thumbnails:CROP_SECONDS",
     "board_web.caching.guest_pages:KEPT_SECONDS": "board_web.caching.guest_pages:TTL_SECONDS",
     "board_web.caching.guest_pages:KeptLists": "board_web.caching.guest_pages:PageCache",
     "board_web.caching.guest_pages:PageCache.keep": "put",

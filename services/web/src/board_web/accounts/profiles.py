@@ -4,7 +4,7 @@ import hashlib
 
 from servicekit.outbox.publishing import publish
 
-from board_web.accounts import events, standing
+from board_web.accounts import events, selectors, standing
 from board_web.accounts.models import Profile, User
 
 
@@ -21,6 +21,7 @@ def change(user: User, *, about: str, picture: bytes | None) -> None:
         user.version += 1
         user.save(update_fields=["version"])
         publish(events.updated(user))
+    selectors.forget_names()
 
 
 def clear(user: User, *, by: User | None, reason: str = "") -> None:

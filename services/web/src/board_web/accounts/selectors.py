@@ -6,7 +6,8 @@ from typing import NamedTuple
 
 from board_rules import mentions
 from cachetools import TTLCache
-from django.db.models import Q, Value
+from django.db.models import Case, Q, Value, When
+from django.utils import timezone
 
 from board_web.accounts.models import Departure, User
 from board_web.accounts.names import TYPED_MAX, could_be_stored, fold, plain, skeleton
@@ -23,11 +24,18 @@ class Person(NamedTuple):
 
     name: str | None
     is_staff: bool = False
+    # Empty without a picture, and while the account is suspended or waiting.
+    picture_hash: str = ""
 
 
 _known = TTLCache[int, Person](KNOWN_MAX, KNOWN_SECONDS)
 _mentioned = TTLCache[str, str | None](KNOWN_MAX, KNOWN_SECONDS)
 _lock = threading.Lock()
+
+
+def is_active() -> Q:
+    """Match the accounts that are neither waiting nor suspended."""
+    return Q(Q(suspended_reason="") | Q(suspended_until__lte=timezone.now()), is_waiting=False)
 
 
 def user_by_name(name: str) -> User | None:
@@ -52,15 +60,16 @@ def names_of(user_ids: Iterable[int]) -> dict[int, str | None]:
 
 
 def people_of(user_ids: Iterable[int]) -> dict[int, Person]:
-    """Return the names of these people and whether they are staff, in one query at most."""
+    """Return what pages show of these people, in one query at most."""
     wanted = set(user_ids)
     with _lock, _known.timer:
         names = {user_id: _known[user_id] for user_id in wanted if user_id in _known}
     if missing := wanted - names.keys():
         found = dict.fromkeys(missing, Person(None))
-        left = Departure.objects.filter(user_id__in=missing).values_list("user_id", Value(LEFT), Value(False))
-        rows = User.objects.filter(id__in=missing).values_list("id", "name", "is_staff").union(left, all=True)
-        found |= {user_id: Person(name, is_staff) for user_id, name, is_staff in rows}
+        left = Departure.objects.filter(user_id__in=missing).values_list("user_id", Value(LEFT), Value(False), Value(""))
+        picture = Case(When(is_active(), then="profile__picture_hash"))
+        rows = User.objects.filter(id__in=missing).values_list("id", "name", "is_staff", picture).union(left, all=True)
+        found |= {user_id: Person(name, is_staff, picture_hash or "") for user_id, name, is_staff, picture_hash in rows}
         with _lock:
             _known.update(found)
         names |= found

@@ -24,6 +24,7 @@ class AddedByPages(TypedDict, total=False):
 
     writer: str
     has_page: bool
+    picture_hash: str
     is_emptied: bool
     is_blocked: bool
     # HTML that only the writer sees.
@@ -47,12 +48,14 @@ class Article(fields.PostSummary, AddedByPages, total=False):
     # Only read-view has these.
     comment_count: int
     last_comment_at: str | None
+    picture: str | None
     event: RecordAddress | None
     liked: bool | None
     # Pages add these. `seen` is a `visits.noting.Seen`.
     view_count: int
     seen: Any
     new_comments: int
+    is_unread: bool
     is_on_top: bool
     is_hidden: bool
     on_its_way: bool

@@ -20,6 +20,7 @@ from django.views.decorators.http import require_POST, require_safe
 from board_web.accounts.models import User
 from board_web.clients import reader
 from board_web.deployment import is_loopback
+from board_web.site import mode
 from board_web.ui.signed_in import signed_in, user_of
 
 PROXY_HEADERS = ("Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP")
@@ -39,7 +40,7 @@ def may_read(request: HttpRequest) -> bool:
 
 def shows_kafka(request: HttpRequest) -> bool:
     """Whether this visitor is told about the log behind the board at all."""
-    return not settings.KAFKA_IS_FOR_STAFF or is_staff(request)
+    return not mode.kafka_is_for_staff() or is_staff(request)
 
 
 def _offers_console(request: HttpRequest) -> bool:
@@ -114,9 +115,12 @@ def _for_staff(view: StaffView[P]) -> View[P]:
 
 
 def console(request: HttpRequest) -> dict[str, Any]:
-    """A context processor: `may_read_console`, `offers_console` and `shows_kafka`, for the links that lead here."""
+    """A context processor: `may_read_console`, `offers_console` and `shows_kafka`, for the links that lead here.
+
+    A club's pages have no such links, even for staff.
+    """
     return {
         "may_read_console": lambda: may_read(request),
         "offers_console": lambda: _offers_console(request),
-        "shows_kafka": lambda: shows_kafka(request),
+        "shows_kafka": lambda: not mode.is_club() and shows_kafka(request),
     }

@@ -52,7 +52,7 @@ class Step:
 
 @readable
 def show(request: HttpRequest, article_id: int) -> HttpResponse:
-    """The article service refuses a post that this reader may not read."""
+    """The article service refuses a post that this reader may not read. `?steps` gives the short list beside a post."""
     asked = part(lambda: board.outbox(settings.ARTICLE_URL, article_id))
     article = board.article_source(article_id, user_of(request))
     people.add_names([article])
@@ -72,7 +72,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "unsent": outbox["unsent"] if outbox is not None else None,
         "steps": list(_steps(snapshot.cluster, partition, created, found)),
     }
-    return render(request, "console/journey.html", context)
+    return render(request, "console/_way.html" if "steps" in request.GET else "console/journey.html", context)
 
 
 def _creation(article: Article, outbox: Outbox | None) -> OutboxEvent:

@@ -24,6 +24,7 @@ from board_web.live.badges import CHANNEL as BADGE_CHANNEL
 from board_web.live.badges import THREADS, badges, unread_threads
 from board_web.live.changes import Changes
 from board_web.live.update_counter import updates
+from board_web.site import mode
 
 log = logging.getLogger(__name__)
 # After this long without a message, the feed checks whether Valkey has failed over.
@@ -165,7 +166,7 @@ class Feed:
 
     def _take_brokers(self, brokers: Json) -> None:
         # The stream is the same for everybody. Staff have the console.
-        if brokers != self._brokers and not settings.KAFKA_IS_FOR_STAFF:
+        if brokers != self._brokers and not mode.kafka_is_for_staff():
             self._brokers = brokers
             self._broadcast_soon()
 

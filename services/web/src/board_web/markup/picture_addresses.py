@@ -76,8 +76,12 @@ class Address:
     def markdown(self, alt: str) -> str:
         """What shows the picture in a text, or links the attachment. Readers see `alt` unchanged, in one line."""
         mark = "" if self.is_attachment else "!"
-        label = _MARKS.sub(r"\\\g<0>", _LINE_BREAKS.sub(" ", alt.strip()))
-        return f"{mark}[{label}]({self.path})"
+        return f"{mark}[{escaped(alt)}]({self.path})"
+
+
+def escaped(text: str) -> str:
+    """Return the label of a link in Markdown that shows this text unchanged, in one line."""
+    return _MARKS.sub(r"\\\g<0>", _LINE_BREAKS.sub(" ", text.strip()))
 
 
 def unescaped(label: str) -> str:

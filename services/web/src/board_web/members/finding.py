@@ -4,10 +4,10 @@ import re
 import unicodedata
 
 from django.db.models import Case, Q, QuerySet, When
-from django.utils import timezone
 
 from board_web.accounts.models import User
 from board_web.accounts.names import fold, plain
+from board_web.accounts.selectors import is_active
 
 SUGGESTIONS_MAX = 8
 # Unicode orders syllables by initial consonant, vowel and final consonant. These are the last vowel and the last final.
@@ -18,7 +18,7 @@ _LAST_COMPOUND = {"\u1169": "\u116c", "\u116e": "\u1171", "\u1173": "\u1174"}
 
 def active() -> QuerySet[User]:
     """Return the accounts that are neither waiting nor suspended."""
-    return User.objects.filter(Q(suspended_reason="") | Q(suspended_until__lte=timezone.now()), is_waiting=False)
+    return User.objects.filter(is_active())
 
 
 def name_contains(typed: str) -> Q:

@@ -2,29 +2,26 @@
 
 import logging
 import subprocess
-import sys
 import threading
 from typing import IO
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
-from board_web.pictures import converting
+from board_web.pictures import converting, thumbnails
 from board_web.pictures.refusals import NotTaken
 
 log = logging.getLogger(__name__)
-CROP_SECONDS = 60.0
 # One process at a time bounds the memory.
 _cropping = threading.Lock()
 
 
 def portrait_of(user: User, upload: IO[bytes]) -> bytes:
     """Return a small, square WebP file without metadata. Raises NotTaken if the upload is refused."""
-    command = [sys.executable, "-P", "-m", "board_web.pictures.portrait"]
     try:
         limits.count_picture(user)
         with converting.converted(upload, converting.kind_of(upload), user.id) as made, _cropping:
             made.whole.seek(0)
-            return subprocess.check_output(command, input=made.whole.read(), timeout=CROP_SECONDS)
+            return thumbnails.crop(made.whole.read())
     except limits.TooMany as error:
         raise NotTaken("too_often", error.seconds) from error
     except (OSError, subprocess.SubprocessError) as error:

@@ -13,7 +13,10 @@ from board_web.clients.http import Refused
 from board_web.markup.picture_addresses import FILE_PREFIX
 from board_web.ui import errors
 
-POLICY = "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; object-src 'none'"
+# The icons are data URLs in the stylesheet.
+POLICY = (
+    "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'; object-src 'none'"
+)
 
 
 class TextGZipMiddleware(GZipMiddleware):

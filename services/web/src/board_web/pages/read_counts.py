@@ -5,20 +5,23 @@ from servicekit.db.plain_sql import places, rows
 from board_web.accounts.models import User
 from board_web.clients.schemas import Article
 from board_web.counting import selectors
-from board_web.pages import new_comments
+from board_web.pages import new_comments, unread
 from board_web.visits.recording import Seen, visits
 
 
 def add_views(articles: list[Article], reader: User | None = None) -> None:
-    """Put `view_count` into each; and into those that the reader has opened, what they have `seen` and the `new_comments`."""
+    """Put `view_count` into each. Those that the reader has opened get `seen` and `new_comments`, and the others `is_unread`."""
     if not articles:
         return
     ids = {int(article["id"]) for article in articles}
     views, seen = (selectors.views_of(ids), {}) if reader is None else _with_visits(ids, reader.id)
+    since = unread.since(reader) if reader is not None else ""
     for article in articles:
         article["view_count"] = views.get(int(article["id"]), 0)
         if (visit := seen.get(int(article["id"]))) is not None:
             article["seen"], article["new_comments"] = visit, new_comments.count(article, visit)
+        elif reader is not None:
+            article["is_unread"] = article["created_at"] > since and article["writer_id"] != str(reader.id)
 
 
 def _with_visits(ids: set[int], user_id: int) -> tuple[dict[int, int], dict[int, Seen]]:

@@ -1,27 +1,47 @@
-"""Static files with their hashes in their names, and one script instead of several: each would cost a first visit a request."""
+"""Static files with their hashes in their names. Scripts and styles are joined: each file would cost a first visit a request."""
 
 import re
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from django.core.files.base import ContentFile
 from servestatic.storage import CompressedManifestStaticFilesStorage
 
-SCRIPT = "board.js"
-PARTS = "scripts/"
+from board_web.pages import icons
+
+SCRIPT, STYLESHEET = "board.js", "board.css"
+PARTS, STYLES = "scripts/", "styles/"
+PACKAGE = Path(__file__).resolve().parents[1]
+# The files that write HTML, and so can name icons.
+NAMING_ICONS = ("*/templates/**/*.html", "*/templatetags/*.py", "pictures/presenting.py")
 # Comments would be a quarter of what a first visit downloads of the script. Their lines stay, and so do the line numbers.
-_COMMENT_LINE = re.compile(rb"^ *//.*", re.MULTILINE)
+_COMMENT_LINE = re.compile(r"^ *//.*", re.MULTILINE)
+_CSS_COMMENT_OR_INDENT = re.compile(r"/\*.*?\*/|^ +", re.DOTALL | re.MULTILINE)
 
 
 class PagesStorage(CompressedManifestStaticFilesStorage):  # type: ignore[misc] # it has no types
-    """Joins the files in PARTS to SCRIPT, in the order of their names."""
+    """Joins the files in PARTS to SCRIPT, and those in STYLES to STYLESHEET with the icons, in the order of their names."""
 
     def post_process(self, paths: dict[str, Any], dry_run: bool = False, **options: Any) -> Iterator[Any]:
-        parts = []
-        for name in sorted(one for one in paths if one.startswith(PARTS)):
-            storage, path = paths.pop(name)
-            with storage.open(path) as file:
-                parts.append(_COMMENT_LINE.sub(b"", file.read()))
-        self.delete(SCRIPT)
-        self.save(SCRIPT, ContentFile(b"\n".join(parts)))
-        yield from super().post_process({**paths, SCRIPT: (self, SCRIPT)}, dry_run, **options)
+        styles = _CSS_COMMENT_OR_INDENT.sub("", _take(paths, STYLES))
+        sources = (path.read_text("utf-8") for pattern in NAMING_ICONS for path in PACKAGE.glob(pattern))
+        made = {
+            SCRIPT: _COMMENT_LINE.sub("", _take(paths, PARTS)),
+            STYLESHEET: styles + icons.stylesheet(icons.names_in([styles, *sources])),
+            icons.LICENCE: icons.licence(),
+        }
+        for name, content in made.items():
+            self.delete(name)
+            self.save(name, ContentFile(content.encode()))
+        yield from super().post_process(paths | {name: (self, name) for name in made}, dry_run, **options)
+
+
+def _take(paths: dict[str, Any], directory: str) -> str:
+    """Remove the files of this directory from `paths`, and return their joined contents."""
+    contents = []
+    for name in sorted(one for one in paths if one.startswith(directory)):
+        storage, path = paths.pop(name)
+        with storage.open(path) as file:
+            contents.append(file.read().decode())
+    return "\n".join(contents)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 # Deeper ones are not indented on a phone; there they say whom they answer.
-PHONE_DEPTH = 4
+PHONE_DEPTH = 2
 
 
 @dataclass

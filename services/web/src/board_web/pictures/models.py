@@ -43,3 +43,13 @@ class Picture(models.Model):
     def file_name(self, path: str) -> str:
         """In the storage, of the version with this path."""
         return file_name(self.owner_id, path)
+
+
+class Thumbnail(models.Model):
+    """A picture as lists show it: a small WebP file. Being a row, it is deleted with its picture (ADR 0122)."""
+
+    picture = models.OneToOneField(Picture, models.CASCADE, primary_key=True)
+    content = models.BinaryField()
+
+    class Meta:
+        db_table = "picture_thumbnail"

@@ -1,4 +1,4 @@
-"""The process that crops a profile picture: `python -m board_web.pictures.portrait`, from standard input to standard output.
+"""The process that crops avatars and thumbnails: `python -m board_web.pictures.portrait`, from standard input to output.
 
 Its input is what `decoding` has written, never an upload. It is a process so that the server does not load Pillow.
 """

@@ -10,6 +10,7 @@ app_name = "pictures"
 urlpatterns = [
     path("pictures", declare(Rule.OWN, views.add), name="add"),
     path("pictures/<str:name>", declare(Rule.POSTS, accepts_tokens(views.show)), name="picture"),
+    path("pictures/<str:name>/thumbnail", declare(Rule.POSTS, accepts_tokens(views.show_thumbnail)), name="thumbnail"),
     path("v1/pictures", declare(Rule.OWN, api.PicturesView.as_view()), name="api-pictures"),
     path("v1/pictures/<slug:picture_id>", declare(Rule.OWN, api.PictureView.as_view()), name="api-picture"),
     path("files/<str:name>", declare(Rule.POSTS, accepts_tokens(views.download)), name="file"),

@@ -3,14 +3,14 @@
 from http import HTTPStatus
 
 from django.core.files.storage import default_storage
-from django.http import FileResponse, Http404, HttpRequest, HttpResponseBase, JsonResponse
+from django.http import FileResponse, Http404, HttpRequest, HttpResponse, HttpResponseBase, HttpResponseRedirect, JsonResponse
 from django.utils.cache import get_conditional_response, patch_cache_control, patch_vary_headers
 from django.views.decorators.http import require_POST, require_safe
 
 from board_web.accounts.models import User
 from board_web.markup import picture_addresses
 from board_web.moderation.models import ReportedPicture
-from board_web.pictures import attaching, file_names, receiving, uses
+from board_web.pictures import attaching, file_names, receiving, thumbnails, uses
 from board_web.pictures.models import Picture, file_name
 from board_web.pictures.refusals import NotTaken
 from board_web.ui.reading import reader_of
@@ -23,7 +23,23 @@ BROWSER_CACHE_SECONDS = 3600
 @require_safe
 def show(request: HttpRequest, name: str) -> HttpResponseBase:
     """Serve a picture, which the reader's own browser may cache. A hidden one is like one that never was."""
-    response = _serve(request, picture_addresses.parse(request.path), name)
+    return _cached_by_browser(_serve(request, picture_addresses.parse(request.path), name))
+
+
+@require_safe
+def show_thumbnail(request: HttpRequest, name: str) -> HttpResponseBase:
+    """Serve the thumbnail to those who may see the picture. While none can be made, the picture itself stands in."""
+    address = picture_addresses.parse(f"{picture_addresses.PREFIX}{name}")
+    picture = address and Picture.objects.select_related("owner").filter(id=address.id).first()
+    if picture is None or picture.address != address or not uses.may_see(picture, reader_of(request)):
+        raise Http404
+    content = thumbnails.thumbnail_of(picture)
+    if content is None:
+        return HttpResponseRedirect(picture.address.page_path)
+    return _cached_by_browser(HttpResponse(content, content_type="image/webp"))
+
+
+def _cached_by_browser(response: HttpResponseBase) -> HttpResponseBase:
     patch_cache_control(response, private=True, max_age=BROWSER_CACHE_SECONDS)
     # After a log-out the cookies differ, so the next person at this browser does not get the cached copy.
     patch_vary_headers(response, ("Cookie", "Authorization"))

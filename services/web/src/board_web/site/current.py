@@ -28,7 +28,7 @@ class Current:
         """What is stored now. For commands, which have no server that loads it."""
         with self._lock:
             found, known = Site.objects.filter(id=ONLY_ID).first() or Site(), self.site
-            if (found.name, found.tagline, found.rules) != (known.name, known.tagline, known.rules):
+            if any(getattr(found, field.attname) != getattr(known, field.attname) for field in Site._meta.concrete_fields):
                 self.site = found
                 self.revision += 1
             return self.site

@@ -6,6 +6,25 @@ NAME_MAX, TAGLINE_MAX, RULES_MAX = 40, 200, 10_000
 ONLY_ID = 1
 
 
+class Mode(models.TextChoices):
+    """Whom the board is for. `site.mode` says what each of them sees."""
+
+    CLUB = "club"
+    LEARNER = "learner"
+
+
+class Accent(models.TextChoices):
+    """The colours that staff choose from. `_tokens.css` defines them."""
+
+    PINE = "pine"
+    TEAL = "teal"
+    INDIGO = "indigo"
+    PLUM = "plum"
+    ROSE = "rose"
+    CLAY = "clay"
+    INK = "ink"
+
+
 class Site(models.Model):
     """`rules` are Markdown."""
 
@@ -13,6 +32,12 @@ class Site(models.Model):
     name = models.CharField(max_length=NAME_MAX, default="board")
     tagline = models.CharField(max_length=TAGLINE_MAX, default="")
     rules = models.TextField(default="")
+    # Empty on a board from before there were modes, until staff choose one.
+    mode = models.CharField(max_length=10, default="", db_default="")
+    accent = models.CharField(max_length=10, default=Accent.INDIGO.value, db_default=Accent.INDIGO.value)
+    # A small WebP file, and the part of its address by which browsers notice a new one. Both are empty without a logo.
+    logo = models.BinaryField(default=b"", db_default=b"")
+    logo_hash = models.CharField(max_length=16, default="", db_default="")
 
     class Meta:
         db_table = "site"

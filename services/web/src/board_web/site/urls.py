@@ -1,9 +1,12 @@
-"""Paths of the REST API."""
+"""Paths of the site's REST API and of its logo."""
 
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
-from board_web.site import api
+from board_web.site import api, views
 
 app_name = "site"
-urlpatterns = [path("v1/site", declare(Rule.OPEN, api.SiteView.as_view()), name="site")]
+urlpatterns = [
+    path("v1/site", declare(Rule.OPEN, api.SiteView.as_view()), name="site"),
+    path("logo/<slug:logo_hash>", declare(Rule.OPEN, views.show_logo), name="logo"),
+]

@@ -9,23 +9,27 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext as _
 
 from board_web.accounts import selectors
+from board_web.accounts.models import User
 from board_web.ui.reversing import cached_reverse
 
 # The title that the article service gives to a post whose text was deleted while its comments stay.
 EMPTY_TITLE = "[deleted]"
+# As in _tokens.css.
+COLOURS = 8
 
 
-def add_names(items: Iterable[Mapping[str, Any]]) -> None:
-    """Put `writer` into each item that has a `writer_id`, whether that person `has_page`, and whether it is `by_staff`.
+def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) -> None:
+    """Put `writer`, `has_page`, `by_staff` and `picture_hash` into each item that has a `writer_id`.
 
     Writers from before there were accounts are known by number, and have none. Nothing is shown of what somebody wrote who has
     left, also while its service still has it. A post without its text gets `is_emptied`, and a title in the reader's language.
+    The same query fills the cache for the avatar of `reader`, which is in the header.
     """
     # The items are TypedDicts of several kinds, and mypy has no writable type that covers them all.
     listed = cast("list[dict[str, Any]]", [item for item in items if item.get("writer_id")])
-    names = selectors.people_of(int(item["writer_id"]) for item in listed)
+    names = selectors.people_of([*(int(item["writer_id"]) for item in listed), *([reader.id] if reader else [])])
     for item in listed:
-        name, item["by_staff"] = names[int(item["writer_id"])]
+        name, item["by_staff"], item["picture_hash"] = names[int(item["writer_id"])]
         item["writer"] = name or _("user %(id)s") % {"id": item["writer_id"]}
         item["has_page"] = bool(name)
         if name == selectors.LEFT:
@@ -35,7 +39,7 @@ def add_names(items: Iterable[Mapping[str, Any]]) -> None:
 
 
 def _empty(item: dict[str, Any]) -> None:
-    item |= {"writer": _("former member"), "content": "", "excerpt": ""}
+    item |= {"writer": _("former member"), "content": "", "excerpt": "", "picture": None}
     item |= dict.fromkeys(OPTIONAL_POST_TEXTS + COMMENT_TEXTS, "")
     if "title" in item:
         item |= {"title": _("Post of a member who has left"), "is_emptied": True, "modified_at": item.get("created_at")}
@@ -48,3 +52,23 @@ def link(item: dict[str, Any]) -> SafeString:
     if not item["has_page"]:
         return format_html("{}", item["writer"])
     return format_html('<a class="person" href="{}">{}</a>', cached_reverse("pages:person", item["writer"]), item["writer"])
+
+
+def avatar(user_id: int | str | None, name: str, picture_hash: str) -> SafeString:
+    """A person's picture, or else their initial on a colour of their own. Without a name it is a grey figure."""
+    if picture_hash:
+        address = cached_reverse("members:picture", user_id, picture_hash)
+        return format_html('<img class="avatar" src="{}" alt="" width="40" height="40" loading="lazy">', address)
+    if not name or user_id is None:
+        return format_html('<span class="{}"></span>', "avatar")
+    return format_html('<span class="avatar {}" data-initial="{}" aria-hidden="true"></span>', colour_of(user_id), initial(name))
+
+
+def initial(name: str) -> str:
+    """The first letter or digit of a name."""
+    return next((letter for letter in name if letter.isalnum()), name[:1]).upper()[:1]
+
+
+def colour_of(some_id: int | str) -> str:
+    """The CSS class of a person's or a board's colour. The prime mixes the bits, since most snowflake ids end in zeros."""
+    return f"c{int(some_id) % 1009 * 3 % COLOURS}"

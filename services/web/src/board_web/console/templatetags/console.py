@@ -160,3 +160,10 @@ def _reader(reader: maps.Reader | None) -> str:
         return f"<td><span>{number(reader.committed)}</span></td>"
     kind, sign = ("lag", f"−{number(reader.lag)}") if reader.lag else ("read", "✓")
     return f'<td class="{kind}"><span>{number(reader.committed)}</span> {sign}</td>'
+
+
+@register.simple_tag
+def elapsed(begin_ms: int, end_ms: int) -> str:
+    """The time between two moments, in milliseconds while that is short."""
+    took_ms = max(0, end_ms - begin_ms)
+    return f"{took_ms:,} ms" if took_ms < 10_000 else f"{took_ms // 1000:,} s"

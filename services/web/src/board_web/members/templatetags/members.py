@@ -6,6 +6,7 @@ from django import template
 
 from board_web.accounts.models import User
 from board_web.markup.direction import one_line
+from board_web.ui import people
 
 register = template.Library()
 
@@ -15,7 +16,8 @@ def profile_card(person: User, reader: Any, with_name: bool = False) -> dict[str
     """Only staff see the profile of a suspended account, which may be the spam that it was suspended for."""
     profile = getattr(person, "profile", None) if person.is_active or reader.is_staff else None
     lines = [one_line(line) for line in profile.about.splitlines() if line.strip()] if profile else []
-    return {"person": person, "lines": lines, "profile": profile, "reader": reader, "with_name": with_name}
+    avatar = people.avatar(person.id, person.name, profile.picture_hash if profile else "")
+    return {"person": person, "avatar": avatar, "lines": lines, "profile": profile, "reader": reader, "with_name": with_name}
 
 
 @register.inclusion_tag("members/_waiting.html")

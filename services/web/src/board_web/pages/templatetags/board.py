@@ -31,6 +31,8 @@ from board_web.memoize import memoized
 from board_web.moderation.views.boards import AUDIENCE_NAMES
 from board_web.pages import threads
 from board_web.pages.threads import Entry
+from board_web.pictures import presenting
+from board_web.site import mode
 from board_web.ui import mention_links, people
 
 register = template.Library()
@@ -49,8 +51,12 @@ ROW = (
     "like_count",
     "view_count",
     "writer",
+    "writer_id",
     "has_page",
+    "picture_hash",
     "by_staff",
+    "picture",
+    "is_unread",
     "on_its_way",
     "is_on_top",
     "new_comments",
@@ -59,7 +65,9 @@ COMMENT = (
     "id",
     *COMMENT_TEXTS,
     "writer",
+    "writer_id",
     "has_page",
+    "picture_hash",
     "modified_at",
     "deleted",
     "hidden_reason",
@@ -68,8 +76,9 @@ COMMENT = (
     "by_staff",
     "warning",
 )
+BOARD = ("id", "name_ko", "name_en", "reading")
 # What else decides how a comment looks in its thread.
-IN_THREAD = (*COMMENT, "parent_id", "writer_id", "created_at")
+IN_THREAD = (*COMMENT, "parent_id", "created_at")
 Shown = tuple[tuple[str, Any], ...]
 
 
@@ -92,14 +101,14 @@ def article_rows(items: list[Article], with_boards: bool) -> SafeString:
     """The articles of a list, with their boards where there are several."""
     now, language, scope = _this_minute(), _language(), reader_scope()
     # While anything is private, only staff read the console.
-    has_console = settings.CONSOLE_IS_PUBLIC and (scope.policy.is_public or scope.audience == STAFF)
+    has_console = settings.CONSOLE_IS_PUBLIC and not mode.is_club() and (scope.policy.is_public or scope.audience == STAFF)
     rows = [
         _render(
             "pages/_row.html",
             _shown(item, ROW),
             (
                 ("time", short_time(item["created_at"], now, language)),
-                ("board_name", name(item["board"]) if with_boards else ""),
+                ("board", _shown(item["board"], BOARD) if with_boards and item["board"] else ()),
                 ("has_console", has_console),
             ),
             language,
@@ -124,7 +133,12 @@ def thread_items(comments: list[Comment], reader: Any, is_closed: bool, deleted:
     ]
     shown = tuple((_age(one["created_at"], now), *map(one.get, IN_THREAD)) for one in items)
     alike = _Reader(reader.id if own else None, reader.is_authenticated, reader.is_staff)
-    return mention_links.with_links(_thread(shown, alike, is_closed, deleted, year=now.year, language=_language()))
+    return _completed(_thread(shown, alike, is_closed, deleted, year=now.year, language=_language()))
+
+
+def _completed(html: SafeString) -> SafeString:
+    """Add to rendered texts what their caches must not keep, because it depends on the database."""
+    return mention_links.with_links(presenting.with_galleries_and_cards(html))
 
 
 @memoized(THREADS_BYTES)
@@ -153,6 +167,7 @@ def thread_entry(entry: Entry, reader: Any, is_closed: bool = False, time: SafeS
     is_open = not is_closed and not entry.comment.get("hidden_reason")
     allowed = (
         ("may_reply", is_open),
+        ("may_quote", is_open and reader.is_authenticated),
         ("may_edit", is_open and is_mine),
         ("may_delete", is_mine or reader.is_staff),
         ("may_report", reader.is_authenticated and not is_mine and not reader.is_staff),
@@ -170,6 +185,7 @@ def _shown(item: Mapping[str, Any], names: tuple[str, ...]) -> Shown:
 def _render(path: str, shown: Shown, arguments: Shown, language: str) -> SafeString:
     """Render a template with the fields `shown` as its `item`, and with `arguments`. `language` is part of the cache key."""
     context = {"item": dict(shown), **dict(arguments)}
+    context["board"] = dict(context.get("board", ()))
     return mark_safe(get_template(path).render(context))  # noqa: S308 - a rendered template
 
 
@@ -263,14 +279,14 @@ def name(board: Board | None) -> str:
 @register.filter
 def audience(board: Board | None) -> str:
     """Who may read a private board, in the reader's language. Empty for a public one."""
-    reading = board.get("reading", EVERYBODY) if board else EVERYBODY
+    reading = (board and board.get("reading")) or EVERYBODY
     return "" if reading == EVERYBODY else str(AUDIENCE_NAMES[reading])
 
 
 @register.filter
 def private_mark(board: Board | None) -> str:
     """The mark that stands behind the name of a private board."""
-    return format_html(' <span class="tag">{}</span>', label) if (label := audience(board)) else ""
+    return format_html(' <span class="tag private icon-lock">{}</span>', label) if (label := audience(board)) else ""
 
 
 @register.filter
@@ -316,12 +332,12 @@ def shortened(text: str, limit: int) -> str:
 @register.filter
 def markdown(text: str, top_heading: int = 2) -> SafeString:
     """People's text as safe HTML."""
-    return mention_links.with_links(texts.render(text, top_heading=top_heading))
+    return _completed(texts.render(text, top_heading=top_heading))
 
 
 @register.filter
 def cacheable_markdown(text: str, top_heading: int) -> SafeString:
-    """As `markdown`, for a cached template. Its output must still pass through `mention_links.with_links`."""
+    """As `markdown`, for a cached template. Its output must still pass through `_completed`."""
     return texts.render(text, top_heading=top_heading)
 
 

@@ -1,4 +1,4 @@
-"""Decides whether the header lists the boards in a row, or behind a button."""
+"""Decides whether the boards fit in one row of a header. The sidebar has no need of it, but releases up to 0.14 offered it."""
 
 from collections.abc import Sequence
 from unicodedata import east_asian_width

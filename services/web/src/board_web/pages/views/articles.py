@@ -37,6 +37,7 @@ from board_web.ui.responses import DELETED, form_page, see_other
 from board_web.ui.signed_in import signed_in, user_of
 
 COMMENTS = 100
+PARTICIPANTS_MAX = 16
 # Before a post is deleted, so many pages of its thread are searched for a comment of another member.
 PAGES_SEARCHED_MAX = 10
 
@@ -56,7 +57,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     add_views([article], user)
     written: list[Article | Comment] = [article, *(comments["items"] if comments is not None else [])]
     is_saved, blocked = saved_and_blocked(user, article_id)
-    people.add_names(written)
+    people.add_names(written, user)
     for item in written:
         item["is_blocked"] = item["writer_id"] in blocked
     audience = audiences.of_board(article["board_id"])
@@ -67,6 +68,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         "audience": audience,
         "board": board.boards.by_id(article["board_id"]),
         "comments": comments,
+        "participants": lambda: _participants(written),
         "is_saved": is_saved,
         "new": new_comments.visit(request, user, article, comments) if user is not None and comments is not None else {},
         "is_later_page": cursor is not None,
@@ -79,8 +81,14 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     }
     if settings.SESSION_COOKIE_NAME in request.COOKIES:
         return render(request, "pages/article.html", context | clear_thread(request, user, article_id, comments))
-    made_of = cache_key(request), article["view_count"], tuple(item.get("writer") for item in written)
+    made_of = cache_key(request), article["view_count"], tuple((one.get("writer"), one.get("picture_hash")) for one in written)
     return visit.page_for_guest(made_of, lambda: render(request, "pages/article.html", context))
+
+
+def _participants(written: list[Article | Comment]) -> list[Article | Comment]:
+    """One item of each person whose name the page shows, the first PARTICIPANTS_MAX of them."""
+    shown = (one for one in written if one.get("has_page") and not (one["is_blocked"] or one.get("deleted")))
+    return list({one["writer_id"]: one for one in shown}.values())[:PARTICIPANTS_MAX]
 
 
 def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]) -> None:

@@ -4,6 +4,7 @@ from contextlib import suppress
 from http import HTTPStatus
 from itertools import dropwhile, takewhile
 
+from board_rules import excerpts
 from board_rules.reading.policy import EVERYBODY
 from django.core.exceptions import PermissionDenied
 from django.http import Http404, HttpRequest, HttpResponse
@@ -16,6 +17,7 @@ from board_web.accounts.models import User
 from board_web.clients import board, reader
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Comment, CommentPlace
+from board_web.markup.picture_addresses import escaped
 from board_web.moderation import reports
 from board_web.moderation.models import Kind
 from board_web.pages import audiences, new_comments
@@ -35,6 +37,7 @@ from board_web.ui.signed_in import signed_in, user_of
 ALONE = "alone"
 # Says that a comment was deleted behind which the page has no other.
 LAST = "1"
+QUOTE, QUOTED_MAX = "quote", 500
 
 
 @require_safe
@@ -161,11 +164,22 @@ def _require_article(article_id: int, user: User) -> None:
 @require_safe
 @signed_in
 def reply(request: HttpRequest, user: User, comment_id: int) -> HttpResponse:
-    """The form for a reply, below the comment; `write` takes it."""
+    """The form for a reply, below the comment; `write` takes it. With `?quote` the text begins with a quotation of it."""
     parent = board.comment(comment_id, user)
     people.add_names([parent])
     context = {"parent": parent, "parent_id": parent["id"], "article_id": parent["article_id"]}
-    return form_page(request, "pages/reply.html", CommentForm(), audience=audiences.of_post(parent["article_id"]), **context)
+    form = CommentForm(initial={"content": _quotation(parent) if QUOTE in request.GET else ""})
+    return form_page(request, "pages/reply.html", form, audience=audiences.of_post(parent["article_id"]), **context)
+
+
+def _quotation(comment: Comment) -> str:
+    """Return Markdown that names the author, and has the beginning of their own words. Hidden words are not published again."""
+    if comment["deleted"] or comment.get("hidden_reason"):
+        return ""
+    lines = list(excerpts.lines_of(comment["content"]))
+    text = excerpts.shorten([line for line in lines if not line.is_quoted] or lines, QUOTED_MAX).strip()
+    author = f"[{escaped(comment['writer'])}]({reverse('pages:comment', args=[comment['id']])})"
+    return "".join(f"> {line}\n" for line in (author, "", *text.splitlines())) + "\n"
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

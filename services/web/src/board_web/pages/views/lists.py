@@ -63,7 +63,7 @@ def home(request: HttpRequest) -> HttpResponse:
         items, older = _page_of_home(newest, cursor, below, blocked)
         # The session also has the posts of others that staff have decided about.
         items = _without(blocked, _with_own(own, items, None)) if is_first else own.complete_items(items)
-    _complete([*(popular or []), *(items or [])])
+    _complete([*(popular or []), *(items or [])], user_of(request))
     add_views(items or [], user_of(request))
     leave_out(blocked, items or [], user_of(request))
     context = {
@@ -155,7 +155,7 @@ def show_board(request: HttpRequest, slug: str) -> HttpResponse:
         items = on_top + [item for item in items if not item.get("pinned")]
     blocked = ids_blocked_by(user_of(request))
     items = _without(blocked, items)
-    people.add_names(items)
+    people.add_names(items, user_of(request))
     add_views(items, user_of(request))
     leave_out(blocked, items, user_of(request))
     context = {
@@ -239,9 +239,9 @@ def _with_posts(comments: list[Comment], own: OwnWrites) -> list[Comment]:
     return [comment | {"post": posts[comment["article_id"]]} for comment in comments if comment["article_id"] in posts]
 
 
-def _complete(items: Sequence[Article | PopularArticle]) -> None:
+def _complete(items: Sequence[Article | PopularArticle], reader: User | None = None) -> None:
     """Names of writers and boards, which the other services know by id."""
-    people.add_names(items)
+    people.add_names(items, reader)
     for item in items:
         item["board"] = board.boards.by_id(item["board_id"])
 

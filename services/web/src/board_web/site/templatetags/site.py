@@ -1,8 +1,8 @@
 """What the frame of every page needs. Tags, not a context processor: pages about errors are rendered without those."""
 
 from django import template
-from django.conf import settings
 
+from board_web.site import mode
 from board_web.site.current import current
 from board_web.site.models import Site
 
@@ -16,4 +16,4 @@ def current_site() -> Site:
 
 @register.simple_tag
 def kafka_is_for_staff() -> bool:
-    return bool(settings.KAFKA_IS_FOR_STAFF)
+    return mode.kafka_is_for_staff()

@@ -88,11 +88,12 @@ document.querySelectorAll(".editor").forEach((editor) => {
   const buttons = [...editor.querySelectorAll(".marks button")];
   editor.addEventListener("focusin", ({ target }) => (buttons[0].tabIndex = target === field ? 0 : -1));
   field.addEventListener("blur", ({ relatedTarget }) => relatedTarget === buttons[0] || (buttons[0].tabIndex = -1));
-  buttons.forEach((button, at) => {
+  buttons.forEach((button) => {
     button.addEventListener("click", () => button.dataset.mark && applyMark(field, button.dataset.mark));
     button.addEventListener("keydown", ({ key }) => {
       const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
-      if (step) buttons.at((at + step) % buttons.length).focus();
+      const shown = buttons.filter((one) => one.checkVisibility());
+      if (step) shown.at((shown.indexOf(button) + step) % shown.length).focus();
     });
   });
 });

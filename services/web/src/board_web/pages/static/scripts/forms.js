@@ -41,7 +41,7 @@ function bringTo(link) {
   if (item) link.parentElement.after(composer);
   else document.getElementById("comments").append(composer);
   composer.elements.parent_id.value = item?.id.slice(1) ?? "";
-  label.textContent = item ? composer.dataset.reply.replace("…", item.querySelector(".by b").textContent) : ownLabel;
+  label.textContent = item ? composer.dataset.reply.replace("…", item.querySelector(".by > :is(b, .person)").textContent) : ownLabel;
   cancel.hidden = !item;
 }
 
@@ -59,6 +59,28 @@ addEventListener("click", (event) => {
   bringTo(link);
   composer.elements.content.focus();
   composer.scrollIntoView({ block: "nearest" });
+});
+
+// "Quote" does the same, and adds the quotation that its page begins with. Words that are selected in the comment replace the rest.
+addEventListener("click", async (event) => {
+  const link = event.target.closest?.("a.quote");
+  if (!link || !composer || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  const [selection, text] = [getSelection(), link.closest("details").querySelector(".prose")];
+  const selected = text.contains(selection.anchorNode) && text.contains(selection.focusNode) ? selection.toString().trim() : "";
+  const field = composer.elements.content;
+  // A phone shows its keyboard only for a field that gets the focus during the click.
+  bringTo(link);
+  field.focus();
+  try {
+    const page = new DOMParser().parseFromString(await (await fetch(link.href)).text(), "text/html");
+    const whole = page.querySelector("textarea[name=content]").value;
+    const quotation = selected && whole ? `${whole.split("\n")[0]}\n> \n${selected.replace(/^/gm, "> ")}\n\n` : whole;
+    typeInto(field, field.value.trim() ? `\n\n${quotation}` : quotation, field.value.trimEnd().length, field.value.length);
+    composer.scrollIntoView({ block: "nearest" });
+  } catch {
+    location.assign(link.href);
+  }
 });
 cancel?.addEventListener("click", takeBack);
 composer?.addEventListener("keydown", (event) => {

@@ -6,7 +6,7 @@ const open = (selector) => document.querySelector(selector)?.click();
 
 // The rows of a list, or the comments of an article.
 function move(step) {
-  const stops = [...document.querySelectorAll("a.note, :is(.posts, .found) .t a:first-child, .thread .by > a[href^='/c/']:first-of-type:not(.reply)")];
+  const stops = [...document.querySelectorAll("a.note, :is(.posts, .found) .t a:first-child, .thread li > .by > a:has(time)")];
   const visible = stops.filter((stop) => stop.checkVisibility());
   const at = visible.indexOf(document.activeElement);
   const next = visible[at < 0 ? (step > 0 ? 0 : visible.length - 1) : at + step];
@@ -16,8 +16,10 @@ function move(step) {
 
 function search() {
   const field = document.querySelector("[data-key=search]");
-  field?.focus();
-  field?.select();
+  // On a narrow screen the header has only a link to the search page.
+  if (!field?.checkVisibility()) return open(".to-search");
+  field.focus();
+  field.select();
 }
 
 // The comment that has the focus.

@@ -206,7 +206,7 @@ function takeText(page) {
   const there = page.querySelector("article[data-text]");
   if (!here || !there || here.dataset.text === there.dataset.text) return;
   here.dataset.text = there.dataset.text;
-  for (const part of ["h1", ":scope > .line", ":scope > .prose"]) {
+  for (const part of ["h1", ":scope > .author", ":scope > .prose"]) {
     here.querySelector(part).replaceWith(document.importNode(there.querySelector(part), true));
   }
 }

@@ -1,0 +1,51 @@
+"""The small components that pages share: avatars, the logo, and the label of a board."""
+
+from typing import Any
+
+from django import template
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from board_web.accounts import selectors
+from board_web.accounts.models import User
+from board_web.clients.schemas import Board
+from board_web.pages.templatetags.board import audience, name
+from board_web.site.models import Site
+from board_web.ui import people
+from board_web.ui.reversing import cached_reverse
+
+register = template.Library()
+register.filter("colour", people.colour_of)
+
+
+@register.filter
+def avatar(who: User | dict[str, Any]) -> SafeString:
+    """The avatar of an account, or of the writer of an item that has passed `people.add_names`."""
+    if isinstance(who, dict):
+        return people.avatar(who.get("writer_id"), who["writer"] if who.get("has_page") else "", who.get("picture_hash") or "")
+    return people.avatar(who.id, who.name, selectors.people_of([who.id])[who.id].picture_hash)
+
+
+@register.filter
+def logo(site: Site) -> SafeString:
+    """The board's logo, or else the initial of its name."""
+    if site.logo_hash:
+        return format_html(
+            '<img class="logo" src="{}" alt="" width="32" height="32">', cached_reverse("site:logo", site.logo_hash)
+        )
+    return format_html('<span class="logo" data-initial="{}" aria-hidden="true"></span>', people.initial(site.name))
+
+
+@register.filter
+def lock(board: Board | None) -> str:
+    """The icon behind the name of a private board, which says who reads it."""
+    readers = audience(board)
+    return format_html('<span class="lock icon-lock" title="{0}"><span class="sr">{0}</span></span>', readers) if readers else ""
+
+
+@register.filter
+def label(board: Board | None) -> str:
+    """The name of a board with its colour, and with a lock if it is private."""
+    if not board:
+        return ""
+    return format_html('<span class="board {}">{}{}</span>', people.colour_of(board["id"]), name(board), lock(board))

@@ -1,0 +1,93 @@
+"""Which posts a member has not opened yet: lists mark them, and the sidebar counts them for each board.
+
+A post is unread for a week, unless it is the member's own or older than their account. The counts come from the newest posts of
+all boards, which a thread of the web process keeps at hand, so that no page has to ask for them.
+"""
+
+import logging
+import threading
+import time
+from collections import Counter
+from datetime import timedelta
+from typing import NamedTuple
+
+from django.conf import settings
+from django.utils import timezone
+from servicekit.db.plain_sql import rows
+from servicekit.envelope import format_time
+from servicekit.rest import service_key
+from servicekit.rest.problems import Unavailable
+
+from board_web.accounts.models import User
+from board_web.clients.board import SHORT_VIEW
+from board_web.clients.http import Refused, ask
+from board_web.live.update_counter import updates
+from board_web.visits.recording import visits
+
+log = logging.getLogger(__name__)
+UNREAD_FOR = timedelta(days=7)
+NEWEST_MAX = 100
+# The posts are requested again this soon after an update, and after RELOAD_SECONDS while updates could be missed.
+CHECK_SECONDS, RELOAD_SECONDS = 2.0, 60.0
+
+
+class Post(NamedTuple):
+    id: int
+    board_id: str
+    writer_id: str
+    created_at: str
+
+
+class NewestPosts:
+    """`posts` is replaced, never changed. It has those of private boards too."""
+
+    def __init__(self) -> None:
+        self.posts: list[Post] = []
+
+    def load(self) -> None:
+        """Raises Refused or Unavailable if read-view does not answer."""
+        url, query = f"{settings.READ_VIEW_URL}/v1/articles", SHORT_VIEW | {"page_size": NEWEST_MAX}
+        items = ask("GET", url, query=query, headers=service_key.headers()).body["items"]
+        self.posts = [Post(int(one["id"]), one["board_id"], one["writer_id"], one["created_at"]) for one in items]
+
+    def run(self) -> None:
+        loaded_mark, due = None, 0.0
+        while True:
+            time.sleep(CHECK_SECONDS)
+            mark = updates.mark
+            if mark != loaded_mark or (mark is None and time.monotonic() >= due):
+                due = time.monotonic() + RELOAD_SECONDS
+                try:
+                    self.load()
+                    loaded_mark = mark
+                except (Refused, Unavailable) as error:
+                    log.debug("the counts of unread posts stay as they were: %s", error)
+
+
+newest = NewestPosts()
+
+
+def follow() -> None:
+    """Keep the newest posts up to date until the process ends."""
+    threading.Thread(target=newest.run, name="newest posts", daemon=True).start()
+
+
+def since(reader: User) -> str:
+    """Only later posts can be unread. Times in the services' format are in order as texts too."""
+    return format_time(max(reader.created_at, timezone.now() - UNREAD_FOR))
+
+
+def counts_by_board(reader: User) -> Counter[str]:
+    """Count the unread posts by board id, in one query at most. The caller picks the boards that the reader may read."""
+    after, own_id = since(reader), str(reader.id)
+    posts = [post for post in newest.posts if post.created_at > after and post.writer_id != own_id]
+    if not posts:
+        return Counter()
+    ids = {post.id for post in posts}
+    opened = set(visits.waiting(reader.id, ids))
+    sql = """SELECT article_id, NULL FROM visit WHERE user_id = %s AND article_id >= %s
+             UNION ALL SELECT NULL, blocked_id FROM block WHERE user_id = %s"""
+    found = rows(sql, reader.id, min(ids), reader.id)
+    opened |= {article_id for article_id, _ in found}
+    blocked = {str(blocked_id) for _, blocked_id in found}
+    return Counter(post.board_id for post in posts if post.id not in opened and post.writer_id not in blocked)

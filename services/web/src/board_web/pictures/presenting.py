@@ -1,0 +1,53 @@
+"""Shows pictures that follow each other as a gallery, and attachments in lines of their own as cards with type and size.
+
+It works on the cleaned HTML of `markup.markdown`, in which people's `<` and `"` are escaped, so no text can look like these tags.
+"""
+
+import re
+
+from django.template.defaultfilters import filesizeformat
+from django.utils.safestring import SafeString, mark_safe
+
+from board_web.markup.picture_addresses import FILE_PREFIX, ID, PREFIX
+from board_web.pictures.models import Picture
+
+# Bounds the query for one page. Further cards have no size.
+SIZES_MAX = 500
+# The colour and the icon of each kind of file.
+SYMBOLS = {
+    "pdf": "c0 icon-file-text",
+    "gpx": "c3 icon-route",
+    "zip": "c6 icon-file-archive",
+    **dict.fromkeys(("xls", "xlsx", "ods", "csv"), "c2 icon-file-spreadsheet"),
+    **dict.fromkeys(("ppt", "pptx", "odp"), "c1 icon-presentation"),
+}
+OTHER_SYMBOL = "c5 icon-file-text"
+_ATTRIBUTES = r'(?: [a-z]++="[^"]*+")*+'
+_PICTURE = re.compile(rf'<a href="{PREFIX}[^"]++"{_ATTRIBUTES}><img{_ATTRIBUTES}></a>')
+_FILE = re.compile(rf'<a href="({FILE_PREFIX}({ID})\.([a-z]++))"{_ATTRIBUTES}>([^<]++)</a>')
+_BETWEEN = r'(?:\s|<br>|</p>\s*+<p(?: dir="[a-z]++")?>)*+'
+_GALLERY = re.compile(rf"{_PICTURE.pattern}(?:{_BETWEEN}{_PICTURE.pattern})++(?:<br>)?")
+_LINES_OF_FILES = re.compile(
+    rf'(?:(?<=<p>)|(?<=<p dir="ltr">)|(?<=<p dir="rtl">)|(?<=<br>\n)){_FILE.pattern}(?:{_BETWEEN}{_FILE.pattern})*(?:<br>|(?=</p>))'
+)
+
+
+def with_galleries_and_cards(html: SafeString) -> SafeString:
+    """Return rendered texts with galleries and cards. Only a text with attachments costs a query."""
+    shown: str = html
+    if PREFIX in shown:
+        shown = _GALLERY.sub(lambda run: f'<span class="gallery">{"".join(_PICTURE.findall(run[0]))}</span>', shown)
+    if FILE_PREFIX in shown and (ids := [found[2] for found in _FILE.finditer(shown)]):
+        sizes = dict(Picture.objects.filter(id__in=ids[:SIZES_MAX]).values_list("id", "stored_bytes"))
+        shown = _LINES_OF_FILES.sub(lambda run: _cards(run[0], sizes), shown)
+    return mark_safe(shown)  # noqa: S308 - safe HTML and literal tags
+
+
+def _cards(links: str, sizes: dict[str, int]) -> str:
+    cards = (
+        f'<a class="file" href="{path}"><span class="symbol {SYMBOLS.get(ending, OTHER_SYMBOL)}"></span>'
+        f'<span class="grow"><b dir="auto">{name}</b> <span class="quiet">{ending.upper()}'
+        f"{f' · {filesizeformat(sizes[file_id])}' if file_id in sizes else ''}</span></span></a>"
+        for path, file_id, ending, name in _FILE.findall(links)
+    )
+    return f'<span class="files">{"".join(cards)}</span>'

@@ -1,0 +1,46 @@
+"""Makes the thumbnail of a picture when a list first needs it, so that pictures of every age have one."""
+
+import logging
+import subprocess
+import sys
+import threading
+from contextlib import suppress
+
+from django.core.files.storage import default_storage
+from django.db import IntegrityError, transaction
+from servicekit.db.sqlite_lock import write_lock
+
+from board_web.pictures.models import Picture, Thumbnail
+
+log = logging.getLogger(__name__)
+CROP_SECONDS = 60.0
+# A request waits this long for its turn, and holds a thread meanwhile.
+WAIT_SECONDS = 1.0
+# One process at a time bounds the memory.
+_cropping = threading.Lock()
+
+
+def thumbnail_of(picture: Picture) -> bytes | None:
+    """Return a small, square WebP file, or None if none can be made right now."""
+    if stored := Thumbnail.objects.filter(picture=picture).first():
+        return bytes(stored.content)
+    if not _cropping.acquire(timeout=WAIT_SECONDS):
+        return None
+    try:
+        with default_storage.open(picture.file_name(picture.address.page_path)) as file:
+            content = crop(file.read())
+    except (OSError, subprocess.SubprocessError) as error:
+        log.warning("picture %s got no thumbnail: %s", picture.id, error)
+        return None
+    finally:
+        _cropping.release()
+    # Another request may have stored it meanwhile, or the picture may have been deleted.
+    with suppress(IntegrityError), write_lock(), transaction.atomic():
+        Thumbnail.objects.create(picture=picture, content=content)
+    return content
+
+
+def crop(converted: bytes) -> bytes:
+    """Return the middle of a picture that `converting` has written. Raises OSError or SubprocessError if that fails."""
+    command = [sys.executable, "-P", "-m", "board_web.pictures.portrait"]
+    return subprocess.check_output(command, input=converted, timeout=CROP_SECONDS)

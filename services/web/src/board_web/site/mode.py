@@ -1,0 +1,20 @@
+"""Who is told about the log behind the board.
+
+- A learner's board shows everybody the brokers, the addresses of events, the lessons and the console.
+- A club's board shows none of them on its pages. Staff reach the console from their own area.
+- A board from before there were modes has none. With a public URL only its staff see these things, and else everybody does.
+"""
+
+from django.conf import settings
+
+from board_web.site.current import current
+from board_web.site.models import Mode
+
+
+def is_club() -> bool:
+    return current.site.mode == Mode.CLUB
+
+
+def kafka_is_for_staff() -> bool:
+    """Whether the console, the lessons and the drills do not exist for members and guests."""
+    return is_club() if current.site.mode else bool(settings.KAFKA_IS_FOR_STAFF)
