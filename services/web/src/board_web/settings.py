@@ -26,6 +26,7 @@ INSTALLED_APPS = [
     "board_web.site",
     "board_web.moderation",
     "board_web.personal",
+    "board_web.staff",
     "board_web.notifications",
     "board_web.visits",
     "board_web.saved",

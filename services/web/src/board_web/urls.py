@@ -11,6 +11,7 @@ urlpatterns = [
     path("", include("board_web.pages.urls")),
     path("", include("board_web.moderation.urls")),
     path("", include("board_web.personal.urls")),
+    path("", include("board_web.staff.urls")),
     path("", include("board_web.notifications.urls")),
     path("", include("board_web.pictures.urls")),
     path("", include("board_web.members.urls")),

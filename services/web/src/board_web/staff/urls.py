@@ -1,0 +1,11 @@
+"""Paths of the staff area's own pages."""
+
+from board_rules.reading.routes import Rule, declare
+from django.urls import path
+
+from board_web.staff import system
+
+app_name = "staff"
+urlpatterns = [
+    path("mod/system", declare(Rule.STAFF, system.show), name="system"),
+]
