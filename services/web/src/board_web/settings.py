@@ -117,6 +117,8 @@ SMTP, DEFAULT_FROM_EMAIL = smtp.server(), smtp.sender()
 # Who may sign up, from the first start with this value until somebody chooses otherwise. Empty: as it was.
 _SIGN_UP_MODES = ("OPEN", "INVITATION", "CLOSED")
 SIGN_UP = environment.choice("BOARD_SIGN_UP", _SIGN_UP_MODES, "").lower() if os.environ.get("BOARD_SIGN_UP") else ""
+# Whom the board is for, whatever staff have chosen (`site.mode`). Empty: they choose.
+MODE = environment.choice("BOARD_MODE", ("CLUB", "LEARNER"), "").lower() if os.environ.get("BOARD_MODE") else ""
 # Browsers send the cookies of one port to all ports of a machine: to another board there, or to what a reader builds.
 # A copy of a board has the key of its original, and so needs a suffix.
 _place = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]

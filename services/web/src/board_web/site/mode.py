@@ -11,10 +11,20 @@ from board_web.site.current import current
 from board_web.site.models import Mode
 
 
+def fixed_mode() -> str:
+    """The value of BOARD_MODE, which wins over the choice of staff; empty without it."""
+    return str(settings.MODE)
+
+
+def current_mode() -> str:
+    """One of `Mode`; empty on a board that never chose."""
+    return fixed_mode() or current.site.mode
+
+
 def is_club() -> bool:
-    return current.site.mode == Mode.CLUB
+    return current_mode() == Mode.CLUB
 
 
 def kafka_is_for_staff() -> bool:
     """Whether the console, the lessons and the drills do not exist for members and guests."""
-    return is_club() if current.site.mode else bool(settings.KAFKA_IS_FOR_STAFF)
+    return is_club() if current_mode() else bool(settings.KAFKA_IS_FOR_STAFF)
