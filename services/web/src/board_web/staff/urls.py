@@ -3,9 +3,10 @@
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
-from board_web.staff import system
+from board_web.staff import overview, system
 
 app_name = "staff"
 urlpatterns = [
+    path("mod/overview", declare(Rule.STAFF, overview.show), name="overview"),
     path("mod/system", declare(Rule.STAFF, system.show), name="system"),
 ]
