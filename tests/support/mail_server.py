@@ -2,20 +2,48 @@
 
 import email
 import email.policy
+import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
+from pathlib import Path
 from typing import Any
 
 from aiosmtpd.controller import Controller
+from aiosmtpd.smtp import AuthResult
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from tinykraft.testing.ports import free_ports
 
 
-class MailServer:
-    """Down, except inside of `up`."""
+def text_of(message: Any, subtype: str = "plain") -> str:
+    """The plain or the HTML part of a mail that was parsed with `email.policy.default`."""
+    return message.get_body((subtype,)).get_content()
 
-    def __init__(self, host: str = "127.0.0.1") -> None:
-        self._host, (self._port,) = host, free_ports(1)
-        self.environment = {"BOARD_SMTP_URL": f"smtp://{host}:{self._port}", "BOARD_MAIL_FROM": "board@example.org"}
+
+def certified(path: Path) -> ssl.SSLContext:
+    """A server's context, whose certificate for 127.0.0.1 is in this file."""
+    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=mail")
+    now = datetime.now(UTC)
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - timedelta(days=1), now + timedelta(days=1))
+    builder = builder.add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False)
+    pem = builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM)
+    path.write_bytes(pem + key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(path)
+    return context
+
+
+class MailServer:
+    """Down, except inside of `up`. With a password it takes log-ins, and `passwords` has those that were tried."""
+
+    def __init__(self, host: str = "127.0.0.1", password: str = "") -> None:
+        self._host, (self.port,), self._password = host, free_ports(1), password
+        self.passwords: list[str] = []
+        self.environment = {"BOARD_SMTP_URL": f"smtp://{host}:{self.port}", "BOARD_MAIL_FROM": "board@example.org"}
         self.texts: list[str] = []
         self.received: list[bytes] = []
         # The reply to each command that is refused. With `refused_text`, only the mails that have it are.
@@ -45,13 +73,21 @@ class MailServer:
         if refusal := self._refusal("DATA", envelope.original_content):
             return refusal
         self.received.append(envelope.original_content)
-        self.texts.append(email.message_from_bytes(envelope.original_content, policy=email.policy.default).get_content())
+        self.texts.append(text_of(email.message_from_bytes(envelope.original_content, policy=email.policy.default)))
         return "250 OK"
 
+    def _log_in(self, server: Any, session: Any, envelope: Any, mechanism: str, given: Any) -> AuthResult:
+        self.passwords.append(given.password.decode())
+        return AuthResult(success=self.passwords[-1] == self._password, handled=False)
+
     @contextmanager
-    def up(self) -> Iterator[None]:
+    def up(self, scheme: str = "smtp", certificate: Path | None = None) -> Iterator[None]:
+        """`scheme` is that of BOARD_SMTP_URL. One with encryption writes a new certificate to the given file."""
+        options: dict[str, Any] = {"authenticator": self._log_in, "auth_require_tls": False} if self._password else {}
+        if certificate is not None:
+            options["ssl_context" if scheme == "smtps" else "tls_context"] = certified(certificate)
         # With `decode_data`, aiosmtpd offers no 8BITMIME, and refuses mail that is not ASCII.
-        controller = Controller(self, hostname=self._host, port=self._port, server_hostname="mail", decode_data=True)
+        controller = Controller(self, hostname=self._host, port=self.port, server_hostname="mail", decode_data=True, **options)
         controller.start()
         try:
             yield

@@ -1,24 +1,60 @@
-"""The operator's mail server: BOARD_SMTP_URL and BOARD_MAIL_FROM as Django's settings. No message has the password.
+"""The board's mail server: that of BOARD_SMTP_URL and BOARD_MAIL_FROM, or else the one that staff have stored (ADR 0123).
 
-Apart from `personal`: settings are loaded before apps.
+No message has the password. Apart from `personal`, because settings are loaded before apps, and every page asks `is_configured`.
 """
 
+import base64
 import os
+from dataclasses import astuple, dataclass, field, replace
 from email.errors import MessageError
 from email.headerregistry import Address
 from email.utils import parseaddr
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote, urlsplit
 
+from cryptography.fernet import Fernet, InvalidToken
+from django.conf import settings
+from django.utils.crypto import salted_hmac
 from servicekit.runtime import environment
 
-from board_web.deployment import is_loopback
+from board_web.deployment import absolute, is_loopback
+
+if TYPE_CHECKING:
+    from django.db.models import Manager
+
+    from board_web.personal.models import MailServer
 
 URL_VARIABLE, SENDER_VARIABLE = "BOARD_SMTP_URL", "BOARD_MAIL_FROM"
 PLAIN, STARTTLS, TLS = "smtp", "smtp+starttls", "smtps"
 PORTS = {STARTTLS: 587, TLS: 465, PLAIN: 25}
 # For the connection, and for each response of the server.
 TIMEOUT_SECONDS = 10
+# Whether the last `load` of this process has found a stored server.
+_has_stored = False
+
+
+@dataclass(frozen=True)
+class Server:
+    """A mail server and the board's account there. `encryption` is a key of PORTS, and `sender` the From header."""
+
+    host: str
+    port: int
+    encryption: str
+    username: str = ""
+    sender: str = ""
+    password: str = field(default="", repr=False)
+
+    def arguments(self) -> dict[str, Any]:
+        """Return the arguments of Django's SMTP backend."""
+        return {
+            "host": self.host,
+            "port": self.port,
+            "username": self.username,
+            "password": self.password,
+            "use_tls": self.encryption == STARTTLS,
+            "use_ssl": self.encryption == TLS,
+            "timeout": TIMEOUT_SECONDS,
+        }
 
 
 def server() -> dict[str, Any] | None:
@@ -36,25 +72,96 @@ def server() -> dict[str, Any] | None:
         environment.refuse(URL_VARIABLE, value, "user and password of ASCII characters; choose another password")
     if password and parts.scheme == PLAIN and not is_loopback(host):
         environment.refuse(URL_VARIABLE, value, f"{PLAIN}:// would send the password unencrypted; use {STARTTLS}:// or {TLS}://")
-    return {
-        "host": host,
-        "port": parts.port or PORTS[parts.scheme],
-        "username": user,
-        "password": password,
-        "use_tls": parts.scheme == STARTTLS,
-        "use_ssl": parts.scheme == TLS,
-        "timeout": TIMEOUT_SECONDS,
-    }
+    return Server(host, parts.port or PORTS[parts.scheme], parts.scheme, user, password=password).arguments()
 
 
 def sender() -> str:
-    """The From header of the board's mail; empty where it sends none. A bad value ends the process."""
-    if not os.environ.get(URL_VARIABLE):
-        return ""
+    """The From header in BOARD_MAIL_FROM, or empty. A bad value ends the process if BOARD_SMTP_URL needs it."""
     value = os.environ.get(SENDER_VARIABLE, "").strip()
-    name, address = parseaddr(value)
+    if not (header := from_header(value)) and os.environ.get(URL_VARIABLE):
+        allowed = f"with {URL_VARIABLE} it must be the sender's address, such as board@example.org or Club <board@example.org>"
+        environment.refuse(SENDER_VARIABLE, value, allowed)
+    return header
+
+
+def from_header(text: str) -> str:
+    """Return `address` or `Name <address>` as a From header, or an empty string if the text is neither."""
+    name, address = parseaddr(text)
     try:
         return str(Address(name, addr_spec=address or "@"))
     except (ValueError, IndexError, MessageError):
-        allowed = f"with {URL_VARIABLE} it must be the sender's address, such as board@example.org or Club <board@example.org>"
-        environment.refuse(SENDER_VARIABLE, value, allowed)
+        return ""
+
+
+def is_configured() -> bool:
+    """Whether the board sends mail, without a query. A change in another process counts from the next `load`."""
+    return settings.SMTP is not None or _has_stored
+
+
+def is_tested() -> bool:
+    """Whether the server that is in use has taken a test message, with its present settings. It asks the database."""
+    found = load()
+    return found is not None and _rows().filter(tested=_digest(found)).exists()
+
+
+def load() -> Server | None:
+    """Return the server that is in use now, or None where the board sends no mail. Without BOARD_SMTP_URL it is one query."""
+    global _has_stored  # noqa: PLW0603 - pages read it, and must not ask the database
+    if (given := settings.SMTP) is not None:
+        encryption = TLS if given.get("use_ssl") else STARTTLS if given.get("use_tls") else PLAIN
+        username, password = given.get("username") or "", given.get("password") or ""
+        return Server(given["host"], given["port"], encryption, username, settings.DEFAULT_FROM_EMAIL, password)
+    found = _server_of(_rows().filter(place=_place()).first())
+    _has_stored = found is not None
+    return found
+
+
+def stored() -> Server | None:
+    """Return what staff have stored, also if it is paused. The password is empty if this board's key cannot decrypt it."""
+    return _server_of(_rows().exclude(host="").first())
+
+
+def store(tested: Server) -> None:
+    """Use this server, which has just taken a test message. Of the server in BOARD_SMTP_URL only that fact is stored."""
+    values: dict[str, Any] = {"tested": _digest(tested)}
+    if settings.SMTP is None:
+        values |= vars(tested) | {"password": _cipher(tested).encrypt(tested.password.encode()).decode(), "place": _place()}
+    _rows().update_or_create(id=1, defaults=values)
+    load()
+
+
+def forget() -> None:
+    """Delete the stored server with its password."""
+    _rows().all().delete()
+    load()
+
+
+def _rows() -> "Manager[MailServer]":
+    from board_web.personal.models import MailServer  # noqa: PLC0415 - settings are loaded before apps
+
+    return MailServer.objects
+
+
+def _server_of(row: "MailServer | None") -> Server | None:
+    if row is None:
+        return None
+    found = Server(row.host, row.port, row.encryption, row.username, settings.DEFAULT_FROM_EMAIL or row.sender)
+    try:
+        return replace(found, password=_cipher(found).decrypt(row.password).decode())
+    except InvalidToken:
+        return found
+
+
+def _cipher(of: Server) -> Fernet:
+    """The key depends on the destination, so a row whose host was changed in the database has no password either."""
+    key = salted_hmac("mail password", repr((of.host, of.port, of.encryption, of.username)), algorithm="sha256")
+    return Fernet(base64.urlsafe_b64encode(key.digest()))
+
+
+def _digest(of: Server) -> str:
+    return salted_hmac("tested mail server", repr(astuple(of)), algorithm="sha256").hexdigest()
+
+
+def _place() -> str:
+    """What tells a board from a copy of it: the address, and the cookie's name, which has BOARD_COOKIE_SUFFIX and the key."""
+    return f"{absolute(None, '/')} {settings.SESSION_COOKIE_NAME}"

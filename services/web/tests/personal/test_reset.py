@@ -5,14 +5,11 @@ import email.policy
 import logging
 import re
 import socket
-import ssl
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from io import StringIO
-from ipaddress import ip_address
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -27,12 +24,9 @@ from board_web.personal import leaving, mail, mailer, resetting, retry_sweeper, 
 from board_web.personal.models import ResetMail
 from board_web.site.current import Current
 from board_web.site.models import Site
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from django.core.management import CommandError, call_command
 from django.db import connection
+from mail_server import certified, text_of
 from page_visitor import PASSWORD, Page, Visitor
 from servicekit.outbox import tasks
 from servicekit.outbox.models import OutboxEvent
@@ -174,18 +168,6 @@ class Mailbox:
         return found
 
 
-def certified(path: Path) -> ssl.SSLContext:
-    """A server's context, whose certificate for 127.0.0.1 is in this file."""
-    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=mail")
-    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now() - timedelta(days=1), now() + timedelta(days=1))
-    builder = builder.add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False)
-    pem = builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM)
-    path.write_bytes(pem + key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(path)
-    return context
-
-
 @pytest.fixture
 def configure(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:
     def configure(url: str) -> None:
@@ -235,8 +217,8 @@ def test_who_gave_an_address_gets_a_link_in_their_language(guest: Visitor, mailb
     english, korean = mailbox.take()
     assert (english["Subject"], korean["Subject"]) == ("[board] A new password for 민지", "[board] 민지 님의 비밀번호 재설정")
     assert (korean["From"], korean["To"]) == ("독서 모임 <board@example.org>", "Minji@example.org")
-    assert "한 번만" in korean.get_content()
-    assert use(path_in(korean.get_content())).location == "/reset/done" and can_log_in("민지", NEW)
+    assert "한 번만" in text_of(korean)
+    assert use(path_in(text_of(korean))).location == "/reset/done" and can_log_in("민지", NEW)
 
 
 @pytest.mark.parametrize(
@@ -270,7 +252,7 @@ def test_changing_the_address_needs_the_password_and_ends_links(join: Join, mail
     ask("minji")
     events = [bytes(row.value) for row in OutboxEvent.objects.exclude(topic=tasks.QUEUE).order_by("id")]
     assert b"user.updated" in events[-1] and not any(b"example.org" in event for event in events)
-    assert mailbox.take() == [] and use(path_in(message.get_content())).location == "/reset/ended"
+    assert mailbox.take() == [] and use(path_in(text_of(message))).location == "/reset/ended"
 
 
 @pytest.mark.full
@@ -327,7 +309,7 @@ def test_a_mail_is_retried_ever_later_counts_once_and_is_sent_once(join: Join, m
     mailbox.refusals.clear()
     assert run_tasks(again=True) == run_tasks(again=True) == [None]
     (message,) = mailbox.take()
-    assert use(path_in(message.get_content())).location == "/reset/done"
+    assert use(path_in(text_of(message))).location == "/reset/done"
 
 
 @pytest.mark.full

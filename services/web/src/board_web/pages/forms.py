@@ -8,10 +8,10 @@ from board_events.fields import POST_HEADINGS
 from board_rules.reading.policy import EVERYBODY
 from board_rules.text_limits import COMMENT_MAX, CONTENT_MAX, TITLE_MAX
 from django import forms
-from django.conf import settings
 from django.utils.translation import gettext_lazy as _
 from servicekit.rest.problems import BadInput
 
+from board_web import smtp
 from board_web.accounts import services
 from board_web.accounts.models import User
 from board_web.accounts.names import TYPED_MAX
@@ -52,7 +52,7 @@ class SignUpForm(Form):
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         # A board that sends no mail has no use for an address.
-        if settings.SMTP is not None:
+        if smtp.is_configured():
             self.fields["email"] = EmailField()
 
     def clean_name(self) -> str:

@@ -7,7 +7,7 @@ from django.utils import translation
 from django.utils.translation import gettext as _
 from servicekit.outbox.publishing import unit_of_work
 
-from board_web import deployment
+from board_web import deployment, smtp
 from board_web.accounts.models import User
 from board_web.personal import mailer, subscriptions, task_rows
 from board_web.personal.models import ApprovalMail, Frequency
@@ -23,7 +23,7 @@ def note_language(user: User, **_: object) -> None:
 
 def begin(user: User, **_: object) -> None:
     """Enqueue the mail, in the transaction that approves the account."""
-    if settings.SMTP is not None and user.email:
+    if user.email and smtp.load() is not None:
         APPROVALS.begin(ApprovalMail(user=user))
 
 

@@ -6,12 +6,12 @@ A notification is acknowledged only after its item is stored, and an item is uni
 import threading
 from datetime import datetime, timedelta
 
-from django.conf import settings
 from servicekit.db.pruning import Pruning
 from servicekit.outbox.leadership import LeaderPeriodic
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.problems import Unavailable
 
+from board_web import smtp
 from board_web.clients.board import Json
 from board_web.clients.http import Refused
 from board_web.notifications import service
@@ -34,7 +34,7 @@ class MailCollector(LeaderPeriodic):
         self._problem: str | None = None
 
     def is_standby(self) -> bool:
-        return settings.SMTP is None or super().is_standby()
+        return smtp.load() is None or super().is_standby()
 
     def warning(self) -> str | None:
         return None if self.has_handed_over else self._problem

@@ -2,6 +2,9 @@
 
 import logging
 import quopri
+import smtplib
+import socket
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from email.errors import MessageError
 from email.header import Header
@@ -15,6 +18,7 @@ from django.core.mail import DNS_NAME, EmailMessage
 from django.core.mail.backends.smtp import EmailBackend
 from django.utils.encoding import punycode
 
+from board_web import smtp
 from board_web.accounts.models import User
 from board_web.personal import smtp_replies, task_rows
 from board_web.personal.smtp_replies import PERMANENT
@@ -25,6 +29,8 @@ __all__ = ["LINE_MAX", "PERMANENT", "Deferred", "Mailer", "compose", "message_id
 log = logging.getLogger(__name__)
 # RFC 5322, 2.1.1.
 LINE_MAX = 998
+# How long staff wait for a test message at most.
+TEST_SECONDS = 20.0
 
 
 class Deferred(task_rows.TryAgain):
@@ -52,10 +58,25 @@ def message_id(name: str) -> str:
 class _Backend(EmailBackend):
     """Django's backend greets with the machine's name, often `localhost`, which spam filters count against a mail."""
 
+    _newest: smtplib.SMTP | None = None
+
     @property
     def connection_class(self) -> Any:
-        connect = super().connection_class
-        return lambda *address, **options: connect(*address, **options | {"local_hostname": _host_name()})
+        backend, base = self, super().connection_class
+
+        class Connection(base):  # type: ignore[misc,valid-type]
+            def __init__(self, *address: Any, **options: Any) -> None:
+                # The constructor waits for the server's greeting, and `abort` must be able to end that.
+                backend._newest = self
+                super().__init__(*address, **options | {"local_hostname": _host_name()})
+
+        return Connection
+
+    def abort(self) -> None:
+        """End the connection on which another thread waits."""
+        with suppress(OSError):
+            if (connected := self._newest and self._newest.sock) is not None:
+                connected.shutdown(socket.SHUT_RDWR)
 
 
 class _Message(EmailMessage):
@@ -84,11 +105,34 @@ def compose(user: User, subject: str, paragraphs: list[str], headers: dict[str, 
     return _Message(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers=headers)
 
 
+def send_test(server: smtp.Server, message: EmailMessage) -> None:
+    """Send a mail through this server at once. Raises OSError if it fails, and TimeoutError after TEST_SECONDS."""
+    backend, message.from_email = _Backend(**server.arguments()), server.sender
+
+    def send() -> None:
+        try:
+            backend.open()
+            backend.send_messages([message])
+        finally:
+            with suppress(OSError):
+                backend.close()
+
+    # The socket's timeout bounds neither the DNS lookup nor a server that answers byte by byte.
+    thread = ThreadPoolExecutor(1, "test-mail")
+    try:
+        thread.submit(send).result(TEST_SECONDS)
+    finally:
+        backend.abort()
+        thread.shutdown(wait=False)
+
+
 class Mailer:
     """A context manager for one SMTP connection, which the first mail opens."""
 
     def __init__(self) -> None:
-        self._backend = _Backend(**settings.SMTP) if settings.SMTP is not None else None
+        server = smtp.load()
+        self._backend = _Backend(**(settings.SMTP or server.arguments())) if server is not None else None
+        self._sender = server.sender if server is not None else ""
 
     def __enter__(self) -> Self:
         return self
@@ -107,9 +151,11 @@ class Mailer:
 
         Raises Deferred if the server has not taken this mail, and task_rows.TryAgain if it takes none at present.
         """
-        failed = f"the {what} for user {user.id} was not sent through {URL_VARIABLE}"
+        failed = f"the {what} for user {user.id} was not sent through {URL_VARIABLE if settings.SMTP else 'the stored server'}"
         if self._backend is None:
-            raise task_rows.TryAgain(f"{failed}: the worker lacks that variable", f"the worker lacks {URL_VARIABLE}")
+            cause = f"mail is off or paused at /mod/mail, or the worker lacks {URL_VARIABLE}"
+            raise task_rows.TryAgain(f"{failed}: {cause}", cause)
+        message.from_email = self._sender
         credentials = self._backend.username or "", self._backend.password or ""
         try:
             self._backend.open()

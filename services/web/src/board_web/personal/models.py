@@ -122,3 +122,24 @@ class MailBatch(TaskRow):
 
     class Meta:
         db_table = "mail_batch"
+
+
+class MailServer(models.Model):
+    """The mail server that staff have set: one row, or none. `board_web.smtp` reads and writes it."""
+
+    id = models.SmallIntegerField(primary_key=True)
+    # Empty if the row only says that the server in BOARD_SMTP_URL was tested.
+    host = models.TextField(default="")
+    port = models.IntegerField(default=0)
+    encryption = models.TextField(default="")
+    username = models.TextField(default="")
+    # A Fernet token.
+    password = models.TextField(default="")
+    sender = models.TextField(default="")
+    # The board on which it was saved. On any other, and after a restore, it is paused.
+    place = models.TextField(default="")
+    # A keyed hash of the settings with which a test message was last sent.
+    tested = models.TextField(default="")
+
+    class Meta:
+        db_table = "mail_server"

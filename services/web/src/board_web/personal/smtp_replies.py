@@ -7,9 +7,14 @@ may not relay, or is on a block list. So a refusal counts as the recipient's onl
 import base64
 import re
 import smtplib
+import socket
+import ssl
+
+from django.utils.translation import gettext as _
 
 # Reply codes from here on are permanent (RFC 5321, 4.2.1).
 PERMANENT = 500
+_REFUSALS = range(400, 600)
 WORDS_MAX = 300
 # The subject and detail of an enhanced status code (RFC 3463).
 _STATUS = re.compile(r"(?<![\d.])[245]\.(\d{1,3}\.\d{1,3})(?!\.?\d)")
@@ -57,17 +62,58 @@ def concerns_recipient(error: Exception) -> bool:
     return is_at_rcpt and status in _UNSPECIFIC and bool(_NO_RECIPIENT.search(text)) and not _ABOUT_POLICY.search(text)
 
 
-def describe(error: Exception, username: str, password: str) -> str:
-    """Return one line with the server's own words, without the addresses and the password that it may repeat."""
+def _censored(error: Exception, username: str, password: str) -> tuple[int, str]:
+    """Return the reply in one line, without the addresses and the password that the server may repeat."""
     code, text = _reply(error)
     if password:
         # AUTH PLAIN and AUTH LOGIN send the password in Base64.
         encoded = [base64.b64encode(sent.encode()).decode() for sent in (f"\0{username}\0{password}", password)]
         text = re.sub("|".join(map(re.escape, (*encoded, password))), "…", text)
     words = "".join(filter(str.isprintable, " ".join(_ADDRESS.sub("…", text).split())))
-    words = words if len(words) <= WORDS_MAX else f"{words[:WORDS_MAX]}…"
+    return code, words if len(words) <= WORDS_MAX else f"{words[:WORDS_MAX]}…"
+
+
+def describe(error: Exception, username: str, password: str) -> str:
+    """Return one line with the server's own words, without the addresses and the password that it may repeat."""
+    code, words = _censored(error, username, password)
     if isinstance(error, smtplib.SMTPAuthenticationError):
         return f"the server refused user and password ({code}): {words}"
     if isinstance(error, smtplib.SMTPSenderRefused):
-        return f"the server refused BOARD_MAIL_FROM, or wants encryption or a password first: {code} {words}"
+        return f"the server refused the sender, or wants encryption or a password first: {code} {words}"
     return f"the server answered {code} {words}" if code else f"{words}; check scheme, host and port"
+
+
+def explain(error: Exception, username: str, password: str) -> str:
+    """Tell staff why a test message has failed and what to change, in the active language."""
+    code, words = _censored(error, username, password)
+    # What a program other than a mail server says is not shown, or the form could read the greetings of internal services.
+    said = _("The server said: %(reply)s") % {"reply": f"{code} {words}"} if code in _REFUSALS else ""
+    return f"{_advice(error, code)} {said}".strip()
+
+
+def _advice(error: Exception, code: int) -> str:
+    # RFC 4954, 6: the server wants a log-in or encryption first.
+    if code in (530, 538):
+        return _("The mail server wants encryption, or a user name and password. Check these settings.")
+    if concerns_recipient(error):
+        return _("The mail server refused the address for the test. Check it, or try another one.")
+    if isinstance(error, smtplib.SMTPSenderRefused) or (code in _REFUSALS and _ABOUT_SENDER.search(_reply(error)[1])):
+        return _("The mail server refused the sender. Use an address that belongs to this mail account.")
+    by_kind = {
+        smtplib.SMTPAuthenticationError: _(
+            "The mail server refused the user name or the password. Many providers require an app password."
+        ),
+        smtplib.SMTPNotSupportedError: _(
+            "The mail server does not offer this encryption, or takes no password here. Check the port and the encryption."
+        ),
+        ssl.SSLCertVerificationError: _(
+            "The mail server's certificate is not trusted, has expired or is for another name. Check the server's name."
+        ),
+        ssl.SSLError: _("The encryption does not fit the port. Usually 587 goes with STARTTLS, and 465 with SSL/TLS."),
+        socket.gaierror: _("No server with this name was found. Check its spelling."),
+    }
+    if advice := next((text for kind, text in by_kind.items() if isinstance(error, kind)), ""):
+        return advice
+    if code in _REFUSALS:
+        return _("The mail server refused the message. Your mail provider can tell you why.")
+    return _("No mail server answered. Check its name, the port and the encryption. Some hosting providers block mail ports.")

@@ -3,7 +3,6 @@
 import secrets
 from datetime import datetime, timedelta
 
-from django.conf import settings
 from django.core import signing
 from django.db import connection
 from django.urls import reverse
@@ -12,11 +11,11 @@ from django.utils.translation import gettext as _
 from servicekit.outbox.publishing import now, unit_of_work
 from servicekit.rest.fields import parse_id
 
-from board_web import deployment
+from board_web import deployment, smtp
 from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.personal import mailer, task_rows
-from board_web.personal.models import ApprovalMail, ConfirmationMail, Frequency, MailItem, Subscription
+from board_web.personal.models import ApprovalMail, ConfirmationMail, Frequency, MailItem, MailServer, Subscription
 
 # Pages and mails name these two.
 DIGEST_HOUR = 8
@@ -52,7 +51,7 @@ def choose(user: User, *, frequency: str, language: str) -> Subscription:
 def ask_to_confirm(subscription: Subscription) -> bool:
     """Send a confirmation link if one is needed, and return whether it was. Raises limits.TooMany at the address's limit."""
     if (
-        settings.SMTP is None
+        smtp.load() is None
         or subscription.frequency == Frequency.NEVER
         or subscription.is_confirmed
         or not subscription.user.email
@@ -111,9 +110,14 @@ def confirm(user: User) -> None:
 
 
 def skip_restored_mail() -> None:
-    """Drop the mail that was waiting in a restored backup, because the original board has probably sent it."""
+    """Drop the mail that was waiting in a restored backup, because the original board has probably sent it.
+
+    Also pause the stored mail server: this may be a copy, which must not mail the members of the original.
+    """
     # A backup of an earlier release does not have these tables.
     tables = connection.introspection.table_names()
+    if MailServer._meta.db_table in tables:
+        MailServer.objects.update(place="")
     if ApprovalMail._meta.db_table in tables:
         ApprovalMail.objects.update(due_at=None)
     if Subscription._meta.db_table in tables:

@@ -2,7 +2,6 @@
 
 from http import HTTPStatus
 
-from django.conf import settings
 from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
@@ -13,6 +12,7 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods, require_safe
 
+from board_web import smtp
 from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
@@ -30,7 +30,7 @@ KEY = "reset_key"
 def forgot(request: HttpRequest) -> HttpResponse:
     """The same response, whether or not there is such a person."""
     form = ForgotForm(request.POST or None)
-    if settings.SMTP is not None and form.is_valid():
+    if form.is_bound and smtp.load() is not None and form.is_valid():
         try:
             limits.count_reset_request(request.META["REMOTE_ADDR"])
         except limits.TooMany as error:

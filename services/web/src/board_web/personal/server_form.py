@@ -1,0 +1,177 @@
+"""The form in which staff set and test the mail server. A server is stored only after it has taken the test message."""
+
+import logging
+import re
+from dataclasses import replace
+from ipaddress import ip_address
+from typing import Any
+
+from django import forms
+from django.conf import settings
+from django.core.validators import RegexValidator, validate_domain_name
+from django.utils.encoding import punycode
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from board_web import deployment, smtp
+from board_web.accounts import limits
+from board_web.accounts.models import EMAIL_MAX, User
+from board_web.personal import mailer, smtp_replies
+from board_web.personal.forms import ConfirmForm
+
+log = logging.getLogger(__name__)
+# For the whole board, in an hour.
+TESTS_MAX = 20
+PORT_MAX = 65535
+# Some providers use a long token as the password.
+PASSWORD_MAX = 1000
+_VERBATIM = {"autocomplete": "off", "autocapitalize": "none", "spellcheck": "false"}
+_BAD_PORT = _("Enter a number from 1 to 65535, such as 587.")
+_BAD_ADDRESS = _("Enter an address such as name@example.org.")
+# Python's smtplib can send no others.
+_ASCII = RegexValidator(r"\A[ -~]*\Z", _("Only Latin letters, digits and the signs of an English keyboard work here."))
+
+
+class ServerForm(ConfirmForm):
+    """With BOARD_SMTP_URL it shows that server, and takes only the address for a test."""
+
+    host = forms.CharField(
+        label=_("Mail server (SMTP)"),
+        max_length=EMAIL_MAX,
+        error_messages={"required": _("Enter the server's name, such as smtp.example.org.")},
+        widget=forms.TextInput(_VERBATIM | {"placeholder": "smtp.example.org"}),
+    )
+    port = forms.IntegerField(
+        label=_("Port"),
+        required=False,
+        min_value=1,
+        max_value=PORT_MAX,
+        error_messages=dict.fromkeys(("invalid", "min_value", "max_value"), _BAD_PORT),
+        widget=forms.TextInput(_VERBATIM | {"inputmode": "numeric", "placeholder": _("The usual one")}),
+    )
+    encryption = forms.ChoiceField(
+        label=_("Encryption"),
+        choices=[(smtp.STARTTLS, "STARTTLS (587)"), (smtp.TLS, "SSL/TLS (465)"), (smtp.PLAIN, _("Not encrypted (25)"))],
+    )
+    username = forms.CharField(
+        label=_("User name"), required=False, max_length=EMAIL_MAX, validators=[_ASCII], widget=forms.TextInput(_VERBATIM)
+    )
+    # Because its name begins with "password", the page for an ended session does not send it back (`ui.errors.NOT_TEXT`).
+    password_of_server = forms.CharField(
+        label=_("Mail password"),
+        required=False,
+        strip=False,
+        max_length=PASSWORD_MAX,
+        validators=[_ASCII],
+        widget=forms.PasswordInput({"autocomplete": "new-password"}),
+    )
+    sender = forms.CharField(
+        label=_("Sender"),
+        max_length=EMAIL_MAX,
+        error_messages={"required": _BAD_ADDRESS},
+        widget=forms.TextInput(_VERBATIM | {"placeholder": _("Club <board@example.org>")}),
+    )
+    recipient = forms.EmailField(
+        label=_("Send the test to"), max_length=EMAIL_MAX, error_messages=dict.fromkeys(("required", "invalid"), _BAD_ADDRESS)
+    )
+
+    def __init__(self, data: Any, user: User) -> None:
+        self.is_fixed, self.is_on, self.is_tested = settings.SMTP is not None, smtp.load() is not None, smtp.is_tested()
+        self.known = smtp.load() if self.is_fixed else smtp.stored()
+        shown = vars(replace(self.known, password="")) if self.known else {"sender": settings.DEFAULT_FROM_EMAIL}
+        super().__init__(data, auto_id="mail_%s", initial=shown | {"recipient": user.email})
+        self.fields["password"].label = _("Your password on this board")
+        self.turns_off = self.is_bound and "off" in data and not self.is_fixed
+        if self.is_fixed:
+            del self.fields["password"], self.fields["password_of_server"]
+            for name, field in self.fields.items():
+                field.disabled = name != "recipient"
+        elif settings.DEFAULT_FROM_EMAIL:
+            self.fields["sender"].disabled = True
+            self.fields["sender"].help_text = _("It is set by the variable BOARD_MAIL_FROM.")
+        if not self.is_fixed and self.known and self.known.password:
+            self.fields["password_of_server"].help_text = _("Leave it empty to keep the stored one.")
+
+    def full_clean(self) -> None:
+        """Only the fields that the pressed button needs can be wrong."""
+        super().full_clean()
+        if needed := "recipient" if self.is_fixed else "password" if self.turns_off else "":
+            for name in set(self.errors) - {needed}:
+                del self.errors[name]
+
+    def clean_host(self) -> str:
+        """Help pages often give the port with the name, as in smtp.example.org:587. `clean` takes it from there."""
+        host = _split(self.cleaned_data["host"])[0]
+        try:
+            return str(ip_address(host.strip("[]")))
+        except ValueError:
+            pass
+        try:
+            # A relay in a private network may have a name without a dot.
+            validate_domain_name(f"{punycode(host)}.example")
+        except (UnicodeError, forms.ValidationError) as error:
+            raise forms.ValidationError(self.fields["host"].error_messages["required"]) from error
+        return punycode(host).lower()
+
+    def clean_sender(self) -> str:
+        typed: str = self.cleaned_data["sender"]
+        header = smtp.from_header(typed)
+        # Python's parser drops what it cannot read, such as a second address.
+        if not header or typed.count("@") != header.count("@") or re.search(r"[\x00-\x1f]", typed):
+            raise forms.ValidationError(_BAD_ADDRESS)
+        return header
+
+    def clean(self) -> None:
+        typed = self.cleaned_data
+        if self.is_fixed or self.errors.keys() & {"host", "port", "encryption", "username", "password_of_server"}:
+            return
+        port = _split(self["host"].value().strip())[1] or typed["port"] or smtp.PORTS[typed["encryption"]]
+        if port > PORT_MAX or typed["port"] not in (None, port):
+            self.add_error("host", gettext("Enter the name without the port, which has a field of its own."))
+            return
+        server = smtp.Server(typed["host"], port, typed["encryption"], typed["username"])
+        is_the_same = self.known is not None and server == replace(self.known, sender="", password="")
+        password = typed["password_of_server"] or (self.known.password if self.known and is_the_same else "")
+        self._server = replace(server, sender=typed.get("sender", ""), password=password)
+        if password and not server.username:
+            self.add_error("username", gettext("Enter the user name that belongs to this password."))
+        elif server.username and not password:
+            text = gettext("Enter the mail password. A stored one is kept only for the same server, port, encryption and user.")
+            self.add_error("password_of_server", text)
+        elif password and server.encryption == smtp.PLAIN and not deployment.is_loopback(server.host):
+            self.add_error("encryption", gettext("The password would be sent unencrypted. Choose STARTTLS or SSL/TLS."))
+
+    def apply(self, user: User, address: str) -> bool:
+        """Do what the pressed button says, for this person at this IP address. If it returns False, the form says why."""
+        if not (self.is_valid() if self.is_fixed else self.is_confirmed_by(user, address)):
+            return False
+        if self.turns_off:
+            smtp.forget()
+            log.info("user %d has turned mail off", user.id)
+            return True
+        server = self.known if self.known and self.is_fixed else self._server
+        try:
+            limits._count({"test-mail": TESTS_MAX}, limits.HOUR)
+            mailer.send_test(server, _test_message(self.cleaned_data["recipient"]))
+        except limits.TooMany as error:
+            self.add_too_many(error)
+        except OSError as error:
+            self.add_error(None, smtp_replies.explain(error, server.username, server.password))
+        except ValueError:
+            self.add_error(None, gettext("The sender or the address for the test cannot be written in a mail. Check both."))
+        else:
+            smtp.store(server)
+            log.info("user %d has tested the mail server %s:%d, which is in use", user.id, server.host, server.port)
+        return not self.errors
+
+
+def _split(host: str) -> tuple[str, int | None]:
+    """Return the name and the port of `name:port`. An IPv6 address has a port only behind its brackets."""
+    found = re.fullmatch(r"([^:]+|\[.+\]):([0-9]{1,5})", host)
+    return (found[1], int(found[2])) if found else (host, None)
+
+
+def _test_message(recipient: str) -> Any:
+    link = deployment.absolute(None, "/")
+    paragraphs = [gettext("Mail works. The board can now send password resets and notifications."), link]
+    return mailer.compose(User(email=recipient), gettext("Test message"), paragraphs)

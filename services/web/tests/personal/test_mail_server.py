@@ -1,0 +1,238 @@
+"""Staff set the mail server on a page. Every server here is a real one on this machine, which the test starts."""
+
+import logging
+import socket
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_web import smtp
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.personal import mailer, server_form, smtp_replies, subscriptions
+from board_web.personal.mail_collector import make_mail_collector
+from board_web.personal.models import MailServer as Row
+from django.db import connection
+from django.template import Context, Template
+from django.test.utils import CaptureQueriesContext
+from django.utils import translation
+from mail_server import MailServer
+from page_visitor import PASSWORD, Page, Visitor
+from servicekit.outbox.models import OutboxEvent
+from web_tasks import run_tasks
+
+pytestmark = pytest.mark.full
+SECRET = "p@ss/word of mail"
+
+
+class Chair:
+    """A member of staff, and the server whose details they type."""
+
+    def __init__(self, visitor: Visitor, server: MailServer) -> None:
+        self.visitor, self.server = visitor, server
+
+    def save(self, **changed: Any) -> Page:
+        typed = {"host": "127.0.0.1", "port": self.server.port, "encryption": smtp.PLAIN, "sender": "Club <club@example.org>"}
+        typed |= {"username": "club", "password_of_server": SECRET, "recipient": "chair@example.org", "password": PASSWORD}
+        return self.visitor.post("/mod/mail", **typed | changed)
+
+    def resets(self) -> int:
+        """Ask for a reset link, and return how many mails that brings."""
+        before = len(self.server.texts)
+        Visitor().post("/forgot", "/login", name_or_email="chair")
+        run_tasks()
+        return len(self.server.texts) - before
+
+
+@pytest.fixture
+def chair(join: Callable[..., Visitor], monkeypatch: pytest.MonkeyPatch) -> Iterator[Chair]:
+    monkeypatch.setattr(smtp, "_has_stored", False)
+    found = Chair(join("chair", is_staff=True, language="en"), MailServer(password=SECRET))
+    User.objects.update(email="chair@example.org")
+    with found.server.up():
+        yield found
+
+
+def test_a_saved_server_sends_all_mail_until_it_is_turned_off(chair: Chair, guest: Visitor) -> None:
+    assert 'name="email"' not in guest.get("/signup").html and chair.resets() == 0
+    assert "has accepted the test message" in chair.visitor.get(chair.save().location).text
+    assert "Mail works." in chair.server.texts[0] and smtp.is_tested() and 'name="email"' in guest.get("/signup").html
+    assert chair.resets() == 1 and all(b"From: Club <club@example.org>" in raw for raw in chair.server.received)
+    assert chair.save(off="1", password="wrong").status == 422 and smtp.is_configured()
+    assert "Mail is turned off" in chair.visitor.get(chair.save(off="1", host="", password_of_server="").location).text
+    assert not Row.objects.exists() and not smtp.is_configured() and not smtp.is_tested() and chair.resets() == 0
+
+
+def test_other_processes_find_it_and_pages_do_not_ask(chair: Chair, guest: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert make_mail_collector().is_standby()
+    chair.save()
+    monkeypatch.setattr(smtp, "_has_stored", False)
+    assert not make_mail_collector().is_standby() and smtp.is_configured()
+    with CaptureQueriesContext(connection) as queries:
+        assert {guest.get("/signup").status, guest.get("/forgot").status, chair.visitor.get("/settings").status} == {200}
+    assert not any("mail_server" in query["sql"] for query in queries)
+
+
+def test_the_section_stands_in_another_page(chair: Chair) -> None:
+    chair.save()
+    html = Template("{% load mail_server %}{% mail_server_form %}").render(
+        Context({"user": User.objects.get(), "csrf_token": "t"})
+    )
+    assert html.startswith('<form class="sheet setting" id="mail" method="post" action="/mod/mail"')
+    assert 'value="t"' in html and 'value="127.0.0.1"' in html and 'value="chair@example.org"' in html
+
+
+def test_the_password_is_nowhere(chair: Chair, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.DEBUG, "board_web")
+    pages = [chair.save(), chair.visitor.get("/mod/mail"), chair.save(sender="")]
+    chair.server.refusals["DATA"] = f"554 no mail with {SECRET}"
+    pages += [chair.save(), Visitor().post("/mod/mail", "/login", host="kept.example.org", password_of_server=SECRET)]
+    assert "554 no mail with …" in pages[-2].text and "kept.example.org" in pages[-1].html
+    kept = [*Row.objects.values(), *(bytes(row.value) for row in OutboxEvent.objects.all()), smtp.load(), caplog.text]
+    assert SECRET not in str([kept, [page.html for page in pages]])
+
+
+def test_the_stored_password_goes_only_where_it_went(chair: Chair) -> None:
+    chair.save()
+    other = MailServer(password=SECRET)
+    with other.up():
+        for change in ({"port": other.port}, {"host": "localhost"}, {"username": "other"}, {"encryption": smtp.STARTTLS}):
+            assert "Enter the mail password." in chair.save(password_of_server="", **change).text
+        assert chair.save(password_of_server="", sender="new@example.org").status == 303
+        Row.objects.update(port=other.port)
+        chair.resets()
+    assert other.passwords == [] and chair.server.passwords == [SECRET, SECRET]
+
+
+def test_only_staff_with_their_own_password_change_it(chair: Chair, join: Callable[..., Visitor]) -> None:
+    assert Chair(join("member"), chair.server).save().status in (403, 404)
+    for _ in range(limits.PER_NAME_AND_NETWORK):
+        assert "The current password is incorrect." in chair.save(password="a guess").text
+    assert "Too many attempts." in chair.save().text and chair.server.passwords == [] and not Row.objects.exists()
+
+
+def test_test_messages_are_limited(chair: Chair, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(server_form, "TESTS_MAX", 2)
+    assert [chair.save(recipient=f"a{n}@example.org").status for n in range(3)] == [303, 303, 422]
+    assert len(chair.server.texts) == 2
+
+
+@pytest.mark.parametrize(
+    ("change", "refusals", "words"),
+    [
+        ({"password_of_server": "mistyped"}, {}, "refused the user name or the password"),
+        ({"encryption": smtp.STARTTLS}, {}, "does not offer this encryption"),
+        ({"encryption": smtp.TLS}, {}, "The encryption does not fit the port."),
+        ({}, {"MAIL": "553 5.7.1 not yours"}, "refused the sender. Use an address"),
+        ({}, {"MAIL": "530 5.7.0 Must issue a STARTTLS command first"}, "wants encryption"),
+        ({}, {"RCPT": "553 5.7.1 Sender address rejected"}, "refused the sender."),
+        ({}, {"RCPT": "550 5.1.1 No such user"}, "refused the address for the test"),
+        ({}, {"DATA": "554 <b>quota"}, "The server said: 554 &lt;b&gt;quota"),
+        ({"host": "smtp://127.0.0.1/"}, {}, "such as smtp.example.org"),
+        ({"host": "a..b"}, {}, "such as smtp.example.org"),
+        ({"host": "127.0.0.1:1"}, {}, "without the port"),
+        ({"port": "70000"}, {}, "from 1 to 65535"),
+        ({"username": ""}, {}, "Enter the user name"),
+        ({"password_of_server": "비밀번호"}, {}, "Only Latin letters"),
+        ({"sender": "a@example.org\r\nBcc: b@example.org"}, {}, "Enter an address such as"),
+        ({"sender": "a@example.org, b@example.org"}, {}, "Enter an address such as"),
+        ({"sender": "모임@example.org"}, {}, "Enter an address such as"),
+        ({"recipient": "nobody"}, {}, "Enter an address such as"),
+    ],
+)
+def test_a_failure_is_explained_and_changes_nothing(chair: Chair, change: Any, refusals: Any, words: str) -> None:
+    chair.save()
+    before, chair.server.refusals = smtp.load(), refusals
+    page = chair.save(**{"sender": "typed@example.org"} | change)
+    assert page.status == 422 and words in page.text and smtp.load() == before and smtp.is_tested()
+    assert "sender" in change or 'value="typed@example.org"' in page.html
+
+
+def test_no_password_is_taken_for_an_unencrypted_network(chair: Chair) -> None:
+    typed = {"host": "mail.invalid", "encryption": smtp.PLAIN, "username": "club", "password_of_server": SECRET}
+    assert "encryption" in server_form.ServerForm(typed, User.objects.get()).errors
+
+
+def test_the_port_may_stand_behind_the_name(chair: Chair) -> None:
+    assert chair.save(host=f" 127.0.0.1:{chair.server.port} ", port="", sender="산악회 <club@example.org>").status == 303
+
+
+@pytest.mark.parametrize("encryption", [smtp.STARTTLS, smtp.TLS])
+def test_an_untrusted_server_gets_no_password(
+    chair: Chair, encryption: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    chair.server = MailServer(password=SECRET)
+    with chair.server.up(encryption, tmp_path / "server.pem"):
+        assert "certificate is not trusted" in chair.save(encryption=encryption).text and chair.server.passwords == []
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "server.pem"))
+        assert chair.save(encryption=encryption).status == 303 and chair.resets() == 1
+
+
+@pytest.mark.parametrize("greeting", [b"220-wait\r\n", b"SSH-2.0-internal\r\n"], ids=["endless", "another program"])
+def test_the_wait_is_bounded_and_other_programs_are_not_quoted(
+    chair: Chair, greeting: bytes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(mailer, "TEST_SECONDS", 0.5)
+
+    def greet() -> None:
+        with listener.accept()[0] as peer, suppress(OSError):
+            while True:
+                peer.sendall(greeting)
+                time.sleep(0.05)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        thread = threading.Thread(target=greet, daemon=True)
+        thread.start()
+        page = chair.save(port=listener.getsockname()[1])
+    thread.join(5)
+    assert "No mail server answered." in page.text and "internal" not in page.html and not thread.is_alive()
+
+
+def test_a_server_that_is_down_or_unknown_is_named(chair: Chair) -> None:
+    assert "No mail server answered." in chair.save(port=MailServer().port).text
+    with translation.override("en"):
+        assert "No server with this name" in smtp_replies.explain(socket.gaierror(), "", "")
+
+
+@pytest.mark.parametrize("how", ["restore", "LOCAL_URL", "PUBLIC_URL", "SESSION_COOKIE_NAME"])
+def test_a_copy_sends_nothing_until_staff_resume(chair: Chair, settings: Any, how: str) -> None:
+    chair.save()
+    if how == "restore":
+        subscriptions.skip_restored_mail()
+    else:
+        setattr(settings, how, "http://localhost:18000" if how.endswith("URL") else "session_of_a_copy")
+    assert smtp.load() is None and not smtp.is_tested() and chair.resets() == 0
+    chair.visitor.post("/login", name="chair", password=PASSWORD)
+    assert "Mail is paused" in chair.visitor.get("/mod/mail").text
+    assert chair.save(password_of_server="").status == 303 and chair.resets() == 1
+
+
+def test_another_key_cannot_read_the_password(chair: Chair, settings: Any) -> None:
+    chair.save()
+    settings.SECRET_KEY = "another"
+    assert smtp.stored().password == ""
+
+
+def test_the_variables_win_and_can_be_tested(chair: Chair, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    chair.save()
+    given = MailServer()
+    for name, value in given.environment.items():
+        monkeypatch.setenv(name, value)
+    settings.SMTP, settings.DEFAULT_FROM_EMAIL = smtp.server(), smtp.sender()
+    page = chair.visitor.get("/mod/mail")
+    assert "BOARD_SMTP_URL" in page.text and page.html.count(" disabled") == 5 and 'type="password"' not in page.html
+    assert smtp.is_configured() and not smtp.is_tested()
+    with given.up():
+        assert chair.save(password="", off="1").status == 303 and smtp.is_tested() and chair.resets() == 0
+    assert len(given.texts) == 2 and len(chair.server.texts) == 1 and smtp.stored().port == chair.server.port
+
+
+def test_the_sender_alone_can_be_a_variable(chair: Chair, settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOARD_MAIL_FROM", "given@example.org")
+    settings.DEFAULT_FROM_EMAIL = smtp.sender()
+    assert "BOARD_MAIL_FROM" in chair.visitor.get(chair.save().location).text
+    assert b"From: given@example.org" in chair.server.received[0]
