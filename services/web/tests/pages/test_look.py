@@ -1,49 +1,88 @@
-"""The tokens of board.css: every text can be read on every ground, in both themes; nothing stands inline."""
+"""The stylesheet: every text can be read on every ground, in both themes and with every accent; nothing stands inline."""
 
+import math
 import re
 from collections import Counter
 from pathlib import Path
 from typing import Any
 
 import pytest
+from board_web.pages import icons
+from board_web.site.models import Accent
+from django.contrib.staticfiles.storage import staticfiles_storage
 
 PAGES = Path(__file__).resolve().parents[2] / "src" / "board_web" / "pages"
-CSS = (PAGES / "static" / "board.css").read_text(encoding="utf-8")
-TOKENS = {name: (light, dark) for name, light, dark in re.findall(r"--([\w-]+): light-dark\((#\w+), (#\w+)\)", CSS)}
-GROUNDS = ("bg", "raise", "sink")
-TEXTS = ("text", "muted", "read", "accent", "hot", "warn", "bad")
+TOKENS_FILE = PAGES / "static" / "styles" / "_tokens.css"
+COLOUR = r"#\w+|oklch\((?:[^()]|\((?:[^()]|\([^()]*\))*\))*\)"
+TOKENS = {name: pair for name, *pair in re.findall(rf"--([\w-]+): light-dark\(({COLOUR}), ({COLOUR})\)", TOKENS_FILE.read_text())}
+ACCENTS = re.findall(r'^  \[data-accent="(\w+)"\].*--hue: ([\d.]+); --chroma: ([\d.]+);', TOKENS_FILE.read_text(), re.MULTILINE)
+GROUNDS = ("bg", "sheet", "well", "float", "tint")
+TEXTS = ("text", "soft", "muted", "accent", "warn", "bad", "ok")
 
 
-def luminance(colour: str) -> float:
-    """WCAG's relative luminance of #rgb or #rrggbb."""
-    digits = colour[1:] if len(colour) == 7 else "".join(digit * 2 for digit in colour[1:])
-    parts = [int(digits[at : at + 2], 16) / 255 for at in (0, 2, 4)]
-    red, green, blue = (part / 12.92 if part <= 0.04045 else ((part + 0.055) / 1.055) ** 2.4 for part in parts)
-    return 0.2126 * red + 0.7152 * green + 0.0722 * blue
+def linear_rgb(colour, **variables):
+    """The linear sRGB of #rgb, #rrggbb or oklch(), by the matrices of CSS Color 4."""
+    if colour.startswith("#"):
+        digits = colour[1:] if len(colour) == 7 else "".join(digit * 2 for digit in colour[1:])
+        parts = [int(digits[at : at + 2], 16) / 255 for at in (0, 2, 4)]
+        return [part / 12.92 if part <= 0.04045 else ((part + 0.055) / 1.055) ** 2.4 for part in parts]
+    colour = re.sub(r"var\(--(\w+)\)", lambda found: str(variables[found[1]]), colour)
+    colour = re.sub(r"calc\((\S+) \* (\S+?)\)", lambda found: str(float(found[1]) * float(found[2])), colour)
+    lightness, chroma, hue = map(float, re.findall(r"[\d.]+", colour))
+    a, b = chroma * math.cos(math.radians(hue)), chroma * math.sin(math.radians(hue))
+    cones = [(lightness + x * a + y * b) ** 3 for x, y in ((0.39634, 0.2158), (-0.10556, -0.06385), (-0.08948, -1.29149))]
+    rows = (4.07674, -3.30771, 0.23097), (-1.26844, 2.60976, -0.34132), (-0.0042, -0.70342, 1.70761)
+    return [min(1, max(0, sum(factor * cone for factor, cone in zip(row, cones, strict=True)))) for row in rows]
 
 
-def contrast(one: str, other: str) -> float:
-    dark, light = sorted((luminance(one), luminance(other)))
+def contrast(one, other, **variables):
+    """As WCAG defines it."""
+    colours = linear_rgb(one, **variables), linear_rgb(other, **variables)
+    dark, light = sorted(0.2126 * red + 0.7152 * green + 0.0722 * blue for red, green, blue in colours)
     return (light + 0.05) / (dark + 0.05)
 
 
+def test_contrast_is_computed_as_browsers_do():
+    assert contrast("#767676", "#fff") == pytest.approx(4.54, abs=0.01)
+    assert linear_rgb("oklch(0.628 0.2577 29.23)") == pytest.approx([1, 0, 0], abs=0.01)
+
+
 @pytest.mark.parametrize("theme", [0, 1], ids=["light", "dark"])
-def test_contrast(theme: int) -> None:
+def test_contrast(theme):
+    assert [name for name, _, _ in ACCENTS] == Accent.values
     pairs = [(text, ground, 4.5) for text in TEXTS for ground in GROUNDS]
-    pairs += [("edge", ground, 3.0) for ground in GROUNDS]
-    pairs += [("on-accent", "accent", 4.5), ("text", "mark", 4.5), ("muted", "mark", 4.5)]
+    pairs += [("edge", ground, 3.0) for ground in ("bg", "sheet", "well")]
+    pairs += [("on-accent", "accent", 4.5), ("text", "mark", 4.5), ("muted", "mark", 4.5), ("sheet", "bad", 4.5)]
+    pairs += [(text, f"{kind}-tint", 4.5) for kind in ("warn", "bad", "ok") for text in (kind, "text", "muted", "accent")]
     weak = {
-        f"{text} on {ground}: {found:.2f}"
+        f"{text} on {ground} with {accent}: {found:.2f}"
+        for accent, hue, chroma in ACCENTS
         for text, ground, needed in pairs
-        if (found := contrast(TOKENS[text][theme], TOKENS[ground][theme])) < needed
+        if (found := contrast(TOKENS[text][theme], TOKENS[ground][theme], hue=hue, chroma=chroma)) < needed
     }
     assert weak == set()
+    hues = re.findall(r"--h: (\d+);", TOKENS_FILE.read_text())
+    assert min(contrast(TOKENS["ink"][theme], TOKENS["wash"][theme], h=hue) for hue in hues) >= 4.5
 
 
-def test_every_colour_is_a_token() -> None:
-    rules = re.sub(r"--[\w-]+: light-dark\([^)]*\)", "", CSS)
-    assert re.findall(r"#[0-9a-fA-F]{3,8}\b|rgb|hsl", rules) == []
-    assert set(re.findall(r"var\(--([\w-]+)\)", CSS)) <= set(re.findall(r"--([\w-]+):", CSS))
+def stylesheet():
+    with staticfiles_storage.open(staticfiles_storage.stored_name("board.css")) as file:
+        return file.read().decode()
+
+
+def test_every_colour_is_a_token():
+    parts = [path for path in PAGES.parent.glob("*/static/styles/*.css") if path != TOKENS_FILE]
+    assert len(parts) > 5
+    assert [path.name for path in parts if re.search(r"#[0-9a-fA-F]{3,8}\b|rgb|hsl", path.read_text("utf-8"))] == []
+    assert set(re.findall(r"var\(--([\w-]+)\)", stylesheet())) <= set(re.findall(r"--([\w-]+):", stylesheet()))
+
+
+def test_the_stylesheet_has_the_icons_in_use_and_their_licence():
+    assert ".icon-bell{" in stylesheet() and ".icon-pizza{" not in stylesheet()
+    with staticfiles_storage.open(icons.LICENCE) as file:
+        assert b"Lucide Contributors" in file.read()
+    with pytest.raises(LookupError, match="no icon 'no-such-thing'"):
+        icons.stylesheet(icons.names_in(['<a class="icon-no-such-thing">']))
 
 
 @pytest.mark.parametrize("path", sorted(PAGES.rglob("*.html")), ids=lambda path: path.name)

@@ -64,7 +64,8 @@ def test_a_body_has_a_bound_and_slow_ones_hold_nobody_up(web: ServiceProcess) ->
 def test_a_taken_port_is_one_line(web: ServiceProcess, monkeypatch: pytest.MonkeyPatch) -> None:
     # These start threads that never end, and would use the database during later tests.
     command = "board_web.server.management.commands.web"
-    for name in (f"{command}.visits.follow", f"{command}.revocations.known.follow", "board_web.notifications.blocks.follow"):
+    beside_pages = "board_web.notifications.blocks.follow", "board_web.pages.unread.follow"
+    for name in (f"{command}.visits.follow", f"{command}.revocations.known.follow", *beside_pages):
         monkeypatch.setattr(name, lambda: None)
     with web, pytest.raises(Exception, match="cannot listen on"):
         call_command("web", "--port", str(web.port))

@@ -34,11 +34,11 @@ _LINES_OF_FILES = re.compile(rf"{_LINE_START}{_FILE.pattern}(?:{_BETWEEN}{_FILE.
 def with_galleries_and_cards(html: SafeString) -> SafeString:
     """Return rendered texts with galleries and cards. Only a text with attachments costs a query."""
     shown: str = html
-    if PREFIX in shown:
-        shown = _GALLERY.sub(lambda run: f'<span class="gallery">{"".join(_PICTURE.findall(run[0]))}</span>', shown)
     if FILE_PREFIX in shown and (ids := [found[2] for found in _FILE.finditer(shown)]):
         sizes = dict(Picture.objects.filter(id__in=ids[:SIZES_MAX]).values_list("id", "stored_bytes"))
         shown = _LINES_OF_FILES.sub(lambda run: _cards(run[0], sizes), shown)
+    if PREFIX in shown:
+        shown = _GALLERY.sub(lambda run: f'<span class="gallery">{"".join(_PICTURE.findall(run[0]))}</span>', shown)
     return mark_safe(shown)  # noqa: S308 - safe HTML and literal tags
 
 

@@ -179,7 +179,7 @@ def _quotation(comment: Comment) -> str:
     lines = list(excerpts.lines_of(comment["content"]))
     text = excerpts.shorten([line for line in lines if not line.is_quoted] or lines, QUOTED_MAX).strip()
     author = f"[{escaped(comment['writer'])}]({reverse('pages:comment', args=[comment['id']])})"
-    return "".join(f"> {line}\n" for line in (author, "", *text.splitlines())) + "\n"
+    return "".join(f"> {line}\n" for line in (author, *text.splitlines())) + "\n"
 
 
 @require_http_methods(["GET", "HEAD", "POST"])

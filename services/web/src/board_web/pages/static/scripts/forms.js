@@ -75,7 +75,7 @@ addEventListener("click", async (event) => {
   try {
     const page = new DOMParser().parseFromString(await (await fetch(link.href)).text(), "text/html");
     const whole = page.querySelector("textarea[name=content]").value;
-    const quotation = selected && whole ? `${whole.split("\n")[0]}\n> \n${selected.replace(/^/gm, "> ")}\n\n` : whole;
+    const quotation = selected && whole ? `${whole.split("\n")[0]}\n${selected.replace(/^/gm, "> ")}\n\n` : whole;
     typeInto(field, field.value.trim() ? `\n\n${quotation}` : quotation, field.value.trimEnd().length, field.value.length);
     composer.scrollIntoView({ block: "nearest" });
   } catch {
