@@ -2,6 +2,7 @@
 
 import email
 import email.policy
+import html
 import re
 import threading
 from collections.abc import Callable, Iterator
@@ -20,13 +21,15 @@ from board_web.personal import leaving, notification_mail, subscriptions, task_r
 from board_web.personal.mail_collector import make_mail_collector
 from board_web.personal.models import MailItem, Subscription
 from board_web.personal.retry_sweeper import RetrySweeper
+from board_web.site.current import current
+from board_web.site.models import Site
 from django.test import Client
 from django.utils import timezone
-from mail_server import MailServer
+from mail_server import MailServer, text_of
 from page_visitor import PASSWORD, Visitor
 from private_reading import Reading, reading
 from servicekit.envelope import format_time
-from servicekit.outbox.publishing import now
+from servicekit.outbox.publishing import now, unit_of_work
 from web_tasks import run_tasks
 
 __all__ = ["reading"]
@@ -348,3 +351,39 @@ def test_staff_hear_of_an_applicant_who_is_told_once_of_the_approval(
         standing.approve(applicant, by=None)
     (text,) = club.new_mail()
     assert words in text and f"{SITE}/login" in text and club.messages()[0]["To"] == "jun@example.org"
+
+
+@pytest.mark.parametrize("language", ["en", "ko"])
+def test_every_mail_has_html_with_the_same_links_and_only_text_of_users(
+    club: Club, monkeypatch: pytest.MonkeyPatch, language: str
+) -> None:
+    markup = '<img src="x"><b>'
+    monkeypatch.setattr(current, "site", current.site)
+    Site.objects.update_or_create(id=1, defaults={"name": f"{markup}\r\nBcc: a@b.org\u202e", "accent": "rose"})
+    User.objects.update(name="مريم")
+    club.subscribe("daily", language)
+    Visitor(language).post("/forgot", name_or_email="minji@example.org")
+    club.write("1", f"{markup} first\n\nשלום", title=f"{markup}\u202e\nBcc: a@b.org")
+    club.write("2", "second", is_comment=False)
+    with monkeypatch.context() as patch:
+        patch.setattr(admission, "needs_approval", lambda: True)
+        Visitor(language).post("/signup", name="jun", password=PASSWORD, email="jun@example.org")
+    with unit_of_work():
+        standing.approved.send(User, user=User.objects.get(name="jun"))
+        User.objects.update(is_waiting=False)
+    club.retry()
+    messages = [email.message_from_bytes(raw, policy=email.policy.default) for raw in club.received]
+    assert len(messages) == 4
+    for message in messages:
+        plain, page = text_of(message), text_of(message, "html")
+        assert message.get_content_type() == "multipart/alternative" and message["Bcc"] is None
+        assert f'<html lang="{language}">' in page and "#9a3353" in page and "prefers-color-scheme: dark" in page
+        assert html.escape(markup) in page and not re.search(
+            r"<img|<b>|url\(|\u202e", page + message["Subject"].replace(markup, "")
+        )
+        links = {html.unescape(link) for link in re.findall(r'href="([^"]+)"', page)}
+        assert links == set(re.findall(rf"{SITE}/\w\S*", plain))
+        assert not re.search("kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", plain + page, re.IGNORECASE)
+    (digest,) = (text_of(message, "html") for message in messages if message["List-Unsubscribe"])
+    assert f"{html.escape(markup)} first" in digest and '<div dir="auto">שלום</div>' in digest and "second" in digest
+    assert "\u2068مريم\u2069" in text_of(messages[0], "html")

@@ -10,6 +10,7 @@ from servicekit.outbox.publishing import unit_of_work
 from board_web import deployment, smtp
 from board_web.accounts.models import User
 from board_web.personal import mailer, subscriptions, task_rows
+from board_web.personal.mail_html import Link
 from board_web.personal.models import ApprovalMail, Frequency
 
 RETRY_TIMEOUT = timedelta(days=3)
@@ -33,12 +34,15 @@ def _send(request: ApprovalMail) -> None:
         subscription = subscriptions.subscription_of(user)
         language = subscription.language if subscription is not None else settings.LANGUAGE_CODE
         with translation.override(language), mailer.Mailer() as server:
+            button = Link(_("Log in"), deployment.absolute(None, settings.LOGIN_URL))
             paragraphs = [
                 _("Staff have approved the account %(name)s. You can log in here:") % {"name": user.name},
-                deployment.absolute(None, settings.LOGIN_URL),
+                button.url,
                 _("If that is not your account, ignore this message."),
             ]
-            server.send("approval mail", user, mailer.compose(user, _("Your account has been approved"), paragraphs))
+            server.send(
+                "approval mail", user, mailer.compose(user, _("Your account has been approved"), paragraphs, button=button)
+            )
     with unit_of_work():
         request.delete()
 

@@ -22,6 +22,7 @@ from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.accounts.names import SHAPE, fold
 from board_web.personal import mailer, resetting, task_rows
+from board_web.personal.mail_html import Link
 from board_web.personal.models import ResetMail
 
 log = logging.getLogger(__name__)
@@ -120,11 +121,12 @@ def _is_within_limit(user: User) -> bool:
 
 def _message(user: User) -> EmailMessage:
     subject = _("A new password for %(name)s") % {"name": user.name}
+    button = Link(_("Choose a new password"), resetting.link_for(user))
     paragraphs = [
         _("Somebody has asked for a new password for %(name)s at %(site)s")
         % {"name": user.name, "site": deployment.absolute(None, "/")},
         _("Open this link to choose one. It works once, for 24 hours."),
-        resetting.link_for(user),
+        button.url,
         _("If that was not you, ignore this message. Your password stays as it is."),
     ]
-    return mailer.compose(user, subject, paragraphs)
+    return mailer.compose(user, subject, paragraphs, button=button)

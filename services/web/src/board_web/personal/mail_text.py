@@ -20,6 +20,7 @@ from board_web.clients.schemas import Article, Notification, NotificationPage
 from board_web.markup import direction, markdown
 from board_web.notifications.wording import address_of, headline
 from board_web.personal import mailer
+from board_web.personal.mail_html import Entry, Link, Section
 from board_web.personal.models import Frequency, MailItem, Subscription
 
 # Every comment fits, with the marks of its lists. A longer post is cut.
@@ -102,32 +103,38 @@ def message_for(subscription: Subscription, found: NotificationPage) -> EmailMes
     items, count = found["items"], found["unread"]
     names = dict(User.objects.filter(id__in=[item["actor_id"] for item in items if item["actor_id"]]).values_list("id", "name"))
     posts = _grouped(items, "article_id")
-    sections = [section for post in posts for section in _grouped(post, "kind", "action")]
-    paragraphs = []
-    for section in sections:
-        paragraphs.append(_heading(section))
-        paragraphs += [_paragraph(item, names.get(int(item["actor_id"] or 0), "")) for item in section]
+    sections = [_section(group, names) for post in posts for group in _grouped(post, "kind", "action")]
+    paragraphs = [text for section in sections for text in (_heading(section), *map(_paragraph, section.entries)) if text]
+    rest = []
     if (more := count - sum(item["count"] for item in items)) > 0:
-        paragraphs.append(
-            ngettext("And %(count)d more notification.", "And %(count)d more notifications.", more) % {"count": more}
-        )
+        rest.append(ngettext("And %(count)d more notification.", "And %(count)d more notifications.", more) % {"count": more})
     unsubscribe = deployment.absolute(None, reverse("personal:unsubscribe", query={"key": subscription.unsubscribe_key}))
+    everything, choice = (deployment.absolute(None, reverse(name)) for name in ("notifications:list", "personal:mail"))
     footer = (
         "-- ",
-        _("All notifications: %(link)s") % {"link": deployment.absolute(None, reverse("notifications:list"))},
-        _("Choose how often you get e-mail: %(link)s") % {"link": deployment.absolute(None, reverse("personal:mail"))},
+        _("All notifications: %(link)s") % {"link": everything},
+        _("Choose how often you get e-mail: %(link)s") % {"link": choice},
         _("Unsubscribe: %(link)s") % {"link": unsubscribe},
     )
+    summary = ngettext("%(count)d new notification", "%(count)d new notifications", count) % {"count": count}
     headers = {"List-Unsubscribe": f"<{unsubscribe}>", "List-Unsubscribe-Post": "List-Unsubscribe=One-Click"}
     if len(posts) == 1 and items[0]["article_id"]:
         # Some mail programs also need the same subject for a thread.
         subject = direction.one_line(items[0]["title"] or "") or _heading(sections[0])
         headers |= _thread_headers(subscription.user, items)
-    elif len(sections) == 1:
-        subject = _heading(items)
     else:
-        subject = ngettext("%(count)d new notification", "%(count)d new notifications", count) % {"count": count}
-    return mailer.compose(subscription.user, subject, [*filter(None, paragraphs), "\n".join(footer)], headers)
+        subject = _heading(sections[0]) if len(sections) == 1 else summary
+    return mailer.compose(
+        subscription.user,
+        subject,
+        [*paragraphs, *rest, "\n".join(footer)],
+        headers,
+        heading=summary,
+        sections=sections,
+        content=[*rest, everything],
+        button=Link(_("See all notifications"), everything),
+        footer=[Link(_("Choose how often you get e-mail"), choice), Link(_("Unsubscribe"), unsubscribe)],
+    )
 
 
 def _thread_headers(reader: User, items: list[Notification]) -> dict[str, str]:
@@ -140,14 +147,22 @@ def _thread_headers(reader: User, items: list[Notification]) -> dict[str, str]:
     return {"In-Reply-To": first, "References": first}
 
 
-def _heading(section: list[Notification]) -> str:
-    what = headline(section[0] | {"count": sum(item["count"] for item in section)})
-    return ": ".join(filter(None, (what, direction.one_line(section[0]["title"] or ""))))
+def _section(items: list[Notification], names: dict[int, str]) -> Section:
+    entries = []
+    for item in items:
+        writer_id, path = int(item["actor_id"] or 0), address_of(item, item["first_comment_id"])
+        text = markdown.as_text(item["excerpt"], TEXT_MAX) if item["excerpt"] else ""
+        url = deployment.absolute(None, path) if path else ""
+        entries.append(Entry(writer_id, names.get(writer_id, ""), text, direction.one_line(item["reason"] or ""), url))
+    what = headline(items[0] | {"count": sum(item["count"] for item in items)})
+    return Section(what, direction.one_line(items[0]["title"] or ""), entries)
 
 
-def _paragraph(item: Notification, writer: str) -> str:
-    text = markdown.as_text(item["excerpt"] or "", TEXT_MAX) if item["excerpt"] else ""
-    reason = item["reason"] and f"{_('Reason:')} {direction.one_line(item['reason'])}"
-    path = address_of(item, item["first_comment_id"])
-    indented = "\n".join(f"{INDENT}{line}".rstrip() for line in text.split("\n"))
-    return "\n".join(filter(None, (writer and f"{writer}:", indented, reason, path and deployment.absolute(None, path))))
+def _heading(section: Section) -> str:
+    return ": ".join(filter(None, (section.headline, section.title)))
+
+
+def _paragraph(entry: Entry) -> str:
+    reason = entry.reason and f"{_('Reason:')} {entry.reason}"
+    indented = "\n".join(f"{INDENT}{line}".rstrip() for line in entry.text.split("\n"))
+    return "\n".join(filter(None, (entry.writer and f"{entry.writer}:", indented, reason, entry.url)))

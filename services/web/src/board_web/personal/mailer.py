@@ -14,13 +14,14 @@ from typing import Any, Self
 from urllib.parse import urlsplit
 
 from django.conf import settings
-from django.core.mail import DNS_NAME, EmailMessage
+from django.core.mail import DNS_NAME, EmailMessage, EmailMultiAlternatives
 from django.core.mail.backends.smtp import EmailBackend
 from django.utils.encoding import punycode
 
 from board_web import smtp
 from board_web.accounts.models import User
-from board_web.personal import smtp_replies, task_rows
+from board_web.markup.direction import one_line
+from board_web.personal import mail_html, smtp_replies, task_rows
 from board_web.personal.smtp_replies import PERMANENT
 from board_web.site.current import current
 from board_web.smtp import URL_VARIABLE
@@ -79,14 +80,15 @@ class _Backend(EmailBackend):
                 connected.shutdown(socket.SHUT_RDWR)
 
 
-class _Message(EmailMessage):
+class _Message(EmailMultiAlternatives):
     """A mail of 7-bit lines, which every server takes (RFC 6152)."""
 
     def message(self, **options: Any) -> Any:
         made = super().message(**options)
-        if made["Content-Transfer-Encoding"] == "8bit":
-            made.set_payload(quopri.encodestring(self.body.encode()).decode())
-            made.replace_header("Content-Transfer-Encoding", "quoted-printable")
+        for part in made.walk():
+            if part["Content-Transfer-Encoding"] == "8bit":
+                part.set_payload(quopri.encodestring(part.get_payload(decode=True)).decode())
+                part.replace_header("Content-Transfer-Encoding", "quoted-printable")
         # Python's default policy loses spaces when it folds a long subject that is not ASCII. `Header` folds it correctly.
         # A title that looks like an encoded word is encoded too, or mail programs would decode it.
         charset = "utf-8" if "=?" in self.subject else None
@@ -97,12 +99,17 @@ class _Message(EmailMessage):
         return made
 
 
-def compose(user: User, subject: str, paragraphs: list[str], headers: dict[str, str] | None = None) -> EmailMessage:
-    """Build a plain-text mail whose subject begins with the site's name."""
+def compose(user: User, subject: str, paragraphs: list[str], headers: dict[str, str] | None = None, **html: Any) -> EmailMessage:
+    """Build a mail whose subject begins with the site's name, as plain text and as HTML.
+
+    `html` has further arguments of `mail_html.render`, and its `heading` and `content` replace the subject and the paragraphs.
+    """
     # The worker does not follow changes of the site's name, so it is loaded for each mail.
-    subject = " ".join(f"[{current.load().name.strip()}] {subject}".split())
+    site = current.load()
+    page = mail_html.render(site, user.name, html.pop("heading", subject), html.pop("content", paragraphs), **html)
+    subject = " ".join(f"[{one_line(site.name).strip()}] {subject}".split())
     headers = {"Auto-Submitted": "auto-generated", "Message-ID": make_msgid(domain=_host_name()), **(headers or {})}
-    return _Message(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers=headers)
+    return _Message(subject, "\n\n".join(paragraphs) + "\n", to=[user.email], headers=headers, alternatives=[(page, "text/html")])
 
 
 def send_test(server: smtp.Server, message: EmailMessage) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 
 from django import forms
 from django.conf import settings
+from django.core.mail import EmailMessage
 from django.core.validators import RegexValidator, validate_domain_name
 from django.utils.encoding import punycode
 from django.utils.translation import gettext
@@ -18,6 +19,7 @@ from board_web.accounts import limits
 from board_web.accounts.models import EMAIL_MAX, User
 from board_web.personal import mailer, smtp_replies
 from board_web.personal.forms import ConfirmForm
+from board_web.personal.mail_html import Link
 
 log = logging.getLogger(__name__)
 # For the whole board, in an hour.
@@ -171,7 +173,9 @@ def _split(host: str) -> tuple[str, int | None]:
     return (found[1], int(found[2])) if found else (host, None)
 
 
-def _test_message(recipient: str) -> Any:
+def _test_message(recipient: str) -> EmailMessage:
     link = deployment.absolute(None, "/")
     paragraphs = [gettext("Mail works. The board can now send password resets and notifications."), link]
-    return mailer.compose(User(email=recipient), gettext("Test message"), paragraphs)
+    return mailer.compose(
+        User(email=recipient), gettext("Test message"), paragraphs, button=Link(gettext("Open the board"), link)
+    )

@@ -15,6 +15,7 @@ from board_web import deployment, smtp
 from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.personal import mailer, task_rows
+from board_web.personal.mail_html import Link
 from board_web.personal.models import ApprovalMail, ConfirmationMail, Frequency, MailItem, MailServer, Subscription
 
 # Pages and mails name these two.
@@ -82,12 +83,14 @@ def _send_confirmation(request: ConfirmationMail) -> None:
     user = request.subscription.user
     if user.email and not request.subscription.is_confirmed:
         with translation.override(request.subscription.language), mailer.Mailer() as server:
+            link = deployment.absolute(None, reverse("personal:confirm", query={"key": _signer(user).sign(str(user.id))}))
             paragraphs = [
                 _("Open this link within 24 hours to get the notifications of %(name)s at this address.") % {"name": user.name},
-                deployment.absolute(None, reverse("personal:confirm", query={"key": _signer(user).sign(str(user.id))})),
+                link,
                 _("If that is not your account, ignore this message."),
             ]
-            server.send("confirmation link", user, mailer.compose(user, _("Confirm your e-mail address"), paragraphs))
+            subject = _("Confirm your e-mail address")
+            server.send("confirmation link", user, mailer.compose(user, subject, paragraphs, button=Link(subject, link)))
     with unit_of_work():
         request.delete()
 
