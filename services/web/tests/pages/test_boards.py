@@ -19,26 +19,21 @@ def _guests_share_lists() -> Iterator[None]:
 
 
 def menu(visitor: Visitor) -> list[str]:
-    return re.findall(r'href="/(?:b/)?([\w-]+)"', visitor.get("/").html.partition("<nav")[2].partition("</nav>")[0])
+    return re.findall(r'href="/b/([\w-]+)"', visitor.get("/").html.partition("<nav")[2].partition("</nav>")[0])
 
 
-def test_a_new_board_is_in_every_menu_before_all_else(join: Join, guest: Visitor) -> None:
+def test_a_new_board_is_in_every_menu_after_the_others(join: Join, guest: Visitor) -> None:
     before = menu(guest)
     assert join("olga", is_staff=True).post("/mod/boards", slug=" Hikes ", name_ko="산행", listed="on").status == 303
-    assert menu(guest) == [*before[:-3], "hikes", "popular", "console", "learn"]
+    assert menu(guest) == [*before, "hikes"]
     assert "산행" in Visitor("en").get("/b/hikes").text
 
 
-@pytest.mark.parametrize("names", [["산"] * 9, ["가" * 19] * 2], ids=["many", "long"])
-@pytest.mark.full
-def test_boards_that_do_not_fit_in_a_row_are_behind_a_button(join: Join, guest: Visitor, names: list[str]) -> None:
-    staff, row = join("olga", is_staff=True), guest.get("/b/free").html
-    assert "popover" not in row and "menu-says-it" in row
-    for number, name in enumerate(names):
-        assert staff.post("/mod/boards", slug=f"club{number}", name_ko=name, listed="on").status == 303
-    page = guest.get("/b/free").html
-    assert 'popovertarget="board-menu"' in page and 'id="board-menu" popover' in page and "menu-says-it" not in page
-    assert "club1" in menu(guest)
+def test_a_board_without_an_address_gets_one_from_its_name_or_a_number(join: Join, guest: Visitor) -> None:
+    staff, before = join("olga", is_staff=True), menu(guest)
+    for name in ("Book_club & Café", "산행", "Free", "Load"):
+        assert staff.post("/mod/boards", name_ko=name, listed="on").status == 303
+    assert menu(guest) == [*before, "book-club-cafe", "board-1", "board-2", "board-3"]
 
 
 def test_a_board_is_renamed_closed_and_taken_out_of_the_menu(join: Join, guest: Visitor) -> None:

@@ -1,6 +1,8 @@
 """The forms of members who report, and of staff who decide."""
 
+from collections.abc import Mapping
 from datetime import datetime, timedelta
+from typing import Any
 
 from django import forms
 from django.http import QueryDict
@@ -11,6 +13,15 @@ from board_web.moderation.models import NOTE_MAX, Reason
 from board_web.ui.forms import Form, LineField, ReasonForm
 
 CHOOSE = _("Choose one of these.")
+
+
+class OptionsField(forms.ChoiceField):
+    """The radio buttons of _options.html. `options` maps each value to its label and a sentence that explains it."""
+
+    def __init__(self, label: Any, options: Mapping[str, tuple[Any, Any]]) -> None:
+        choices = [(value, name) for value, (name, _hint) in options.items()]
+        super().__init__(label=label, choices=choices, error_messages={"invalid_choice": CHOOSE, "required": CHOOSE})
+        self.options = options
 
 
 class ReportForm(Form):

@@ -18,7 +18,7 @@ from servicekit.outbox.publishing import NewEvent, publish, unit_of_work
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
 from board_web.markup import picture_addresses
-from board_web.moderation.models import COPY_RETENTION, Kind, Report, ReportedPicture, ReportedText
+from board_web.moderation.models import COPY_RETENTION, Kind, Reason, Report, ReportedPicture, ReportedText
 from board_web.pictures.models import Picture
 
 WINDOW = timedelta(days=1)
@@ -38,6 +38,17 @@ class Case:
     last_id: int = 0
     reports: list[Report] = field(default_factory=list)
     texts: list[ReportedText] = field(default_factory=list)
+
+    @property
+    def reason(self) -> Reason:
+        """The reason that most of the shown reports give. `OTHER` counts only if they give none else."""
+        given = [one.reason for one in self.reports if one.reason != Reason.OTHER]
+        return Reason(max(given, key=given.count, default=Reason.OTHER))
+
+    @property
+    def suggested_reason(self) -> str:
+        """For the moderation log. It is never a reporter's note, which only staff may read."""
+        return "" if self.reason == Reason.OTHER else str(self.reason.label)
 
 
 def has_reported(user: User, kind: Kind, subject_id: int, subject: Mapping[str, Any] | None = None) -> bool:

@@ -1,16 +1,24 @@
-"""Makes the thumbnail of a picture when a list first needs it, so that pictures of every age have one."""
+"""Makes small, square pictures: of an upload, and the thumbnail of a stored picture.
+
+A thumbnail is made when a list first needs it, so that pictures of every age have one.
+"""
 
 import logging
 import subprocess
 import sys
 import threading
 from contextlib import suppress
+from typing import IO
 
 from django.core.files.storage import default_storage
 from django.db import IntegrityError, transaction
 from servicekit.db.sqlite_lock import write_lock
 
+from board_web.accounts import limits
+from board_web.accounts.models import User
+from board_web.pictures import converting
 from board_web.pictures.models import Picture, Thumbnail
+from board_web.pictures.refusals import NotTaken
 
 log = logging.getLogger(__name__)
 CROP_SECONDS = 60.0
@@ -40,7 +48,24 @@ def thumbnail_of(picture: Picture) -> bytes | None:
     return content
 
 
-def crop(converted: bytes) -> bytes:
-    """Return the middle of a picture that `converting` has written. Raises OSError or SubprocessError if that fails."""
-    command = [sys.executable, "-P", "-m", "board_web.pictures.portrait"]
+def square_of(user: User, upload: IO[bytes], *, whole: bool = False) -> bytes:
+    """Return a WebP file without metadata, within the formats and limits of all pictures. Raises NotTaken if it is refused."""
+    try:
+        limits.count_picture(user)
+        with converting.converted(upload, converting.kind_of(upload), user.id) as made, _cropping:
+            made.whole.seek(0)
+            return crop(made.whole.read(), whole=whole)
+    except limits.TooMany as error:
+        raise NotTaken("too_often", error.seconds) from error
+    except (OSError, subprocess.SubprocessError) as error:
+        log.exception("an upload was not made into a square picture")
+        raise NotTaken("not_stored") from error
+
+
+def crop(converted: bytes, *, whole: bool = False) -> bytes:
+    """Return the middle of a picture that `converting` has written, or with `whole` all of it between transparent margins.
+
+    Raises OSError or SubprocessError if that fails.
+    """
+    command = [sys.executable, "-P", "-m", "board_web.pictures.portrait", *(["--whole"] if whole else [])]
     return subprocess.check_output(command, input=converted, timeout=CROP_SECONDS)

@@ -7,8 +7,10 @@ import logging
 import threading
 
 from django.db import Error, connection
+from django.db.models import Value
+from django.db.models.functions import Concat
 
-from board_web.site.models import ONLY_ID, Site
+from board_web.site.models import ONLY_ID, Site, Step
 
 log = logging.getLogger(__name__)
 RELOAD_SECONDS = 60.0
@@ -34,7 +36,16 @@ class Current:
             return self.site
 
     def save(self, *, name: str, tagline: str, rules: str) -> None:
-        Site.objects.update_or_create(id=ONLY_ID, defaults={"name": name, "tagline": tagline, "rules": rules})
+        self.change(name=name, tagline=tagline, rules=rules)
+
+    def change(self, **fields: object) -> None:
+        """Store these fields of the site, and leave the others as they are."""
+        Site.objects.update_or_create(id=ONLY_ID, defaults=fields)
+        self.load()
+
+    def mark_saved(self, step: Step) -> None:
+        Site.objects.get_or_create(id=ONLY_ID)
+        Site.objects.exclude(saved_steps__contains=step).update(saved_steps=Concat("saved_steps", Value(f" {step}")))
         self.load()
 
     def follow(self) -> None:

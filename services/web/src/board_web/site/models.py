@@ -1,4 +1,4 @@
-"""The table of the site: one row, or none until staff have saved one."""
+"""The table of the site: one row at most. Without it, every field has its default."""
 
 from django.db import models
 
@@ -25,6 +25,14 @@ class Accent(models.TextChoices):
     INK = "ink"
 
 
+class Step(models.TextChoices):
+    """The steps of the checklist that are done by being saved, because their defaults can be a choice too."""
+
+    LOOK = "look"
+    ACCESS = "access"
+    BOARDS = "boards"
+
+
 class Site(models.Model):
     """`rules` are Markdown."""
 
@@ -38,6 +46,11 @@ class Site(models.Model):
     # A small WebP file, and the part of its address by which browsers notice a new one. Both are empty without a logo.
     logo = models.BinaryField(default=b"", db_default=b"")
     logo_hash = models.CharField(max_length=16, default="", db_default="")
+    # Values of `Step`, with a space before each.
+    saved_steps = models.CharField(max_length=100, default="", db_default="")
+    hides_checklist = models.BooleanField(default=False, db_default=False)
+    # Whether the board had accounts before there was a settings page.
+    is_upgraded = models.BooleanField(default=False, db_default=False)
 
     class Meta:
         db_table = "site"

@@ -1,14 +1,42 @@
 """The first page of the staff area: the checklist of a new board, and what waits for staff."""
 
 from django.http import HttpRequest, HttpResponse
-from django.views.decorators.http import require_safe
+from django.urls import reverse
+from django.views.decorators.http import require_http_methods
 
+from board_web.accounts import admission
 from board_web.accounts.models import User
-from board_web.moderation.views import staff
+from board_web.moderation import reports
+from board_web.moderation.views.staff import cards_of
+from board_web.pages.views.admission import InvitationForm
+from board_web.site.current import current
+from board_web.site.models import Step
+from board_web.staff import checklist
+from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
+CASES = 2
 
-@require_safe
+
+@require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def show(request: HttpRequest, user: User) -> HttpResponse:
-    return staff.queue(request)
+    """A POST hides or shows the checklist for all staff, or accepts the boards as they are."""
+    if request.method == "POST":
+        action = request.POST.get("action")
+        if action == "keep_boards":
+            current.mark_saved(Step.BOARDS)
+        elif action in ("hide", "show"):
+            current.change(hides_checklist=action == "hide")
+        return see_other(reverse("staff:overview"))
+    site = current.load()
+    steps = [] if site.hides_checklist else checklist.items(site)
+    context = {
+        "steps": steps,
+        "done": sum(one.is_done for one in steps),
+        "next_step": next((one for one in steps if not one.is_done), None),
+        "entries": cards_of(reports.cases(skip=0, limit=CASES), user),
+        "count": reports.count_cases(),
+        "is_closed": admission.mode() == admission.CLOSED,
+    }
+    return form_page(request, "staff/overview.html", InvitationForm(), **context)

@@ -9,7 +9,7 @@ from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_safe
 from servicekit.rest.problems import NotFound
 
-from board_web.accounts import profiles, standing
+from board_web.accounts import profiles, selectors, standing
 from board_web.accounts.models import User
 from board_web.accounts.selectors import user_by_name
 from board_web.moderation import removals
@@ -37,6 +37,8 @@ def find(request: HttpRequest, user: User) -> HttpResponse:
         _("Recently suspended"): suspended.order_by("-suspended_at")[:ACCOUNTS],
         _("Staff"): User.objects.filter(is_staff=True).order_by("id")[:ACCOUNTS],
     }
+    # One query fills the cache for all avatars.
+    selectors.people_of(one.id for accounts in lists.values() for one in accounts)
     return render(request, "moderation/accounts.html", {"lists": lists, "name": name})
 
 

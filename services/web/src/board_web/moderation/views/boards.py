@@ -6,6 +6,7 @@ from board_rules.reading.policy import EVERYBODY, MEMBERS, STAFF
 from django import forms
 from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse, reverse_lazy
+from django.utils.text import slugify
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_POST
@@ -15,6 +16,8 @@ from board_web.accounts.models import User
 from board_web.clients import board, reader
 from board_web.clients.http import Refused
 from board_web.clients.schemas import Board
+from board_web.site.current import current
+from board_web.site.models import Step
 from board_web.ui.forms import Form, WholeField
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
@@ -22,7 +25,7 @@ from board_web.ui.signed_in import for_staff
 # As the article service has them.
 NAME_MAX = SLUG_MAX = 50
 SLUG = r"^[A-Za-z0-9]+(-[A-Za-z0-9]+)*\Z"
-SAVED = reverse_lazy("moderation:boards", query={"saved": 1})
+SAVED = reverse_lazy("staff:settings", query={"saved": "boards"}, fragment="boards")
 AUDIENCE_NAMES = {EVERYBODY: _("Everybody"), MEMBERS: _("Members only"), STAFF: _("Staff only")}
 
 
@@ -57,16 +60,21 @@ class NewBoardForm(BoardForm):
         label=_("Address"),
         max_length=SLUG_MAX,
         strip=True,
-        help_text=_("The end of its address, such as book-club in /b/book-club. It cannot be changed later."),
+        required=False,
+        help_text=_("Optional: the end of its address, such as book-club in /b/book-club. It cannot be changed later."),
         error_messages={"invalid": _("Use only a-z and digits, with single hyphens between them.")},
         widget=forms.TextInput({"autocapitalize": "none", "spellcheck": "false"}),
     )
 
     def clean_slug(self) -> str:
         slug: str = self.cleaned_data["slug"].lower()
-        if slug in board.MACHINES or board.boards.by_slug(slug) is not None:
+        taken = {*board.MACHINES, *(one["slug"] for one in board.boards.all())}
+        if slug in taken:
             raise forms.ValidationError(gettext("This address is taken. Please choose another one."))
-        return slug
+        name = self.cleaned_data.get("name_en") or self.cleaned_data.get("name_ko", "")
+        from_name = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")
+        numbered = (f"board-{number}" for number in range(1, len(taken) + 2))
+        return next(one for one in (slug, from_name, *numbered) if one and one not in taken)
 
 
 class MoveForm(Form):
@@ -84,8 +92,14 @@ def show_all(request: HttpRequest, user: User) -> HttpResponse:
         except (Refused, Unavailable) as error:
             form.add_refusal(error)
         else:
+            current.mark_saved(Step.BOARDS)
             return see_other(SAVED)
-    return form_page(request, "moderation/boards.html", form, rows=_rows(), is_for_members=reader.scope().policy.site == MEMBERS)
+    return form_page(request, "moderation/boards.html", form, **list_context())
+
+
+def list_context() -> dict[str, Any]:
+    """What _boards.html needs."""
+    return {"rows": _rows(), "is_for_members": reader.scope().policy.site == MEMBERS}
 
 
 def _rows() -> list[tuple[Board, int | None, int | None]]:
@@ -106,6 +120,7 @@ def edit(request: HttpRequest, user: User, slug: str) -> HttpResponse:
         except (Refused, Unavailable) as error:
             form.add_refusal(error)
         else:
+            current.mark_saved(Step.BOARDS)
             return see_other(SAVED)
     return form_page(request, "moderation/edit_board.html", form, shown=shown)
 
@@ -117,7 +132,8 @@ def move(request: HttpRequest, user: User, slug: str) -> HttpResponse:
     if not form.is_valid():
         raise Http404
     board.board_change(user, _find(slug)["id"], form.cleaned_data)
-    return see_other(reverse("moderation:boards", fragment=f"board-{slug}"))
+    current.mark_saved(Step.BOARDS)
+    return see_other(reverse("staff:settings", query={"at": "boards"}, fragment="boards"))
 
 
 def _find(slug: str) -> Board:

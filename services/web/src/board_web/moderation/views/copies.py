@@ -5,7 +5,7 @@ from django.shortcuts import get_object_or_404, render
 from django.views.decorators.http import require_safe
 
 from board_web.accounts.models import User
-from board_web.accounts.selectors import user_by_name
+from board_web.accounts.selectors import people_of, user_by_name
 from board_web.moderation import reports, subjects
 from board_web.moderation.models import ReportedText
 from board_web.moderation.views.staff import CASES, page_number
@@ -30,6 +30,8 @@ def show_closed(request: HttpRequest, user: User) -> HttpResponse:
             raise Http404
         closed = closed.filter(writer=person)
     found = list(closed[(number - 1) * CASES : number * CASES + 1])
+    # One query fills the cache for all avatars.
+    people_of(one.writer_id for one in found if one.writer_id)
     entries = [{"report": one, "address": subjects.address_of(one.kind, one.subject_id)} for one in found[:CASES]]
     context = {"entries": entries, "about": name, "next": number + 1 if len(found) > CASES else None}
     return render(request, "moderation/closed.html", context)

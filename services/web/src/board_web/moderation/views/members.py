@@ -10,7 +10,7 @@ from django.views.decorators.http import require_http_methods, require_safe
 
 from board_web.accounts.limits import TooMany
 from board_web.accounts.models import User
-from board_web.accounts.selectors import user_by_name
+from board_web.accounts.selectors import people_of, user_by_name
 from board_web.clients.http import Refused
 from board_web.moderation import blocks, reports, shown, subjects
 from board_web.moderation.forms import ReportForm
@@ -30,9 +30,9 @@ def report(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
     """The form, or that this member has sent it."""
     signed, back = request.POST.get(shown.FIELD, ""), subjects.address_of(kind, subject_id)
     if subject := shown.read(signed, user, kind, subject_id):
-        # Only the name is taken from it: if the writer has left, `add_names` also blanks the text.
+        # Only the name and the avatar are taken from it: if the writer has left, `add_names` also blanks the text.
         people.add_names([named := dict(subject)])
-        subject |= {"writer": named["writer"], "has_page": named["has_page"]}
+        subject |= {key: named[key] for key in ("writer", "has_page", "picture_hash")}
     else:
         try:
             subject = dict(subjects.read(kind, subject_id, user))
@@ -88,5 +88,7 @@ def show_blocks(request: HttpRequest, user: User) -> HttpResponse:
 
 def _list(request: HttpRequest, user: User, status: HTTPStatus) -> HttpResponse:
     people = blocks.people_blocked_by(user)
+    # One query fills the cache for all avatars.
+    people_of(one.id for one in people)
     context = {"people": people, "is_full": len(people) >= blocks.BLOCKS_MAX, "most": blocks.BLOCKS_MAX}
     return render(request, "moderation/blocks.html", context, status=status)

@@ -1,7 +1,10 @@
-"""The page on which staff choose who may read the site. The article service stores the choice."""
+"""The form in which staff choose who may read the site, which the article service stores, and who may join."""
 
-from board_rules.reading.policy import SITE_AUDIENCES
+from typing import Any
+
+from board_rules.reading.policy import EVERYBODY, MEMBERS
 from django import forms
+from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.urls import reverse
 from django.utils.translation import gettext_lazy as _
@@ -12,27 +15,69 @@ from board_web.accounts import admission
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused
+from board_web.moderation.forms import OptionsField
 from board_web.moderation.views.boards import AUDIENCE_NAMES
+from board_web.site.current import current
+from board_web.site.models import Step
 from board_web.ui.forms import Form
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
 
+READERS = {
+    EVERYBODY: (AUDIENCE_NAMES[EVERYBODY], _("Guests and search engines too.")),
+    MEMBERS: (AUDIENCE_NAMES[MEMBERS], _("Guests see only the name, the logo, the tagline and the rules.")),
+}
+JOINERS = {
+    admission.OPEN: (_("Anybody"), _("Sign-up is open.")),
+    admission.BY_INVITATION: (_("By invitation"), _("People need a link from staff.")),
+    admission.CLOSED: (_("Nobody"), _("Sign-up is closed.")),
+}
+
 
 class ReadingForm(Form):
-    reading = forms.ChoiceField(label=_("Who can read the site"), choices=[(one, AUDIENCE_NAMES[one]) for one in SITE_AUDIENCES])
+    reading = OptionsField(_("Who can read the site"), READERS)
+
+
+class AccessForm(ReadingForm):
+    """A field that a POST leaves out keeps its stored value. Browsers leave out the disabled ones."""
+
+    mode = OptionsField(_("Who can sign up"), JOINERS)
+    approval = forms.BooleanField(label=_("New members wait until staff approve them"), required=False)
+
+    def __init__(self, sent: dict[str, Any] | None = None) -> None:
+        try:
+            policy = board.site_reading()
+        except Unavailable:
+            policy = {"site": None, "site_is_fixed": False}
+        stored = {"reading": policy["site"], "mode": admission.mode(), "approval": admission.needs_approval()}
+        super().__init__(None if sent is None else stored | sent, initial=stored)
+        self.fields["reading"].required = policy["site"] is not None
+        self.variable = f"BOARD_SIGN_UP={settings.SIGN_UP}" if settings.SIGN_UP else ""
+        # Field -> the variable that fixes it.
+        self.fixed = {"reading": f"BOARD_READING={MEMBERS}"} if policy["site_is_fixed"] else {}
+        # An upgraded board relies on staff being able to overrule BOARD_SIGN_UP, and `manage.py signup` always can.
+        if stored["mode"] == settings.SIGN_UP and not current.site.is_upgraded:
+            self.fixed["mode"] = self.variable
+
+    def clean(self) -> None:
+        for name in self.fixed.keys() & self.changed_data:
+            self.add_error(name, _("This cannot be changed here."))
+            self.data = {**self.data, name: self.initial[name]}
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def edit(request: HttpRequest, user: User) -> HttpResponse:
-    policy = board.site_reading()
-    form = ReadingForm(request.POST or None, initial={"reading": policy["site"]})
+    form = AccessForm(request.POST.dict() if request.method == "POST" else None)
     if form.is_valid():
         try:
-            board.site_reading_change(user, form.cleaned_data["reading"])
+            if "reading" in form.changed_data:
+                board.site_reading_change(user, form.cleaned_data["reading"])
         except (Refused, Unavailable) as error:
             form.add_refusal(error)
         else:
-            return see_other(reverse("moderation:reading", query={"saved": 1}))
-    anybody_joins = admission.mode() == admission.OPEN and not admission.needs_approval()
-    return form_page(request, "moderation/reading.html", form, is_fixed=policy["site_is_fixed"], anybody_joins=anybody_joins)
+            admission.set_approval(form.cleaned_data["approval"])
+            admission.set_mode(form.cleaned_data["mode"])
+            current.mark_saved(Step.ACCESS)
+            return see_other(reverse("staff:settings", query={"saved": "access"}, fragment="access"))
+    return form_page(request, "moderation/reading.html", form)

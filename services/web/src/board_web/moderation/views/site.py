@@ -1,5 +1,9 @@
-"""The board's rules, and the page on which staff write them, its name and its tagline."""
+"""The board's rules, and the form in which staff write them and choose its name and its look."""
 
+import hashlib
+from typing import Any
+
+from django import forms
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.urls import reverse
@@ -7,21 +11,47 @@ from django.utils.translation import gettext_lazy as _
 from django.views.decorators.http import require_http_methods, require_safe
 
 from board_web.accounts.models import User
+from board_web.moderation.forms import CHOOSE
+from board_web.pictures import thumbnails
+from board_web.pictures.receiving import require_whole
+from board_web.pictures.refusals import NotTaken
 from board_web.site.current import current
-from board_web.site.models import NAME_MAX, RULES_MAX, TAGLINE_MAX
+from board_web.site.models import NAME_MAX, RULES_MAX, TAGLINE_MAX, Accent, Step
 from board_web.ui.forms import Form, TextField, WholeField
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
+
+ACCENT_NAMES = {
+    Accent.PINE: _("Pine"),
+    Accent.TEAL: _("Teal"),
+    Accent.INDIGO: _("Indigo"),
+    Accent.PLUM: _("Plum"),
+    Accent.ROSE: _("Rose"),
+    Accent.CLAY: _("Clay"),
+    Accent.INK: _("Ink"),
+}
+# The column of each field that is stored as it is sent.
+COLUMNS = {"site_name": "name", "tagline": "tagline", "accent": "accent", "content": "rules"}
 
 
 class SiteForm(Form):
     """The rules are its `content`, which pages about errors give back."""
 
-    site_name = WholeField(label=_("Site name"), max_length=NAME_MAX, help_text=_("At the top of every page."))
+    site_name = WholeField(label=_("Site name"), max_length=NAME_MAX)
     tagline = WholeField(label=_("Tagline"), max_length=TAGLINE_MAX, required=False, help_text=_("One line on the home page."))
-    content = TextField(label=_("Rules"), max_length=RULES_MAX, rows=14)
-    content.required = False
-    content.help_text = _("Shown at sign-up and on their own page. They are formatted like a post.")
+    accent = forms.ChoiceField(label=_("Colour"), choices=list(ACCENT_NAMES.items()), error_messages={"invalid_choice": CHOOSE})
+    logo = forms.FileField(label=_("Logo"), required=False, widget=forms.FileInput({"accept": "image/*"}))
+    remove_logo = forms.BooleanField(label=_("Remove the logo"), required=False)
+    content = TextField(label=_("Rules"), max_length=RULES_MAX, rows=8, required=False)
+
+
+def site_form(request: HttpRequest | None = None) -> SiteForm:
+    """Two sections send this form, so a field that a POST leaves out has its stored value."""
+    site = current.load()
+    stored = {field: getattr(site, column) for field, column in COLUMNS.items()}
+    if request is None or request.method != "POST":
+        return SiteForm(initial=stored)
+    return SiteForm(stored | request.POST.dict(), request.FILES)
 
 
 @require_safe
@@ -32,10 +62,26 @@ def show_rules(request: HttpRequest) -> HttpResponse:
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def edit(request: HttpRequest, user: User) -> HttpResponse:
-    site = current.load()
-    form = SiteForm(request.POST or None, initial={"site_name": site.name, "tagline": site.tagline, "content": site.rules})
+    form = site_form(request)
     if form.is_valid():
         given = form.cleaned_data
-        current.save(name=given["site_name"], tagline=given["tagline"], rules=given["content"].rstrip())
-        return see_other(reverse("moderation:site", query={"saved": 1}))
+        try:
+            require_whole(request)
+            logo = _logo_columns(user, given)
+        except NotTaken as refusal:
+            form.add_error("logo", refusal.problem)
+        else:
+            current.change(**{column: given[field].rstrip() for field, column in COLUMNS.items() if field in request.POST} | logo)
+            section = "look" if "site_name" in request.POST else "rules"
+            if section == "look":
+                current.mark_saved(Step.LOOK)
+            return see_other(reverse("staff:settings", query={"saved": section}, fragment=section))
     return form_page(request, "moderation/site.html", form)
+
+
+def _logo_columns(user: User, given: dict[str, Any]) -> dict[str, Any]:
+    """Empty if the logo stays as it is. Raises NotTaken if the upload is refused."""
+    if given["logo"]:
+        logo = thumbnails.square_of(user, given["logo"].file, whole=True)
+        return {"logo": logo, "logo_hash": hashlib.sha256(logo).hexdigest()[:16]}
+    return {"logo": b"", "logo_hash": ""} if given["remove_logo"] else {}

@@ -3,16 +3,17 @@
 import re
 from collections.abc import Sequence
 from concurrent.futures import Future
-from typing import cast
+from typing import Any, cast
 
 from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
-from django.urls import reverse_lazy
+from django.urls import reverse, reverse_lazy
 from django.utils.translation import gettext as _
 from django.views.decorators.http import require_http_methods, require_POST, require_safe
 from servicekit.rest.fields import parse_id
 from servicekit.rest.problems import Unavailable
 
+from board_web.accounts import selectors
 from board_web.accounts.models import User
 from board_web.clients import board
 from board_web.clients.http import Refused, part, part_or_none
@@ -28,7 +29,7 @@ from board_web.ui.signed_in import for_staff
 
 CASES = 20
 QUEUE = reverse_lazy("moderation:queue")
-# In the address of a decision's page: staff came from the queue, and go back to it.
+# In the address of a decision's page: staff came from the queue, or with the value `overview` from there, and go back.
 FROM_QUEUE = "queue"
 # What has become of a reported text, for the template _case.html. UNKNOWN: its service is down.
 UNCHANGED, EDITED, GONE, UNKNOWN = "unchanged", "edited", "gone", "unknown"
@@ -48,8 +49,16 @@ def queue(request: HttpRequest, user: User) -> HttpResponse:
     cases, count = reports.cases(skip=(number - 1) * CASES, limit=CASES), reports.count_cases()
     if number > 1 and not cases:
         return see_other(QUEUE)
+    context = {"entries": cards_of(cases, user), "count": count, "next": number + 1 if number * CASES < count else None}
+    return render(request, "moderation/queue.html", context)
+
+
+def cards_of(cases: list[reports.Case], user: User) -> list[dict[str, Any]]:
+    """The `entry` of _card.html for each case."""
     found = _subjects_of(cases, user)
-    entries = [
+    # One query fills the cache for all avatars.
+    selectors.people_of(one.writer_id for case in cases for one in case.reports if one.writer_id)
+    return [
         {
             "case": case,
             "address": subjects.address_of(case.kind, case.subject_id),
@@ -58,8 +67,11 @@ def queue(request: HttpRequest, user: User) -> HttpResponse:
         }
         for case in cases
     ]
-    context = {"entries": entries, "count": count, "next": number + 1 if number * CASES < count else None}
-    return render(request, "moderation/queue.html", context)
+
+
+def _origin(request: HttpRequest) -> str:
+    """The page that had the card on which staff decided."""
+    return reverse("staff:overview") if request.GET.get(FROM_QUEUE) == "overview" else str(QUEUE)
 
 
 def _change_since(case: reports.Case, subject: Article | Comment | None) -> str:
@@ -93,7 +105,7 @@ def _subjects_of(cases: list[reports.Case], user: User) -> dict[str, dict[str, A
 def dismiss(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> HttpResponse:
     """Close the reports, and leave their subject as it is."""
     reports.dismiss(kind, subject_id, by=user, up_to=_last_seen(request))
-    return see_other(QUEUE)
+    return see_other(_origin(request))
 
 
 @require_http_methods(["GET", "HEAD", "POST"])
@@ -102,8 +114,9 @@ def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
     """Each button of the form is an action."""
     address, action = subjects.address_of(kind, subject_id), request.POST.get("action", "")
     form = ReasonForm(request.POST if request.method == "POST" else None, is_required=action == "hide")
+    origin = _origin(request) if FROM_QUEUE in request.GET else address
     if form.is_valid() and _carry_out(request, user, kind, subject_id, form):
-        return see_other(QUEUE if FROM_QUEUE in request.GET else address)
+        return see_other(origin)
     try:
         subject = subjects.read(kind, subject_id, user)
     except Unavailable:
@@ -118,6 +131,7 @@ def decide(request: HttpRequest, user: User, kind: Kind, subject_id: int) -> Htt
         "kind": kind,
         "subject": subject,
         "back": address,
+        "origin": origin,
         "case": case,
         "change": _change_since(case, subject) if case is not None else UNCHANGED,
         "others": [one for one in board.boards.for_people() if one["id"] != subject.get("board_id")],

@@ -1,4 +1,4 @@
-"""The page on which staff choose who may sign up, and make and revoke invitations."""
+"""The page on which staff make and revoke invitations."""
 
 from typing import Any
 
@@ -13,6 +13,8 @@ from servicekit.rest.problems import BadInput
 from board_web.accounts import admission
 from board_web.accounts.models import NOTE_MAX, User
 from board_web.deployment import absolute
+from board_web.site.current import current
+from board_web.site.models import Step
 from board_web.ui.forms import Form
 from board_web.ui.responses import form_page, see_other
 from board_web.ui.signed_in import for_staff
@@ -50,11 +52,9 @@ def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpRes
         request,
         "pages/admission.html",
         form,
-        modes=MODES,
-        mode=admission.mode(),
-        needs_approval=admission.needs_approval(),
+        mode_name=MODES[admission.mode()],
         invitations=invitations,
-        section="mod",
+        is_closed=admission.mode() == admission.CLOSED,
         **context,
     )
 
@@ -62,10 +62,11 @@ def _page(request: HttpRequest, form: InvitationForm, **context: Any) -> HttpRes
 @require_http_methods(["GET", "HEAD", "POST"])
 @for_staff
 def show(request: HttpRequest, user: User) -> HttpResponse:
-    """A POST chooses the mode."""
+    """A POST chooses the mode, as `manage.py signup` does. Only programs send it: the settings page has its own form."""
     if request.POST.get("mode") in MODES:
         admission.set_approval("approval" in request.POST)
         admission.set_mode(request.POST["mode"])
+        current.mark_saved(Step.ACCESS)
         return see_other(f"{PAGE}?saved=1")
     return _page(request, InvitationForm())
 

@@ -1,0 +1,47 @@
+"""What waits for staff, for the pages of their area."""
+
+from typing import Any
+
+from django import template
+from django.http import HttpRequest
+
+from board_web.accounts import selectors
+from board_web.accounts.models import User
+from board_web.moderation import reports
+
+APPLICANTS = 5
+# The entry of the sidebar that a view belongs to.
+PLACES = {
+    "staff:overview": "overview",
+    **dict.fromkeys(("moderation:queue", "moderation:closed", "moderation:copy"), "reports"),
+    **dict.fromkeys(("moderation:article", "moderation:comment"), "reports"),
+    **dict.fromkeys(("moderation:accounts", "moderation:account", "personal:reset-link"), "members"),
+    **dict.fromkeys(("pages:admission", "pages:invite"), "invitations"),
+    "moderation:log": "log",
+    "moderation:site": "look",
+    "moderation:reading": "access",
+    **dict.fromkeys(("moderation:boards", "moderation:board"), "boards"),
+    "personal:mail-server": "mail",
+    "staff:system": "system",
+}
+
+register = template.Library()
+register.simple_tag(reports.count_cases)
+
+
+@register.simple_tag
+def staff_place(request: HttpRequest) -> str:
+    """The entry of the sidebar to mark. On the settings page, the address names the section."""
+    view = request.resolver_match.view_name if request.resolver_match else ""
+    if view == "staff:settings":
+        return request.GET.get("at") or request.GET.get("saved") or "look"
+    return PLACES.get(view, "")
+
+
+@register.inclusion_tag("moderation/_applicants.html")
+def applicants() -> dict[str, Any]:
+    """Those who have waited longest for approval."""
+    found = list(User.objects.filter(is_waiting=True).order_by("id")[: APPLICANTS + 1])
+    # One query fills the cache for all avatars.
+    selectors.people_of(one.id for one in found)
+    return {"applicants": found[:APPLICANTS], "has_more": len(found) > APPLICANTS}

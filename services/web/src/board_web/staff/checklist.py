@@ -1,0 +1,36 @@
+"""The steps that set up a new board. Each is done by a fact, or because staff have saved its section of the settings."""
+
+from typing import NamedTuple
+
+from django.urls import reverse
+from django.utils.translation import gettext as _
+
+from board_web import smtp
+from board_web.accounts import admission
+from board_web.accounts.models import User
+from board_web.site.models import Site, Step
+
+
+class Item(NamedTuple):
+    title: str
+    hint: str
+    address: str
+    is_done: bool
+
+
+def items(site: Site) -> list[Item]:
+    def section(name: str) -> str:
+        return reverse("staff:settings", query={"at": name}, fragment=name)
+
+    saved = site.saved_steps.split()
+    has_invited = admission.unused().filter(makes_staff=False).exists() or User.objects.filter(is_staff=False).exists()
+    mail_hint = _("For password resets and notifications.")
+    if smtp.is_configured() and not smtp.is_tested():
+        mail_hint = _("Send a test message to see that it works.")
+    return [
+        Item(_("Choose a name and a look"), _("Name, logo and colour."), section("look"), Step.LOOK in saved),
+        Item(_("Decide who reads and who joins"), _("Keep it open, or for members."), section("access"), Step.ACCESS in saved),
+        Item(_("Make your boards"), _("One for each subject."), section("boards"), Step.BOARDS in saved),
+        Item(_("Connect mail"), mail_hint, section("mail"), smtp.is_tested()),
+        Item(_("Invite your members"), _("Share one link in your group chat."), reverse("pages:admission"), has_invited),
+    ]
