@@ -38,7 +38,7 @@ def test_marks_can_be_undone_and_keep_a_syllable_that_is_being_composed(visitor:
     one.press("굵게")
     page.keyboard.insert_text("글자")
     expect(box).to_have_value("한**글자**")
-    for key in ("Shift+Tab", "ArrowLeft", "ArrowLeft", "ArrowLeft", "Enter"):  # past the buttons for files and pictures
+    for key in ("Shift+Tab", "ArrowLeft", "ArrowLeft", "Enter"):  # past the button for code
         page.keyboard.press(key)
     expect(box).to_have_value("- 한**글자**")
 
@@ -46,6 +46,6 @@ def test_marks_can_be_undone_and_keep_a_syllable_that_is_being_composed(visitor:
     address = page.url
     one.press("미리보기")
     expect(page.locator("#composer #preview strong")).to_have_text("굵게")
-    one.press("저장")
+    one.choose("저장")
     expect(page.get_by_role("button", name="저장 취소")).to_be_focused()
     assert (page.url, box.input_value()) == (address, "**굵게**")

@@ -1,11 +1,10 @@
 """Where things are on a page, and that they stay there, also below a post that five hundred people have answered."""
 
 import re
-from dataclasses import dataclass
 
 import pytest
 from browser.conftest import NewVisitor
-from browser.visitor import HEIGHT, Visitor
+from browser.visitor import Visitor
 from playwright.sync_api import Page, expect
 from repeats import soak_after
 from waiting import wait_until
@@ -21,24 +20,8 @@ LISTED_PAGES = range(1, 6)
 SLOWER = 6
 
 
-@dataclass(frozen=True)
-class Sketch:
-    """The list of a board as it was drawn, in CSS pixels: the height of a row of one line, how many of them a window shows, and
-    where cells begin and end."""
-
-    row: float
-    rows: int
-    cells: dict[str, tuple[int, int]]
-
-
-SKETCHES = {
-    1280: Sketch(
-        row=35,
-        rows=26,
-        cells={".likes": (136, 180), ".t": (192, 876), ".who": (888, 1000), ".when": (1012, 1076), ".views": (1088, 1144)},
-    ),
-    360: Sketch(row=56.6, rows=16, cells={".t": (12, 296), ".n": (304, 348), ".about": (12, 296)}),
-}
+WIDTHS = (360, 1280)
+ROW, TAP = 64, 44
 # Of what can be seen.
 BOXES = """found => found.map(one => one.getBoundingClientRect()).filter(box => box.width > 0)
     .map(box => [box.left, box.right, box.top, box.height])"""
@@ -53,9 +36,9 @@ new PerformanceObserver((list) => shifts.push(...list.getEntries().map((shift) =
 """
 
 
-@pytest.mark.parametrize("width", SKETCHES)
-def test_lists_have_the_measures_of_the_sketch(visitor: NewVisitor, width: int) -> None:
-    sketch, one = SKETCHES[width], visitor(width=width)
+@pytest.mark.parametrize("width", WIDTHS)
+def test_lists_have_the_measures_of_the_design(visitor: NewVisitor, width: int) -> None:
+    one = visitor(width=width)
     page = one.page
 
     def is_whole() -> bool:
@@ -63,35 +46,35 @@ def test_lists_have_the_measures_of_the_sketch(visitor: NewVisitor, width: int) 
         one.open("/b/free")
         return page.locator(".strip").count() == 0 and page.locator("ul.posts li").count() >= 30
 
+    def heights() -> list[float]:
+        return [height for _, _, _, height in page.locator("ul.posts li").evaluate_all(BOXES)]
+
     wait_until(is_whole, "a list that is not behind")
-    rows = page.locator("ul.posts li").evaluate_all(BOXES)
-    top, row = rows[0][2], min(height for _, _, _, height in rows)
-    assert abs(row - sketch.row) <= TOLERANCE
-    assert (HEIGHT - top) // row >= sketch.rows
-    for cell, edges in sketch.cells.items():
-        boxes = page.locator(f"ul.posts {cell}").evaluate_all(BOXES)
-        assert boxes, cell
-        for box in boxes:
-            assert all(abs(found - drawn) <= TOLERANCE for found, drawn in zip(box[:2], edges, strict=True)), cell
+    assert abs(min(heights()) - ROW) <= TOLERANCE
+    for cell, edge in ((".avatar", 0), (".t", 0), (".talk", 1)):
+        assert len({box[edge] for box in page.locator(f"ul.posts {cell}").evaluate_all(BOXES)}) == 1, cell
+    if width == WIDTHS[-1]:
+        one.open("/settings")
+        one.press("좁게")
+        wait_until(is_whole, "a list that is not behind")
+        assert set(heights()) == {ROW / 2}
 
 
 @pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
-def test_a_phone_shows_which_board_it_is(visitor: NewVisitor, script: bool) -> None:
-    """In English not all of their names fit."""
+def test_a_phone_has_the_boards_in_a_drawer(visitor: NewVisitor, script: bool) -> None:
     one = visitor(width=360, language="en", script=script)
+    menu = one.open("/b/free").get_by_role("navigation", name="Menu")
     for name in ("Notices", "Free talk"):
-        menu = one.open("/b/free").get_by_role("navigation", name="Menu")
+        expect(menu).to_be_hidden()
+        one.page.get_by_role("button", name="Menu").click()
         menu.get_by_role("link", name=name).click()
-        expect(menu.locator("[aria-current]")).to_have_text(name)
-        expect(menu.locator("[aria-current]")).to_be_in_viewport(ratio=1)
-    # The others can be looked at.
-    menu.evaluate("menu => Promise.all(menu.getAnimations().map(one => one.finished))")
-    menu.hover()
-    one.page.mouse.wheel(500, 0)
-    expect(menu.locator("[aria-current]")).not_to_be_in_viewport()
+        expect(one.page.get_by_role("heading", level=1)).to_have_text(name)
+        expect(one.page.locator(".side [aria-current]")).to_have_text(name)
+    one.page.get_by_role("link", name="Search", exact=True).click()
+    expect(one.page.get_by_role("searchbox")).to_be_focused()
 
 
-@pytest.mark.parametrize("width", soak_after(1, sorted(SKETCHES)))
+@pytest.mark.parametrize("width", soak_after(1, WIDTHS))
 def test_nothing_moves_while_a_page_loads(visitor: NewVisitor, width: int) -> None:
     one = visitor(width=width)
     paths = one.paths()
@@ -107,7 +90,7 @@ def test_nothing_moves_while_a_page_loads(visitor: NewVisitor, width: int) -> No
         assert page.evaluate("shifts.slice(0, -1)") == [], name
 
 
-@pytest.mark.parametrize("width", soak_after(1, sorted(SKETCHES)))
+@pytest.mark.parametrize("width", soak_after(1, WIDTHS))
 def test_five_hundred_comments_are_read_page_by_page(visitor: NewVisitor, width: int) -> None:
     one = visitor(width=width)
     page = open_crowded(one)
@@ -147,11 +130,17 @@ def open_crowded(one: Visitor) -> Page:
     raise AssertionError("the seeded board has lost its long thread")
 
 
-def test_a_phone_has_room_for_the_boards_and_the_search_box(visitor: NewVisitor) -> None:
-    page = visitor(width=360, language="ko").open("/b/free")
-    for part in (page.locator(".top nav a[href='/popular']"), page.locator(".top nav a").first, page.locator(".seek input")):
-        expect(part).to_be_in_viewport(ratio=1)
-    page.locator(".seek input").focus()
-    ((left, right, _, _),) = page.locator(".seek input").evaluate_all(BOXES)
-    assert 0 < left < 20 and 320 < right < 360
-    expect(page.locator("button.plain:not([aria-pressed])").first).to_have_css("text-decoration-line", "underline")
+def test_the_toolbar_of_the_composer_is_one_row_on_a_phone(visitor: NewVisitor) -> None:
+    one = visitor(width=360)
+    one.join()
+    boxes = one.open("/b/free/new").locator(".marks button").evaluate_all(BOXES)
+    assert len(boxes) == 7 and len({top for _, _, top, _ in boxes}) == 1
+    assert all(right - left >= TAP and height >= TAP and right <= 360 for left, right, _, height in boxes)
+
+
+def test_the_way_of_a_post_stands_beside_it(visitor: NewVisitor) -> None:
+    one = visitor()
+    one.write(f"글 {one.join()}")
+    steps = one.page.locator(".way-steps li.icon-circle-check")
+    expect(steps.locator("b")).to_contain_text(["저장", "로그", "복제", "notification", "popular", "read-view", "search"])
+    expect(steps.nth(1)).to_contain_text(re.compile(r"article-topic·\d @\d+[\d,]+ m?s"))

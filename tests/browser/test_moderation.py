@@ -19,7 +19,7 @@ def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedB
     spammer.comment(path, spam)
 
     # The member's open page follows the decisions about the comment.
-    member.comment_of(spam).get_by_role("link", name="신고").click()
+    member.choose("신고", comment=spam)
     member.press("신고")
     member.page.get_by_role("link", name="글로 돌아가기").click()
     staff.open("/mod").locator(".entries > li", has_text=spam).get_by_role("link", name="관리", exact=True).click()
@@ -28,7 +28,8 @@ def test_a_spammer_is_reported_and_removed(visitor: NewVisitor, board: EmbeddedB
     expect(staff.page.locator("main")).not_to_contain_text(spam)
     expect(member.page.locator(".thread")).to_contain_text("운영진이 숨긴 댓글입니다. 사유: 광고")
     expect(member.page.locator(".thread")).not_to_contain_text(spam)
-    staff.open(path).locator(".thread").get_by_role("link", name="관리").click()
+    staff.open(path)
+    staff.choose("관리", comment=spam)
     staff.press("숨김 해제")
     expect(member.comment_of(spam)).to_be_visible()
 

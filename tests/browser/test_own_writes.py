@@ -34,7 +34,8 @@ def test_a_new_post_is_in_the_list_and_on_its_way(visitor: NewVisitor, late: Abs
         row = one.open("/b/free").locator(".posts li", has_text=title)
         expect(row).to_contain_text("반영 중")
         # The text can be changed meanwhile, and the change is seen.
-        one.open(path).get_by_role("link", name="수정").click()
+        one.open(path)
+        one.choose("수정")
         one.page.get_by_label("내용").fill("고친 본문입니다.")
         one.press("저장")
         expect(one.page.locator("article .prose")).to_have_text("고친 본문입니다.")

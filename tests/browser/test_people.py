@@ -34,7 +34,7 @@ def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width:
     writer.page.locator("textarea").fill("네, 랙이 6입니다.")
     writer.press("등록")
     expect(writer.comment_of("숫자로도").locator("ol")).to_contain_text("랙이 6")
-    writer.page.locator("article").get_by_role("link", name="수정").click()
+    writer.choose("수정")
     writer.page.get_by_label("제목").fill(f"{title}, 다시")
     writer.press("저장")
     expect(writer.page.get_by_role("heading", level=1)).to_have_text(f"{title}, 다시")
@@ -50,8 +50,8 @@ def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width:
 
     # Nobody but the writer can do that, and what is deleted says so. The reader's comment stays.
     reader.open(path)
-    expect(reader.page.locator("article").get_by_role("link", name="수정")).to_have_count(0)
-    writer.page.locator("article").get_by_role("link", name="삭제").click()
+    expect(reader.page.locator("article").get_by_role("link", name="수정", include_hidden=True)).to_have_count(0)
+    writer.choose("삭제")
     writer.press("삭제")
     reader.open(path)
     expect(reader.page.get_by_role("heading", level=1)).to_have_text("작성자가 삭제한 글")
@@ -63,6 +63,7 @@ def test_a_post_and_what_becomes_of_it(visitor: NewVisitor, script: bool, width:
 def test_who_was_logged_out_returns_to_where_they_were(visitor: NewVisitor, script: bool) -> None:
     one = visitor(script=script)
     name = one.sign_up()
+    one.page.get_by_role("button", name="내 메뉴").click()
     one.page.get_by_role("button", name="로그아웃").click()
     one.open("/b/kafka")
     one.page.get_by_role("link", name="로그인").click()
@@ -73,4 +74,24 @@ def test_who_was_logged_out_returns_to_where_they_were(visitor: NewVisitor, scri
     one.page.get_by_label("비밀번호").fill("correct horse battery staple")
     one.press("로그인")
     expect(one.page).to_have_url(re.compile("/b/kafka$"))
+    one.page.get_by_role("button", name="내 메뉴").click()
     expect(one.page.get_by_text(name)).to_be_visible()
+
+
+@pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
+def test_one_click_quotes_a_comment(visitor, script):
+    one = visitor(script=script, width=360)
+    name = one.join()
+    one.comment(one.write(f"글 {name}"), "아이젠을 꼭 챙기세요")
+    one.comment_of("아이젠").get_by_role("link", name="인용").click()
+    box = one.page.locator("textarea")
+    expect(box).to_have_value(re.compile(rf"^> \[{name}\]\(/c/\d+\)\n> 아이젠을 꼭 챙기세요\n\n$"))
+    box.fill(f"{box.input_value()}네")
+    one.press("등록")
+    expect(one.page.locator(".thread ol blockquote")).to_have_text(f"{name} 아이젠을 꼭 챙기세요")
+    if script:
+        one.page.locator(".thread .prose p").first.evaluate(
+            "p => getSelection().setBaseAndExtent(p.firstChild, 0, p.firstChild, 3)"
+        )
+        one.page.get_by_role("link", name="인용").first.click()
+        expect(box).to_have_value(re.compile(r"\)\n> 아이젠\n\n$"))

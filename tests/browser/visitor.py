@@ -104,6 +104,12 @@ class Visitor:
         """The button of this name, in the main part of the page."""
         self.page.locator("main").get_by_role("button", name=name, exact=True).click()
 
+    def choose(self, name: str, comment: str | None = None) -> None:
+        """An entry in the menu of the open post, or of the comment with this text."""
+        place = self.page.locator("article") if comment is None else self.comment_of(comment)
+        place.get_by_role("button", name=re.compile("메뉴")).first.click()
+        self.page.locator(".menu:popover-open").get_by_text(name, exact=True).click()
+
     def sign_up(self) -> str:
         """A new account; its name."""
         self.name = f"방문자{secrets.token_hex(4)}"
@@ -111,7 +117,7 @@ class Visitor:
         self.page.get_by_label("닉네임").fill(self.name)
         self.page.get_by_label("비밀번호").fill(PASSWORD)
         self.press("가입")
-        self.page.get_by_role("button", name="로그아웃").wait_for()
+        self.page.get_by_role("button", name="내 메뉴").wait_for()
         return self.name
 
     def join(self) -> str:
@@ -129,7 +135,7 @@ class Visitor:
         self.page.get_by_label("닉네임").fill(name)
         self.page.get_by_label("비밀번호").fill(password)
         self.press("로그인")
-        self.page.get_by_role("button", name="로그아웃").wait_for()
+        self.page.get_by_role("button", name="내 메뉴").wait_for()
 
     def is_also(self, other: "Visitor") -> None:
         """The same person at another browser."""

@@ -55,7 +55,7 @@ class Member:
         return [one | {"title": "", "excerpt": ""} for one in self.ask("notification", "GET", "notifications/all")["items"]]
 
     def wait_for_badge(self, shown: str) -> None:
-        wait_until(lambda: f"<span data-unseen>{shown}</span>" in self.get("/rules").text, f"the badge {shown!r}")
+        wait_until(lambda: f" data-unseen>{shown}</span>" in self.get("/rules").text, f"the badge {shown!r}")
 
 
 def test_from_a_comment_to_the_badge_the_list_and_the_comment(own_board: EmbeddedBoard) -> None:
@@ -72,7 +72,7 @@ def test_from_a_comment_to_the_badge_the_list_and_the_comment(own_board: Embedde
     wait_until(lambda: not minji.ask("notification", "GET", "notifications")["delayed"], "the worker at the end of the log")
     page = minji.get("/notifications").text
     assert all(part in page for part in ("2 comments on your post", "&lt;b&gt;제목", "둘째 댓글", 'class="unseen"'))
-    assert "<span data-unseen></span>" in page and "troll" not in page and "조용히" not in page
+    assert " data-unseen></span>" in page and "troll" not in page and "조용히" not in page
     minji.wait_for_badge("")
     page = minji.get("/notifications").text
     assert "Unread" in page and 'class="unseen"' not in page

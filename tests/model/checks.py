@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from mail_server import text_of
 from model import routes
 from model.browser import Browser, Response
 from model.club import MARKER, Club, Person, Post, kind_of
@@ -115,7 +116,7 @@ class Checks:
         where, began = f"{service} {path}", time.monotonic()
         pages = self._pages(reader, service, path, follows_cursor=route in routes.LISTS or route in routes.SHOWING)
         whole, status, upload = "\n".join(page.whole for page in pages), pages[0].status, visit.text.upload
-        found = self.markers_in(whole) | ({upload.marker} if upload and path == upload.url and status == 200 else set())
+        found = self.markers_in(whole) | ({upload.marker} if upload and path.startswith(upload.url) and status == 200 else set())
         if not (route in routes.CONSOLE and reader.acts_as_staff):
             self.require_no_leak(reader, found, where, began, self._also_allowed(route, visit, found))
         texts = {marker for marker in found if kind_of(marker) in TEXT_KINDS}
@@ -136,7 +137,14 @@ class Checks:
             expect(not unlisted, f"{where} finds the hidden {sorted(unlisted)} for {reader.name}")
         if route.endswith("/v1/articles/{article_id}") and status == 200:
             _check_facts(visit.post, pages[0].json(), where)
+        if route == routes.AVATAR:
+            writer = visit.text.writer
+            is_shown = writer.avatar and not writer.has_left and (writer.is_active or reader.acts_as_staff)
+            expect((status == 200) == bool(is_shown and reader.belongs_to(club.site)), f"{where} gives {reader.name} {status}")
+        if route == "web /" and status == 200:
+            self._check_unread_counts(reader, whole)
         if service == "web" and status == 200:
+            self._check_avatars(reader, whole, where)
             self._check_links(reader, pages[0], where, is_private=is_private)
 
     def _also_allowed(self, route: str, visit: Visit, found: set[str]) -> set[str]:
@@ -165,6 +173,27 @@ class Checks:
         required = post_list.required(visit)
         missing = [post.id for post in required if post.id not in ids or (post_list.has_titles and post.title not in whole)]
         expect(not missing, f"{where} does not list the posts {missing} for {reader.name}")
+        if route in routes.WITH_THUMBNAILS:
+            found = set(re.findall(r'src="([^"]*)/thumbnail"', whole))
+            pictures = {post.upload.url for post in required if post.upload and post.upload.url.startswith("/pictures/")}
+            expect(found == pictures, f"{where} has the thumbnails {found} for {reader.name}, not {pictures}")
+
+    def _check_avatars(self, reader: Person, whole: str, where: str) -> None:
+        """Only staff see the picture of a suspended member, and nobody a replaced one or that of somebody who has left."""
+        members = self.club.members if reader.belongs_to(self.club.site) else []
+        allowed = {person.avatar for person in members if person.is_active or reader.acts_as_staff}
+        extra = set(re.findall(r"/members/\d+/picture/\w+", whole)) - allowed
+        expect(not extra, f"{where} shows {reader.name} the avatars {extra}")
+
+    def _check_unread_counts(self, reader: Person, whole: str) -> None:
+        """The sidebar counts the listed posts that others have written since the reader joined, and no other."""
+        links = dict(re.findall(r'href="/b/([\w-]+)"[^>]*>(.*?)</a>', whole.partition("</nav>")[0]))
+        posts = [post for post in self.club.posts if reader.is_active and self.club.is_listed_for(reader, post)]
+        posts = [post for post in posts if int(post.id) > int(reader.id) and post.writer not in {reader, *reader.blocked}]
+        for board in self.club.boards:
+            count = sum(map(int, re.findall(r"Not read yet: </span>(\d+)", links.get(board.slug, ""))))
+            new = {post for post in posts if post.board is board}
+            expect(len(new - reader.opened) <= count <= len(new), f"{reader.name} has {count} unread posts on {board.slug}")
 
     def _check_links(self, reader: Person, page: Response, where: str, *, is_private: bool) -> None:
         """A page must not offer what its reader is refused. Each link is followed once for each kind of reader."""
@@ -230,7 +259,9 @@ class Checks:
     def check_mail(self, received: bytes) -> None:
         """A mail has only what its recipient could read, has a cause, and repeats no earlier mail."""
         message = email.message_from_bytes(received, policy=email.policy.default)
-        text = f"{message['Subject']}\n{message.get_content()}"
+        text = f"{message['Subject']}\n{text_of(message)}"
+        only_in_html = self.markers_in(text_of(message, "html")) - self.markers_in(text)
+        assert not only_in_html, f"only the HTML part of a mail has {only_in_html}"
         if not (found := self.markers_in(text)):
             return
         self.mails += 1

@@ -30,10 +30,14 @@ class Person:
     is_subscribed: bool = False
     address: str = ""
     profile: str = ""
+    # The address of their profile picture.
+    avatar: str = ""
     invitation_note: str = ""
     reports_sent: int = 0
     blocked: set["Person"] = field(default_factory=set)
     saved: set["Post"] = field(default_factory=set)
+    # The visit may not have been stored, if the process was killed or a backup was taken just then.
+    opened: set["Post"] = field(default_factory=set)
     muted: set["Post"] = field(default_factory=set)
     # Their own choices. Without one, members follow the posts that they wrote or commented on.
     follows: dict["Post | Board", bool] = field(default_factory=dict)

@@ -50,8 +50,10 @@ class Visit:
             "group": "notification",
         }
         path = route.partition(" ")[2]
-        if upload and upload.url.startswith(path.removesuffix("{name}")) and route in UPLOADS:
-            return upload.url
+        if route in UPLOADS and upload and upload.url.startswith(path.partition("{name}")[0]):
+            return upload.url + path.partition("{name}")[2]
+        if route == AVATAR and text.writer.avatar:
+            return text.writer.avatar
         return re.sub(r"{(\w+)}", lambda parameter: values.get(parameter[1], "1"), path + QUERIES.get(route, ""))
 
     def words(self, *texts: Post | Comment, unless_blocked: bool = False) -> set[str]:
@@ -77,6 +79,7 @@ def pattern_of(service: str, django_pattern: str) -> str:
 # Small pages, so that every list has cursors.
 QUERIES = {
     "web /search": "?q={word}",
+    "web /c/{comment_id}/reply": "?quote",
     "search /v1/search": "?q={word}&page_size=4",
     "article /v1/articles": "?page_size=4",
     "read-view /v1/articles": "?page_size=4",
@@ -206,6 +209,7 @@ SHOWING: dict[str, Callable[[Visit], set[str]]] = {
     "web /mod": _queue,
     "web /console/journey/{article_id}": _journey,
     "web /pictures/{name}": lambda visit: _upload(visit, "/pictures/"),
+    "web /pictures/{name}/thumbnail": lambda visit: _upload(visit, "/pictures/"),
     "web /files/{name}": lambda visit: _upload(visit, "/files/"),
     "article /v1/boards": _boards,
     "article /v1/articles/{article_id}": lambda visit: visit.words(visit.post),
@@ -217,7 +221,9 @@ SHOWING: dict[str, Callable[[Visit], set[str]]] = {
     "read-view /v1/articles/{article_id}": lambda visit: visit.words(*visit.listed(visit.post)),
     "search /v1/search": lambda visit: _found(visit, unless_blocked=False),
 }
-UPLOADS = {"web /pictures/{name}", "web /files/{name}"}
+UPLOADS = {"web /pictures/{name}", "web /pictures/{name}/thumbnail", "web /files/{name}"}
+AVATAR = "web /members/{user_id}/picture/{picture_hash}"
+WITH_THUMBNAILS = {"web /", "web /b/{slug}", "web /u/{name}"}
 SEARCHES = {"web /search", "search /v1/search"}
 
 # Writers find their own texts here wherever those are, and staff find everybody's.
@@ -271,7 +277,7 @@ WITHOUT_TEXTS = {
         /notifications/read /notifications/{notification_id} /members /members/names /members/{user_id}/approve
         /members/{user_id}/picture/{picture_hash} /mod/article/{subject_id}/dismiss /mod/comment/{subject_id}/dismiss
         /mod/boards/{slug}/position /mod/sign-up/invitations/{invitation_id}/revoke /learn /learn/{number} /console/drills
-        /console/drills/{name} /console/dead-letters/{topic}/{partition}/{offset}""",
+        /logo/{logo_hash} /console/drills/{name} /console/dead-letters/{topic}/{partition}/{offset}""",
     ),
     *_routes(
         "article",

@@ -16,7 +16,7 @@ from random import Random
 from typing import Any
 
 from board_cli.services import SERVICES
-from mail_server import MailServer
+from mail_server import MailServer, text_of
 from model import routes
 from model.browser import Browser, Connections, Response
 from model.checks import GRACE_SECONDS, RETRY_SECONDS, Checks, Difference
@@ -100,7 +100,7 @@ class Run:
     def confirmation_link(self, person: Person) -> str:
         def links() -> list[str]:
             messages = (email.message_from_bytes(raw, policy=email.policy.default) for raw in self._mail.received)
-            texts = [message.get_content() for message in messages if person.address in message["To"]]
+            texts = [text_of(message) for message in messages if person.address in message["To"]]
             return re.findall(r"/mail/confirm\S+", "\n".join(texts))
 
         wait_until(links, f"the confirmation mail of {person.name}")

@@ -18,6 +18,7 @@ from model.club import AUDIENCES, EVERYBODY, MEMBERS, Board, Club, Comment, Pers
 from model.notifications import DECISION
 from model.run import PASSWORD, Run
 from PIL import Image
+from urllib3 import encode_multipart_formdata
 
 T = TypeVar("T")
 Step = Callable[["Steps", Random], None]
@@ -323,6 +324,7 @@ class Steps:
         post = self._post(pick)
         person = choose(pick, [person for person in self._active() if self.club.may_read(person, post)])
         response = self.run.browser_of(person).request("web", "GET", f"/a/{post.id}")
+        person.opened.add(post)
         self.run.log(f"{person.name} opens {post.id} -> {response.status}")
         self.run.notifications.mark_read(
             person, lambda found: found.text.post is post and found.key[0] != DECISION, is_sure=False
@@ -350,6 +352,18 @@ class Steps:
         person = choose(pick, self._active())
         person.profile = self.run.marker("profile")
         self.run.attempt(person, ("/settings/profile", {"about": person.profile}))
+
+    @step(weight=0.5)
+    def choose_avatar(self, pick: Random) -> None:
+        person = choose(pick, self._active())
+        browser = self.run.browser_of(person)
+        Image.new("RGB", (8, 8), tuple(pick.randbytes(3))).save(file := io.BytesIO(), "PNG")
+        fields = browser.read("web", "/settings/profile").hidden_fields() | {"about": person.profile}
+        body, content_type = encode_multipart_formdata(fields | {"picture": ("me.png", file.getvalue())})
+        response = browser.request("web", "POST", "/settings/profile", body, Content_Type=content_type)
+        assert response.status == 303, response
+        (person.avatar,) = set(re.findall(r"/members/\d+/picture/\w+", browser.read("web", "/settings/profile").text))
+        self.run.log(f"{person.name} has the avatar {person.avatar}")
 
     @step(weight=0.7)
     def export(self, pick: Random) -> None:

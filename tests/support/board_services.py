@@ -18,6 +18,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from board_events.fields import POST_TEXTS
+from board_rules.excerpts import first_picture
 from servicekit.envelope import format_time
 
 Json = dict[str, Any]
@@ -359,6 +360,7 @@ class BoardServices:
         for one in found[first : first + size]:
             item = self._shown(one)
             assert asked.query.get("view") == "short", "pages show excerpts, and do not ask for whole texts"
+            item["picture"] = first_picture(item["content"])
             item["excerpt"] = " ".join(item.pop("content").split())[:200]
             items.append(item)
         next_cursor = "-".join(map(str, order(found[first + size - 1]))) if len(found) > first + size else None

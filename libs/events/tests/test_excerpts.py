@@ -3,7 +3,7 @@
 import unicodedata
 
 import pytest
-from board_rules.excerpts import LENGTH_MAX, excerpt, lines_of, shorten, window, with_ellipsis
+from board_rules.excerpts import LENGTH_MAX, excerpt, first_picture, lines_of, shorten, window, with_ellipsis
 
 
 @pytest.mark.parametrize(
@@ -79,3 +79,10 @@ def test_a_part_from_the_middle_opens_its_marks_too() -> None:
 def test_ornaments_are_not_closed_and_white_space_does_not_hide_a_cut() -> None:
     assert with_ellipsis(excerpt("안녕~~ " + "가 " * 200 + "끝~~")).endswith("가 …")
     assert excerpt("yes" + " " * 1000 + "not") == "yes …"
+
+
+@pytest.mark.parametrize("before", ["", "[a link]({})", "`![]({})`", "```\n![]({})\n```", "> ![]({})", "\\![]({})", "![]({}x)"])
+def test_the_first_picture_is_one_that_the_writer_shows(before):
+    other, shown = (f"/pictures/{digit * 24}-8x6.jpg" for digit in "ab")
+    assert first_picture(f'{before.format(other)}\n\nlook ![a \\[hill\\]]({shown} "title") ![]({other})') == shown
+    assert first_picture(before.format(other)) is None

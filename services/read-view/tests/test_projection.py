@@ -118,6 +118,14 @@ def test_a_deletion_leaves_its_version_and_nothing_older_brings_the_article_back
     assert "text" not in after
 
 
+def test_a_list_has_the_first_picture_of_the_present_text() -> None:
+    history, picture = History("100"), f"/pictures/{'a' * 24}-8x6.jpg"
+    history.create().data["content"] = f"{'word ' * 1000}\n![a hill]({picture})"
+    assert projection.summary("100", document(history.events), None)["picture"] == picture
+    history.update()
+    assert projection.summary("100", document(history.events), None)["picture"] is None
+
+
 def test_a_deleted_article_has_no_place_in_its_board() -> None:
     history = History("100")
     history.create()
@@ -181,7 +189,7 @@ def test_the_name_of_a_deleted_account_is_forgotten_for_good() -> None:
 
 def test_another_handler_is_another_shape() -> None:
     """Its events were skipped until now, so the projection has to be built anew: raise SHAPE with every change here."""
-    assert 7 + len(OPTIONAL_POST_TEXTS) == projection.SHAPE
+    assert 8 + len(OPTIONAL_POST_TEXTS) == projection.SHAPE
     assert sorted(projection.HANDLERS) == [
         "article.created",
         "article.deleted",

@@ -36,7 +36,7 @@ _FENCE = re.compile(r"\s*+(`{3,}+(?!.*`)|~~~(?= ?[a-z]*$))(.*)")
 _TABLE_RULE = re.compile(r"(?=.*\|)(?=.*--)[-:|\s]+")
 _NUMBER_START = re.compile(r"(?:[-+] ?)?\d")
 _CODE_OR_PICTURE = re.compile(
-    r"\\.|`[^`]*+`|!\[(?:[^][\\]|\\.)*+\]\((/pictures/[0-9a-f]{24}-[0-9]{1,5}x[0-9]{1,5}\.(?:page\.)?(?:jpg|png|webp))[ )]"
+    r"\\.|`[^`]*+`|!\[(?:[^][\\]|\\.)*\]\((/pictures/[0-9a-f]{24}-[0-9]{1,5}x[0-9]{1,5}\.(?:page\.)?(?:jpg|png|webp))[ )]"
 )
 _MARK = re.compile("[“”]|~+|`+")
 

@@ -79,10 +79,10 @@ def test_each_reader_has_their_own_likes_blocks_and_links(join: Join, guest: Vis
     path = crowd(minji, services, post)
     mine, of_guest = minji.get(path).html, guest.get(path).html
     assert services.asked == []
-    assert 'class="liked"' in mine and f"/c/{comment['id']}/edit" in mine
+    assert 'aria-pressed="true"' in mine and f"/c/{comment['id']}/edit" in mine
     assert "by minji" in of_guest and f"/c/{comment['id']}/edit" not in of_guest
     for html in (jun.get(path).html, jun.get(path).html):
-        assert 'class="liked"' not in html and "by minji" not in html
+        assert 'aria-pressed="true"' not in html and "by minji" not in html
     assert [service for service, _, _ in services.asked] == ["read-view"]
 
 

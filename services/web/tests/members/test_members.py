@@ -143,7 +143,7 @@ def test_a_profile_is_shown_exported_cleared_and_erased(join: Join) -> None:
     assert member.post("/settings/profile", picture=SimpleUploadedFile("a.jpg", b"text")).status == 422
     member.post("/settings/profile", picture=SimpleUploadedFile("a.jpg", photo.getvalue()))
     page = member.get(member.post("/settings/profile", about="<I hike>").location)
-    (address,) = re.findall('class="portrait" src="(.*?)"', page.html)
+    (address,) = set(re.findall('class="avatar" src="(.*?)"', page.html))
     assert "&lt;I hike&gt;" in page.html and Image.open(io.BytesIO(staff.client.get(address).content)).size == (192, 192)
     user = User.objects.get(id=member.id)
     assert all(export._account(user)["profile"].values())

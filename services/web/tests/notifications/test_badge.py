@@ -32,7 +32,7 @@ def test_a_page_has_the_count_of_its_member_and_asks_nobody(join: Join, guest: V
     badges.replace({minji.id.encode(): b"3", many.id.encode(): b"100"})
     services.asked.clear()
     for one, shown in ((minji, "3"), (jun, ""), (many, "99+")):
-        assert f"<span data-unseen>{shown}</span>" in one.get("/rules").html
+        assert f" data-unseen>{shown}</span>" in one.get("/rules").html
     assert "data-unseen" not in guest.get("/rules").html and not services.asked
 
 

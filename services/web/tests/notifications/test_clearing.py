@@ -21,4 +21,4 @@ def test_only_a_thread_with_notifications_costs_a_request(
     badges.unread_threads.apply(f"{minji.id} {1 << post % badges.FILTER_BITS}".encode())
     minji.client.get(f"/a/{post}", headers={"Sec-Purpose": "prefetch"})
     assert asked == []
-    assert "<span data-unseen>7</span>" in minji.get(f"/a/{post}").html and asked == [post]
+    assert " data-unseen>7</span>" in minji.get(f"/a/{post}").html and asked == [post]

@@ -159,17 +159,18 @@ def test_a_form_after_the_session_has_ended_is_sent_with_the_log_in(join: Join, 
 
 
 def test_language_and_theme_are_kept(guest: Any) -> None:
-    assert '<html lang="ko">' in guest.get("/").html
+    assert '<html lang="ko" data-accent="indigo">' in guest.get("/").html
     assert guest.post("/preferences", form_at="/", language="en", next="/b/free").location == "/b/free"
     guest.post("/preferences", form_at="/", theme="dark", next="/")
     page = guest.get("/")
-    assert '<html lang="en" data-theme="dark">' in page.html and "Log in" in page.text and "Free talk" in page.text
+    assert '<html lang="en" data-accent="indigo" data-theme="dark">' in page.html
+    assert "Log in" in page.text and "Free talk" in page.text
     guest.post("/preferences", form_at="/", theme="", next="/")
-    assert '<html lang="en">' in guest.get("/").html
+    assert '<html lang="en" data-accent="indigo">' in guest.get("/").html
 
 
 def test_the_browser_says_the_language_first(database: Any, services: BoardServices) -> None:
     from page_visitor import Visitor
 
-    assert '<html lang="en">' in Visitor("en-GB,en;q=0.9").get("/").html
-    assert '<html lang="ko">' in Visitor("de").get("/").html
+    assert '<html lang="en" data-accent="indigo">' in Visitor("en-GB,en;q=0.9").get("/").html
+    assert '<html lang="ko" data-accent="indigo">' in Visitor("de").get("/").html

@@ -24,15 +24,15 @@ def test_an_article_with_its_thread(guest: Any, services: BoardServices) -> None
     assert "댓글 2" in page.text and "삭제된 댓글입니다" in page.text and "지워질 댓글" not in page.text
     thread = re.sub(r">\s+<", "><", page.html)
     assert re.search(rf'<li id="c{first["id"]}">.*<ol><li id="c\d+">.*답글.*</li></ol></details></li>', thread, re.DOTALL)
-    assert "이벤트 article-topic·1 @4211" in page.text and "지나온 길" in page.text
+    assert "토픽 article-topic 파티션 1 오프셋 4211" in page.text and "이 글의 경로" in page.text
     # An event on its way has no offset, but a way.
     services.now.asked_for.add(article["id"])
     page = guest.get(f"/a/{article['id']}")
-    assert "article-topic·1" not in page.text and f'href="/console/journey/{article["id"]}"' in page.html
+    assert "article-topic" not in page.text and f'href="/console/journey/{article["id"]}"' in page.html
     services.now.asked_for.clear()
     guest.post("/preferences", form_at="/", events="off")
     page = guest.get(f"/a/{article['id']}")
-    assert "article-topic·1 @4211" not in page.text and "지나온 길" not in page.text
+    assert "article-topic" not in page.text and "이 글의 경로" not in page.text
 
 
 def test_a_long_thread_goes_on_by_cursor(guest: Any, services: BoardServices) -> None:

@@ -21,12 +21,13 @@ def test_home_shows_popular_and_new_posts_of_all_boards(guest: Any, services: Bo
     services.article(title="조용한 글", board_id="2")
     services.article(title="인기 있는 글", like_count=3, like_version=3)
     page = guest.get("/")
-    assert titles(page.html) == ["인기 있는 글", "인기 있는 글", "조용한 글"]
+    assert titles(page.html) == ["인기 있는 글", "조용한 글"]
+    assert re.findall("<bdi>(.*?)</bdi>", page.html.partition('class="ranks"')[2]) == ["인기 있는 글"]
     assert "9점" in page.text and "질문" in page.text and "사용자 7" in page.text
 
 
 def test_home_leads_to_the_lessons(guest: Any) -> None:
-    assert re.search('<a href="/learn">[^<]*열아홉 문장으로', guest.get("/").html)
+    assert re.search(' href="/learn">[^<]*열아홉 문장으로', guest.get("/").html)
 
 
 def test_boards_of_machines_are_in_no_menu(join: Callable[..., Any], services: BoardServices) -> None:

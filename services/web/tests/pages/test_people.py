@@ -137,7 +137,7 @@ def test_every_name_leads_to_its_person(join: Join, services: BoardServices) -> 
     comment = services.comment(article["id"], writer_id=jun.id)
     for path in ("/", "/b/free", "/popular", f"/a/{article['id']}", f"/c/{comment['id']}/reply"):
         html = minji.get(path).html
-        assert "준서" in links(html, "/u/준서") and links(html, "/u/minji") == ["minji"], path
+        assert "준서" in links(html, "/u/준서") and re.search('href="/u/minji">.{0,150}>minji<', html), path
         assert not Nesting(html).is_nested
 
 

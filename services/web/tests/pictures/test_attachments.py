@@ -57,7 +57,9 @@ def test_a_file_from_a_mac_is_a_download_for_the_readers_of_its_post(
 ) -> None:
     file = SimpleUploadedFile(unicodedata.normalize("NFD", NAME), PDF, "text/html")
     sent = mina.post("/b/free/new", board="free", title="회의", content="", files=file)
-    ((path, label),) = re.findall('<a href="(/files/.*?)".*?>(.*?)</a>', guest.get(sent.location).html)
+    page = guest.get(sent.location)
+    ((path, label),) = re.findall('<a class="file" href="(/files/.*?)".*?<b dir="auto">(.*?)</b>', page.html)
+    assert f"{NAME} PDF · 29.3 KB" in page.text
     response = guest.client.get(path, headers={"Accept-Encoding": "gzip"})
     assert (response.getvalue(), response["Content-Type"], label) == (PDF, "application/pdf", NAME)
     assert response["Content-Disposition"] == f"attachment; filename*=utf-8''{quote(NAME)}"

@@ -26,7 +26,7 @@ __all__ = ["reading"]
 Join = Callable[..., Visitor]
 # All that a guest of a members-only site can open.
 OPEN = {
-    *("livez", "readyz", "robots.txt", "rules", "settings", "preferences"),
+    *("livez", "readyz", "robots.txt", "rules", "settings", "preferences", "logo/<slug:logo_hash>"),
     *("v1/openapi", "v1/site", "v1/accounts", "v1/tokens"),
     *("login", "logout", "signup", "deleted", "forgot", "forgot/sent", "reset", "reset/done", "reset/ended"),
     *("mail/confirm", "mail/unsubscribe"),

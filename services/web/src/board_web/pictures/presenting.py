@@ -22,11 +22,12 @@ SYMBOLS = {
     **dict.fromkeys(("ppt", "pptx", "odp"), "c1 icon-presentation"),
 }
 OTHER_SYMBOL = "c5 icon-file-text"
-_ATTRIBUTES = r'(?: [a-z]++="[^"]*+")*+'
+# Groups are not repeated possessively, which Python before 3.11.5 gets wrong (gh-106052).
+_ATTRIBUTES = r'(?: [a-z]++="[^"]*+")*'
 _PICTURE = re.compile(rf'<a href="{PREFIX}[^"]++"{_ATTRIBUTES}><img{_ATTRIBUTES}></a>')
 _FILE = re.compile(rf'<a href="({FILE_PREFIX}({ID})\.([a-z]++))"{_ATTRIBUTES}>([^<]++)</a>')
-_BETWEEN = r'(?:\s|<br>|</p>\s*+<p(?: dir="[a-z]++")?>)*+'
-_GALLERY = re.compile(rf"{_PICTURE.pattern}(?:{_BETWEEN}{_PICTURE.pattern})++(?:<br>)?")
+_BETWEEN = r'(?:\s|<br>|</p>\s*+<p(?: dir="[a-z]++")?>)*'
+_GALLERY = re.compile(rf"{_PICTURE.pattern}(?:{_BETWEEN}{_PICTURE.pattern})+(?:<br>)?")
 _LINE_START = r'(?:(?<=<p>)|(?<=<p dir="ltr">)|(?<=<p dir="rtl">)|(?<=<br>\n))'
 _LINES_OF_FILES = re.compile(rf"{_LINE_START}{_FILE.pattern}(?:{_BETWEEN}{_FILE.pattern})*(?:<br>|(?=</p>))")
 

@@ -1,0 +1,79 @@
+"""The marks of posts that a member has not opened, in lists and in the sidebar."""
+
+import re
+from datetime import timedelta
+
+import pytest
+from board_web.accounts.models import User
+from board_web.pages import unread
+from board_web.visits.recording import visits
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
+from private_reading import reading
+
+__all__ = ["reading"]
+
+
+@pytest.fixture
+def mina(join, monkeypatch):
+    monkeypatch.setattr(unread, "newest", unread.NewestPosts())
+    visitor = join("mina", language="en")
+    User.objects.filter(id=visitor.id).update(created_at=timezone.now() - timedelta(days=30))
+    yield visitor
+    visits.write()
+
+
+def counts(visitor):
+    unread.newest.load()
+    links = re.findall(r'href="/b/(\w+)"[^>]*>(.*?)</a>', visitor.get("/rules").html)
+    return {slug: int(found[1]) for slug, link in links if (found := re.search(r"Not read yet: </span>(\d+)", link))}
+
+
+def marked(visitor):
+    return re.findall(r'<li data-article="(\d+)" class="unread"', visitor.get("/").html)
+
+
+def test_a_post_is_unread_until_it_is_opened(mina, guest, services):
+    first, second, third = (services.article(board_id=board_id)["id"] for board_id in "112")
+    assert (counts(mina), marked(mina)) == ({"free": 2, "questions": 1}, [third, second, first])
+    assert marked(guest) == [] and 'class="unread"' not in guest.get("/rules").html
+    mina.get(f"/a/{second}")
+    for _stored in (False, True):
+        assert (counts(mina), marked(mina)) == ({"free": 1, "questions": 1}, [third, first])
+        visits.write()
+
+
+def test_own_old_and_blocked_posts_are_not_unread(mina, join, services):
+    troll = join("troll")
+    services.article(writer_id=mina.id)
+    services.article(at=timezone.now() - timedelta(days=8))
+    services.article(writer_id=troll.id)
+    mina.post("/u/troll/block", "/u/troll")
+    assert (counts(mina), marked(mina)) == ({}, [])
+
+
+def test_a_new_member_begins_without_unread_posts(mina, join, services):
+    services.article(at=timezone.now() - timedelta(hours=1))
+    assert counts(mina) == {"free": 1} and counts(join("late", language="en")) == {}
+
+
+def test_the_sidebar_marks_private_boards_and_counts_only_readable_ones(mina, services, reading):
+    services.boards[0]["reading"], services.boards[1]["reading"] = "members", "staff"
+    reading.set(boards={1: "members", 2: "staff"})
+    services.article(board_id="1")
+    services.article(board_id="2")
+    assert counts(mina) == {"free": 1}
+    assert re.findall(r'href="/b/(\w+)">[^<]*<span class="lock[^>]*title="([^"]*)"', mina.get("/rules").html) == [
+        ("free", "Members only")
+    ]
+
+
+def test_the_counts_cost_a_page_one_query_and_no_request(mina, services):
+    for number in range(30):
+        services.article(writer_id=number + 1)
+    unread.newest.load()
+    services.asked.clear()
+    with CaptureQueriesContext(connection) as queries:
+        assert mina.get("/b/free").status == 200
+    assert len(queries) <= 6 and len(services.asked) == 1

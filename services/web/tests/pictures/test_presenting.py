@@ -1,0 +1,86 @@
+"""Thumbnails in lists, galleries, cards of attachments, and avatars."""
+
+import io
+import re
+
+import pytest
+from board_web.accounts import standing
+from board_web.accounts.models import User
+from board_web.markup.markdown import render
+from board_web.pictures import removing, thumbnails
+from board_web.pictures.models import Picture, Thumbnail
+from board_web.pictures.presenting import with_galleries_and_cards
+from django.core.files.uploadedfile import SimpleUploadedFile
+from photos import photo
+from PIL import Image
+
+PICTURE, FILE = f"![a](/pictures/{'a' * 24}-8x6.jpg)", f"[a <b>.pdf](/files/{'b' * 24}.pdf)"
+
+
+@pytest.fixture
+def mina(join, settings, tmp_path):
+    settings.MEDIA_ROOT = tmp_path / "uploads"
+    return join("mina")
+
+
+@pytest.fixture
+def thumbnail(mina, guest):
+    mina.post("/b/free/new", board="free", title="A hill", content="", pictures=SimpleUploadedFile("a.jpg", photo()))
+    (address,) = re.findall('class="thumbnail" src="(.*?)"', guest.get("/b/free").html)
+    return address
+
+
+@pytest.mark.full
+def test_a_thumbnail_has_the_readers_of_its_picture_and_goes_with_it(thumbnail, mina, guest, services):
+    response = guest.client.get(thumbnail)
+    assert Image.open(io.BytesIO(response.content)).size == (192, 192) and "private" in response["Cache-Control"]
+    assert bytes(Thumbnail.objects.get().content) == response.content
+    assert guest.client.get(re.sub(r"-\d+x", "-1x", thumbnail)).status_code == 404
+    (article,) = services.now.articles.values()
+    article["hidden_reason"] = "rude"
+    assert [visitor.client.get(thumbnail).status_code for visitor in (guest, mina)] == [404, 200]
+    removing.remove(Picture.objects.get())
+    assert not Thumbnail.objects.exists() and mina.client.get(thumbnail).status_code == 404
+
+
+@pytest.mark.full
+def test_the_picture_stands_in_while_another_thumbnail_is_made(thumbnail, guest, monkeypatch):
+    monkeypatch.setattr(thumbnails, "WAIT_SECONDS", 0)
+    with thumbnails._cropping:
+        response = guest.client.get(thumbnail)
+    assert response["Location"] == Picture.objects.get().address.page_path and not Thumbnail.objects.exists()
+
+
+@pytest.mark.parametrize(
+    ("text", "galleries", "cards"),
+    [
+        (PICTURE, [], []),
+        (f"{PICTURE}\nwords\n{PICTURE}", [], []),
+        (f"words\n{PICTURE}\n{PICTURE}\n\n{PICTURE}\n{FILE}\n{FILE}\nwords", [3], [2]),
+        (f"{FILE}\n{PICTURE} {PICTURE}\n\n> {FILE}", [2], [1, 1]),
+        (f"{FILE} is within a sentence, like {FILE}", [], []),
+        (f'`{PICTURE}{PICTURE}`\n<a href="/files/{"b" * 24}.pdf">typed</a>', [], []),
+    ],
+)
+def test_galleries_and_cards(database, text, galleries, cards):
+    plain = render(text)
+    html = with_galleries_and_cards(plain)
+    assert [one.count("<img") for one in re.findall('<span class="gallery">(.*?)</span>', html)] == galleries
+    assert [one.count('class="file"') for one in re.findall('<span class="files">(.*?)</a></span>', html)] == cards
+    for kept in ("<img", "words", "a &lt;b&gt;.pdf"):
+        assert html.count(kept) == plain.count(kept)
+    assert html.count("<p>") == html.count("</p>")
+
+
+@pytest.mark.full
+def test_an_avatar_is_beside_texts_until_its_account_is_suspended(mina, join, guest, services):
+    article = services.article(writer_id=mina.id)
+    services.comment(article["id"], writer_id=mina.id)
+    paths = "/", f"/a/{article['id']}"
+    assert all('data-initial="M"' in guest.get(path).html for path in paths)
+    mina.post("/settings/profile", picture=SimpleUploadedFile("a.jpg", photo()))
+    for path in paths:
+        (address,) = set(re.findall('class="avatar" src="(.*?)"', guest.get(path).html))
+        assert guest.client.get(address).status_code == 200
+    standing.suspend(User.objects.get(id=mina.id), by=None, reason="spam", until=None)
+    assert not any(address in guest.get(path).html for path in paths)
