@@ -69,3 +69,8 @@ def test_staff_write_the_notices(history: History) -> None:
 )
 def test_particles_fit_the_word_before_them(text: str, expected: str) -> None:
     assert chosen(text, random.Random(1)) == expected
+
+
+def test_a_club_gets_all_posts_on_the_boards_that_it_has() -> None:
+    boards = {slug: board_id for slug, board_id in BOARDS.items() if slug not in ("kafka", "django")}
+    assert {article["board_id"] for article in generate(PEOPLE, STAFF, boards, NOW).articles} == set(boards.values())

@@ -25,6 +25,8 @@ SILENT = (8, 40)
 FIRST_DAY_SHARE = (0.6, 0.9)
 # The board on which only staff writes.
 NOTICES = "notice"
+# It takes the posts of the boards that a club does not have.
+FREE_TALK = "free"
 DEPTH_MAX = 5
 REPLY_SHARE = 0.45
 # The activity in each hour of a day: low at night, highest at noon and in the evening.
@@ -57,7 +59,7 @@ def generate(
     for time, (template, title) in zip(times, _titles(rng, count), strict=True):
         article: Record = {
             "id": _id(time, rng),
-            "board_id": boards[template.kind],
+            "board_id": boards.get(template.kind) or boards[FREE_TALK],
             "title": title,
             "content": chosen(template.text, rng),
             "writer_id": rng.choice(people),

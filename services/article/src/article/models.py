@@ -34,7 +34,7 @@ class Site(models.Model):
 
 
 class Board(models.Model):
-    """A section of the site, such as "Questions". Boards are never deleted. A migration creates the first six."""
+    """A section of the site, such as "Questions". Boards are never deleted. A migration creates the first ones."""
 
     id = models.BigIntegerField(primary_key=True)
     slug = models.CharField(max_length=SLUG_MAX, unique=True)

@@ -6,7 +6,7 @@ import secrets
 import tempfile
 from pathlib import Path
 
-from servicekit.runtime import environment
+from servicekit.runtime import board_mode, environment
 from servicekit.settings import *
 
 from board_web import smtp
@@ -118,7 +118,7 @@ SMTP, DEFAULT_FROM_EMAIL = smtp.server(), smtp.sender()
 _SIGN_UP_MODES = ("OPEN", "INVITATION", "CLOSED")
 SIGN_UP = environment.choice("BOARD_SIGN_UP", _SIGN_UP_MODES, "").lower() if os.environ.get("BOARD_SIGN_UP") else ""
 # Whom the board is for, whatever staff have chosen (`site.mode`). Empty: they choose.
-MODE = environment.choice("BOARD_MODE", ("CLUB", "LEARNER"), "").lower() if os.environ.get("BOARD_MODE") else ""
+MODE = board_mode.read()
 # Browsers send the cookies of one port to all ports of a machine: to another board there, or to what a reader builds.
 # A copy of a board has the key of its original, and so needs a suffix.
 _place = hashlib.sha256((SECRET_KEY + os.environ.get("BOARD_COOKIE_SUFFIX", "")).encode()).hexdigest()[:8]
@@ -137,10 +137,16 @@ PROXIES = [*proxies(), *(proxies_on_this_machine() if PUBLIC_URL else [])]
 CONSOLE_IS_LOCAL = is_published_on_loopback() and not PROXIES and not os.environ.get("BOARD_CONSOLE")
 # Whether everybody may read the console, not staff alone.
 CONSOLE_IS_PUBLIC = CONSOLE_IS_LOCAL or environment.choice("BOARD_CONSOLE", ("EVERYBODY", "STAFF"), "STAFF") == "EVERYBODY"
+# Whether the operator has kept the console for staff, which holds on a learner's board too.
+CONSOLE_IS_FOR_STAFF = bool(os.environ.get("BOARD_CONSOLE")) and not CONSOLE_IS_PUBLIC
 # Whether only staff see lessons, drills and the places of events as well: the members of a public board came for something else.
 KAFKA_IS_FOR_STAFF = bool(PUBLIC_URL) and not CONSOLE_IS_PUBLIC
 # Under Docker Compose, the brokers' addresses outside their containers; pages show other commands there. Elsewhere empty.
 COMPOSE_BROKERS = os.environ.get("BOARD_COMPOSE_BROKERS", "")
+# Under the Helm chart, the name of the release. Elsewhere empty.
+HELM_RELEASE = os.environ.get("BOARD_IN_KUBERNETES", "")
+# The board's data directory, for the page about its health. Empty where this process does not have it.
+DATA_DIRECTORY = os.environ.get("BOARD_DATA", "")
 
 # Where drills can be started. That is somebody's own machine, where the first person who signs up is staff (ADR 0033).
 CONTROL = control()

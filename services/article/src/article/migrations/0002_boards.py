@@ -1,9 +1,10 @@
-"""Boards become rows: six to begin with, and one for each other `board_id` that articles have."""
+"""Boards become rows: six to begin with (four for a new club), and one for each other `board_id` that articles have."""
 
 import django.db.models.deletion
 from django.apps.registry import Apps
 from django.db import migrations, models
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
+from servicekit.runtime import board_mode
 
 FIRST = [
     ("free", "자유", "Free talk"),
@@ -13,12 +14,15 @@ FIRST = [
     ("show", "자랑", "Showcase"),
     ("notice", "공지", "Notices"),
 ]
+FOR_LEARNERS = ("kafka", "django")
 
 
 def make_boards(apps: Apps, schema_editor: BaseDatabaseSchemaEditor) -> None:
     board, article = apps.get_model("article", "Board"), apps.get_model("article", "Article")
+    is_new_club = board_mode.of_new_board() == board_mode.CLUB and not article.objects.exists()
     for board_id, (slug, name_ko, name_en) in enumerate(FIRST, start=1):
-        board.objects.create(id=board_id, slug=slug, name_ko=name_ko, name_en=name_en)
+        if not (is_new_club and slug in FOR_LEARNERS):
+            board.objects.create(id=board_id, slug=slug, name_ko=name_ko, name_en=name_en)
     used = article.objects.filter(board_id__gt=len(FIRST)).order_by("board_id").values_list("board_id", flat=True).distinct()
     for board_id in used:
         board.objects.create(id=board_id, slug=f"board-{board_id}", name_ko=f"게시판 {board_id}", name_en=f"Board {board_id}")

@@ -4,6 +4,7 @@ Everybody may read it where BOARD_CONSOLE=everybody, as on the embedded demo, an
 loopback interface; elsewhere only staff may. Only staff change anything, by POST. Drills are for staff, and for
 every member who sits at the machine that runs the board. On a public board, pages that only staff may see do not exist for
 others, and lessons and drills are among them. While the site or a board is private, only staff read the console.
+A mode (`site.mode`) changes the default: a club's console is for staff, and a learner's for everybody unless BOARD_CONSOLE=staff.
 """
 
 from collections.abc import Callable
@@ -44,8 +45,8 @@ def shows_kafka(request: HttpRequest) -> bool:
 
 
 def _offers_console(request: HttpRequest) -> bool:
-    """Whether menus link to the console. While nothing is private, its refusal tells a board's owner how to become staff."""
-    return is_staff(request) or reader.scope().policy.is_public
+    """Whether menus link to the console. Without a public URL, its refusal tells the board's owner how to become staff."""
+    return may_read(request) or (not settings.PUBLIC_URL and reader.scope().policy.is_public)
 
 
 def may_start_drills(request: HttpRequest) -> bool:
@@ -60,8 +61,10 @@ def _is_at_this_machine(request: HttpRequest) -> bool:
 
 def _is_public(request: HttpRequest) -> bool:
     # Even without their texts, the records tell what happens to private posts, and when.
-    if not reader.scope().policy.is_public:
+    if not reader.scope().policy.is_public or mode.is_club():
         return False
+    if mode.opens_console():
+        return True
     return bool(settings.CONSOLE_IS_PUBLIC) and not (settings.CONSOLE_IS_LOCAL and _is_from_elsewhere(request))
 
 

@@ -1,8 +1,14 @@
 """The Django app."""
 
 from django.apps import AppConfig
+from django.db.models.signals import post_migrate
 
 
 class SiteConfig(AppConfig):
     name = "board_web.site"
     label = "site"
+
+    def ready(self) -> None:
+        from board_web.site import first_start  # noqa: PLC0415 - it needs the models
+
+        post_migrate.connect(first_start.store_mode, sender=self)

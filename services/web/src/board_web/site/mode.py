@@ -2,7 +2,8 @@
 
 - A learner's board shows everybody the brokers, the addresses of events, the lessons and the console.
 - A club's board shows none of them on its pages. Staff reach the console from their own area.
-- A board from before there were modes has none. With a public URL only its staff see these things, and else everybody does.
+- A board that began without a public URL, or before there were modes, has none until somebody chooses. With a public URL only its
+  staff see these things, and else everybody does.
 """
 
 from django.conf import settings
@@ -23,6 +24,11 @@ def current_mode() -> str:
 
 def is_club() -> bool:
     return current_mode() == Mode.CLUB
+
+
+def opens_console() -> bool:
+    """Whether the mode lets everybody read the console, also where that is not the default."""
+    return current_mode() == Mode.LEARNER and not settings.CONSOLE_IS_FOR_STAFF
 
 
 def kafka_is_for_staff() -> bool:

@@ -1,0 +1,29 @@
+"""With which mode a board begins."""
+
+import pytest
+from servicekit.runtime import board_mode
+
+URL = "https://board.example.org"
+
+
+@pytest.mark.parametrize(
+    ("url", "console", "mode", "expected"),
+    [
+        ("", "everybody", "", ""),
+        (URL, "", "", "club"),
+        (URL, "staff", "", "club"),
+        (URL, "Everybody", "", ""),
+        (URL, "", "learner", "learner"),
+        ("", "everybody", "CLUB", "club"),
+    ],
+)
+def test_the_mode_of_a_new_board(monkeypatch: pytest.MonkeyPatch, url: str, console: str, mode: str, expected: str) -> None:
+    for name, value in {"BOARD_PUBLIC_URL": url, "BOARD_CONSOLE": console, "BOARD_MODE": mode}.items():
+        monkeypatch.setenv(name, value)
+    assert board_mode.of_new_board() == expected
+
+
+def test_a_bad_value_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BOARD_MODE", "hiking")
+    with pytest.raises(SystemExit, match=r"BOARD_MODE.*CLUB, LEARNER"):
+        board_mode.read()
