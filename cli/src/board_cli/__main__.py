@@ -99,6 +99,7 @@ def build_parser() -> argparse.ArgumentParser:
 
     up = add("up", "Start the brokers, Valkey and all services; Ctrl-C ends all of them.")
     up.add_argument("--detach", action="store_true", help=f"return when everything is ready; end it with {PROGRAM} down")
+    up.add_argument("--without-link", action="store_true", help=argparse.SUPPRESS)  # for the supervisor of --detach
     up.add_argument("--port-base", type=port_base, default=PORT_BASE, metavar="N", help=PORT_BASE_HELP)
     up.add_argument(
         "--brokers", type=int, choices=(1, BROKERS), default=BROKERS, help=f"brokers to begin with (default {BROKERS})"
@@ -175,6 +176,7 @@ def _add_account_commands(add: Callable[[str, str], argparse.ArgumentParser]) ->
     invite.add_argument("--uses", type=int, default=1, metavar="N", help="how many people can use it (default 1)")
     invite.add_argument("--note", default="", metavar="TEXT", help="for the list of invitations at /mod/sign-up")
     invite.add_argument("--staff", action="store_true", help="the person becomes staff; works on a closed board too")
+    add("setup-link", "Print the link that creates the first staff account; it works once, for 24 hours.")
     link = add("reset-link", "Print a link with which somebody chooses a new password; it works once, for 24 hours.")
     link.add_argument("name", metavar="NAME", help="whose")
     delete = add("delete-account", "Delete an account with its posts, comments and likes; this cannot be undone.")

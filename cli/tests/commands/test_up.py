@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from contextlib import redirect_stdout
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,8 @@ from board_cli.commands import up
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.terminal import Terminal
+
+URL = "https://board.example.org"
 
 
 def follow(tmp_path: Path, code: str) -> int:
@@ -109,3 +112,16 @@ def test_the_memory_of_valkey_has_a_bound_that_can_be_moved(tmp_path: Path, monk
         monkeypatch.setenv(up.MAXMEMORY, value)
         with pytest.raises(CliError, match=f"BOARD_VALKEY_MAXMEMORY='{value}' is not allowed: a size such as 512mb"):
             up.valkey_maxmemory()
+
+
+@pytest.mark.parametrize(("url", "mode", "is_printed"), [(URL, 0o600, True), (URL, 0o644, False), ("", 0o600, False)])
+def test_the_link_for_the_first_staff_account_is_in_no_file_that_others_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, url: str, mode: int, is_printed: bool
+) -> None:
+    monkeypatch.setattr(up, "setup_link", lambda layout: f"{URL}/setup?key=secret")
+    path = tmp_path / "output"
+    with path.open("w") as output, redirect_stdout(output):
+        path.chmod(mode)
+        up._offer_setup_link(Terminal(), Layout(tmp_path, public_url=url))
+    assert ("key=secret" in path.read_text()) == is_printed
+    assert ("setup-link" in path.read_text()) == (mode == 0o644)

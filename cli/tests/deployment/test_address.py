@@ -78,7 +78,7 @@ def test_a_damaged_file_does_not_make_a_public_board_local(tmp_path: Path, damag
 def test_plain_http_gets_a_warning() -> None:
     assert "warning" in address.announcement("http://192.168.0.5")[-1]
     assert "warning" not in " ".join(address.announcement(URL))
-    assert "invite --staff" in address.announcement(URL)[0], "only this works in every sign-up mode"
+    assert URL in address.announcement(URL)[0]
 
 
 @pytest.mark.parametrize(("started_with", "in_the_shell"), [(URL, ""), (URL, "nonsense"), ("", URL)])

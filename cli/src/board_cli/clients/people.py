@@ -91,6 +91,11 @@ def revoke_staff(layout: Layout, name: str) -> None:
     manage(layout, "staff", "--revoke", "--", name)
 
 
+def setup_link(layout: Layout) -> str:
+    """A new link that creates the first staff account; empty if the board has staff. Raises CliError if manage.py fails."""
+    return manage(layout, "setup_link").strip()
+
+
 def _tokens(layout: Layout, *arguments: str) -> dict[str, str]:
     return {person["id"]: person["token"] for person in json.loads(manage(layout, "tokens", *arguments)).values()}
 

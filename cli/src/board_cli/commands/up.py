@@ -7,12 +7,14 @@ none of its own. BOARD_KAFKA_CONFIG names the properties of all clients, which m
 import argparse
 import os
 import re
+import stat
 import subprocess
 import sys
 import time
 from dataclasses import replace
 from pathlib import Path
 
+from board_cli.clients.people import setup_link
 from board_cli.deployment import address, kafka_clients, lock, membership, uploads_record
 from board_cli.deployment.layout import HOST, KAFKA_CONFIG, VALKEY_MAXMEMORY, Layout
 from board_cli.deployment.secret_paths import ADMIN, VALKEY_PASSWORD_FILE
@@ -58,7 +60,7 @@ def run(arguments: argparse.Namespace) -> int:
         check_data_directory(layout)  # The bucket is recorded there.
     uploads.prepare_start(layout, warn=lambda text: terminal.say(f"board: {text}"))
     supervisor = Supervisor(layout, say=lambda text: terminal.say(f"board: {text}"))
-    supervisor.run(on_ready=lambda: _announce(terminal, layout))
+    supervisor.run(on_ready=lambda: _announce(terminal, layout, offers_link=not arguments.without_link))
     return 0
 
 
@@ -102,7 +104,7 @@ def valkey_maxmemory() -> str:
     return value
 
 
-def _announce(terminal: Terminal, layout: Layout) -> None:
+def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool) -> None:
     table = plain_table("service", "address", "")
     for service in SERVICES.values():
         table.add_row(service.name, layout.url(service), service.description)
@@ -125,7 +127,36 @@ def _announce(terminal: Terminal, layout: Layout) -> None:
         terminal.say(f"every program on this machine can read and change the events; {PROGRAM} up --secure ends that")
     for line in address.announcement(layout.public_url) if layout.public_url else []:
         terminal.say(line)
+    if offers_link:
+        _offer_setup_link(terminal, layout)
     terminal.say("ready")
+
+
+def _offer_setup_link(terminal: Terminal, layout: Layout) -> None:
+    """On a public board without staff. The board runs on if that fails."""
+    if not layout.public_url:
+        return
+    if _may_be_read_by_others():
+        # A new link would also end the one that the operator has.
+        terminal.say(f"if the board has no staff yet, {PROGRAM} setup-link prints the link that creates the first account")
+        return
+    try:
+        link = setup_link(layout)
+    except CliError as error:
+        terminal.say(f"warning: no link for the first staff account was made: {error}; try {PROGRAM} setup-link")
+        return
+    if link:
+        terminal.say("to create the first staff account, open this link; it works once, for 24 hours, so keep it secret:")
+        terminal.say(f"    {link}")
+
+
+def _may_be_read_by_others() -> bool:
+    """Whether standard output is a log: a socket, such as that of systemd's journal, or a file that is not its owner's alone."""
+    try:
+        mode = os.fstat(sys.stdout.fileno()).st_mode
+    except (OSError, ValueError):
+        return True
+    return stat.S_ISSOCK(mode) or (stat.S_ISREG(mode) and bool(mode & (stat.S_IRGRP | stat.S_IROTH)))
 
 
 def _detach(layout: Layout, terminal: Terminal, wish: bool | None = None) -> int:
@@ -136,18 +167,22 @@ def _detach(layout: Layout, terminal: Terminal, wish: bool | None = None) -> int
     if pid is not None:
         raise already_running(layout, pid)
     log_path = layout.log_directory / "supervisor.log"
-    command = [sys.executable, "-P", "-m", "board_cli", "up", "--data", str(layout.data)]
+    # The supervisor writes into a log, so this process prints the secret link.
+    command = [sys.executable, "-P", "-m", "board_cli", "up", "--without-link", "--data", str(layout.data)]
     command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
     command += [] if wish is None else ["--secure" if wish else "--no-secure"]
     log_path.write_bytes(b"")
     with log_path.open("ab") as log:  # a purge empties it
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     try:
-        return _follow(process, log_path, terminal)
+        status = _follow(process, log_path, terminal)
     except BaseException:
         process.terminate()  # also after Ctrl-C: nothing half-started is left
         process.wait(END_TIMEOUT_SECONDS)
         raise
+    if status == 0:
+        _offer_setup_link(terminal, layout)
+    return status
 
 
 def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal) -> int:

@@ -12,7 +12,6 @@ from board_cli.deployment import first_location
 from board_cli.deployment.inherited import inherited
 from board_cli.deployment.loopback import probe
 from board_cli.errors import CliError
-from board_cli.installation import PROGRAM
 
 VARIABLE = "BOARD_PUBLIC_URL"
 TIMEOUT_SECONDS = 10.0
@@ -79,7 +78,7 @@ def warning_if_forgotten(data: Path, url: str) -> str:
 
 def announcement(url: str) -> list[str]:
     """What the operator of a public board is told at its start."""
-    lines = [f"public at {url}, through your proxy; to become staff, run {PROGRAM} invite --staff and open its link"]
+    lines = [f"public at {url}, through your proxy"]
     lines += [f"the board remembers this address; to forget it, start with {VARIABLE}= (empty)"]
     if url.startswith("http://"):
         lines += ["warning: without https:// passwords cross the network readable; use this in a private network only"]

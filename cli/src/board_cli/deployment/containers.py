@@ -26,7 +26,7 @@ BROKERS_DIRECTORY = "/brokers"
 # The others need the supervisor or a checkout.
 COMMANDS = (
     *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads"),
-    *("token", "staff", "suspend", "signup", "invite", "reset-link", "delete-account"),
+    *("token", "staff", "suspend", "signup", "invite", "setup-link", "reset-link", "delete-account"),
 )
 
 

@@ -40,6 +40,13 @@ def absolute(request: HttpRequest | None, path: str) -> str:
     return iri_to_uri(f"{settings.PUBLIC_URL or settings.LOCAL_URL}{path}")
 
 
+def board_command() -> str:
+    """What the operator types in front of one of the board's commands, such as `status`."""
+    if settings.HELM_RELEASE:
+        return f"kubectl exec deploy/{settings.HELM_RELEASE}-commands -- board"
+    return "docker compose run --rm board" if settings.COMPOSE_BROKERS else os.environ.get("BOARD_COMMAND") or "./board"
+
+
 def read_secret_key() -> str:
     """What is in DJANGO_SECRET_KEY_FILE; empty when there is no such file yet.
 

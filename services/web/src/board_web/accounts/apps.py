@@ -1,7 +1,7 @@
 """The Django app."""
 
 from django.apps import AppConfig
-from django.db.models.signals import post_migrate
+from django.db.models.signals import post_migrate, post_save
 
 
 class AccountsConfig(AppConfig):
@@ -11,6 +11,8 @@ class AccountsConfig(AppConfig):
     worker_components = ("board_web.accounts.expiry.make_sweeper", "board_web.accounts.revoking.make_announcer")
 
     def ready(self) -> None:
-        from board_web.accounts import admission  # noqa: PLC0415 - it needs the models
+        from board_web.accounts import admission, set_up  # noqa: PLC0415 - it needs the models
 
         post_migrate.connect(admission.take_variable, sender=self)
+        post_migrate.connect(set_up.hold_sign_up, sender=self)
+        post_save.connect(set_up.end_if_staff, sender=self.get_model("User"))

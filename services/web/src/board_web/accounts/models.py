@@ -163,6 +163,19 @@ class FirstStaff(models.Model):
         db_table = "account_first_staff"
 
 
+class SetUp(models.Model):
+    """A board's wait for its first staff account (`set_up`). There is one row at most."""
+
+    only = models.PositiveSmallIntegerField(primary_key=True, default=1)
+    # The SHA-256 of the key in the newest link, and the end of that link. Empty and None before the first link.
+    digest = models.CharField(max_length=64, default="")
+    expires_at = models.DateTimeField(null=True)
+    holds_sign_up = models.BooleanField(default=False)
+
+    class Meta:
+        db_table = "account_set_up"
+
+
 class Attempts(models.Model):
     """How often somebody tried to log in, by name or by address, until `ends_at`."""
 

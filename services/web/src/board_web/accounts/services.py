@@ -4,7 +4,6 @@ import logging
 from contextlib import suppress
 
 from django.contrib.auth.backends import AllowAllUsersModelBackend
-from django.contrib.auth.hashers import UNUSABLE_PASSWORD_PREFIX
 from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db import IntegrityError
@@ -12,7 +11,7 @@ from servicekit.ids.generator import next_id
 from servicekit.outbox.publishing import now, publish, unit_of_work
 from servicekit.rest.problems import FieldConflict, FieldForbidden
 
-from board_web.accounts import admission, events, limits, selectors, standing
+from board_web.accounts import admission, events, limits, selectors, set_up, standing
 from board_web.accounts.models import FirstStaff, Invitation, User
 from board_web.accounts.names import fold, is_reserved, look_alike, parse_name, plain, skeleton
 
@@ -66,7 +65,7 @@ def sign_up(
     Raises admission.NotAdmitted if the visitor may not sign up, BadInput if an argument is not valid, ValidationError if the
     password breaks a rule, and limits.TooMany if a rate limit is reached.
     """
-    invited = admission.admit(invitation)
+    invited = set_up.admit(invitation)
     check_new_name(name)
     limits.count_sign_up(address)
     makes_staff = invited is not None and invited.makes_staff
@@ -84,11 +83,11 @@ def sign_up(
 def _make_staff_if_first(user: User) -> None:
     """Unless somebody who can log in with a password is staff already, or becomes so at this moment (`FirstStaff`)."""
     with suppress(IntegrityError), unit_of_work():
-        if User.objects.filter(is_staff=True).exclude(password__startswith=UNUSABLE_PASSWORD_PREFIX).exists():
+        if set_up.has_staff():
             return
         FirstStaff.objects.create(user=user)
-        User.objects.filter(id=user.id).update(is_staff=True, is_waiting=False)
         user.is_staff, user.is_waiting = True, False
+        user.save(update_fields=["is_staff", "is_waiting"])
         log.info("user %d signed up first, and is staff", user.id)
 
 
@@ -100,10 +99,12 @@ def account_create(
     invitation: Invitation | None = None,
     email: str = "",
     is_waiting: bool = False,
+    set_up_digest: str | None = None,
 ) -> User:
     """A new person; without a password nobody can log in as them.
 
-    Raises BadInput if an argument is not valid, and ValidationError if the password breaks a rule.
+    Raises BadInput if an argument is not valid, ValidationError if the password breaks a rule, and set_up.InvalidLink if
+    `set_up_digest` is not that of a link that works.
     """
     shown = _free_name(name)
     user = User(id=next_id(), name=shown, folded_name=fold(shown), skeleton=skeleton(shown), is_staff=is_staff, created_at=now())
@@ -116,6 +117,8 @@ def account_create(
         with unit_of_work():
             if invitation is not None:
                 admission.use_up(invitation)
+            if set_up_digest is not None:
+                set_up.use_up(set_up_digest)
             user.save(force_insert=True)
             publish(events.created(user), time=user.created_at)
     except IntegrityError as error:

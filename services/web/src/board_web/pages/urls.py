@@ -3,7 +3,7 @@
 from board_rules.reading.routes import Rule, declare
 from django.urls import path
 
-from board_web.pages.views import accounts, admission, articles, comments, lists, preferences, search
+from board_web.pages.views import accounts, admission, articles, comments, lists, preferences, search, set_up
 
 app_name = "pages"
 urlpatterns = [
@@ -29,6 +29,7 @@ urlpatterns = [
     path("c/<id:comment_id>/edit", declare(Rule.OWN, comments.edit), name="edit-comment"),
     path("c/<id:comment_id>/delete", declare(Rule.OWN, comments.delete), name="delete-comment"),
     path("signup", declare(Rule.OPEN, accounts.sign_up), name="sign-up"),
+    path("setup", declare(Rule.OPEN, set_up.show), name="set-up"),
     path("mod/sign-up", declare(Rule.STAFF, admission.show), name="admission"),
     path("mod/sign-up/invitations", declare(Rule.STAFF, admission.invite), name="invite"),
     path("mod/sign-up/invitations/<id:invitation_id>/revoke", declare(Rule.STAFF, admission.revoke), name="revoke-invitation"),

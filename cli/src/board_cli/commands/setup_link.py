@@ -1,0 +1,16 @@
+"""`./board setup-link`: the link that creates the first staff account, alone on standard output."""
+
+import argparse
+
+from board_cli.clients.people import setup_link
+from board_cli.deployment.state import require_running
+from board_cli.errors import CliError
+from board_cli.installation import PROGRAM
+
+
+def run(arguments: argparse.Namespace) -> int:
+    layout, _ = require_running(arguments.data)
+    if not (link := setup_link(layout)):
+        raise CliError(f"this board has staff already; {PROGRAM} invite --staff prints a link for one more")
+    print(link)  # noqa: T201 - a terminal's width must not break it
+    return 0

@@ -1,0 +1,61 @@
+"""The page on which the link of `./board up` creates the first staff account."""
+
+from http import HTTPStatus
+
+from django.conf import settings
+from django.contrib.auth import login
+from django.core.exceptions import ValidationError
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import render
+from django.urls import reverse
+from django.views.decorators.debug import sensitive_post_parameters
+from django.views.decorators.http import require_http_methods
+from servicekit.rest.problems import BadInput
+
+from board_web.accounts import services, set_up
+from board_web.deployment import board_command
+from board_web.pages.forms import SignUpForm
+from board_web.ui.forms import explain
+from board_web.ui.responses import form_page, see_other
+from board_web.ui.signed_in import user_of
+
+SESSION_KEY = "set_up"
+
+
+@sensitive_post_parameters("password")
+@require_http_methods(["GET", "HEAD", "POST"])
+def show(request: HttpRequest) -> HttpResponse:
+    if "key" in request.GET:
+        # No page is shown under the secret address, so it gets into no Referer header and no link. The session has only the hash.
+        if set_up.is_valid(digest := set_up.digest_of(request.GET["key"].strip())):
+            request.session[SESSION_KEY] = digest
+        return see_other(reverse("pages:set-up"))
+    if (user := user_of(request)) is not None and user.is_staff:
+        return see_other(reverse("staff:overview"))
+    try:
+        return _create_account(request, request.session.get(SESSION_KEY, ""))
+    except set_up.InvalidLink:
+        context = {"has_staff": set_up.has_staff(), "command": board_command()}
+        return render(request, "pages/set_up_invalid.html", context, status=HTTPStatus.FORBIDDEN)
+
+
+def _create_account(request: HttpRequest, digest: str) -> HttpResponse:
+    """Raises set_up.InvalidLink if the link does not work, or somebody else has just used it."""
+    if not set_up.is_valid(digest):
+        raise set_up.InvalidLink
+    form = SignUpForm(request.POST or None)
+    if form.is_valid():
+        typed = form.cleaned_data
+        try:
+            user = services.account_create(
+                name=typed["name"], password=typed["password"], email=typed.get("email", ""), is_staff=True, set_up_digest=digest
+            )
+        except BadInput as error:
+            form.add_error(error.field, explain(error.code, error.problem))
+        except ValidationError as error:
+            form.add_error("password", error)
+        else:
+            del request.session[SESSION_KEY]
+            login(request, user, backend=settings.AUTHENTICATION_BACKENDS[0])
+            return see_other(reverse("staff:overview"))
+    return form_page(request, "pages/set_up.html", form)

@@ -1,0 +1,136 @@
+"""The link that creates the first staff account, and the sign-up that waits for it."""
+
+import threading
+from datetime import timedelta
+from io import StringIO
+from typing import Any
+
+import pytest
+from board_web.accounts import admission, services, set_up, standing
+from board_web.accounts.models import SetUp, User
+from django.core.management import call_command
+from django.db import connection
+from django.utils import timezone
+from page_visitor import PASSWORD, Visitor, guest
+
+__all__ = ["guest"]
+URL = "https://board.example.org"
+
+
+def new_link() -> str:
+    path = set_up.new_link()
+    assert path is not None
+    return path
+
+
+def use(visitor: Visitor, link: str, name: str = "olga") -> int:
+    visitor.get(link)
+    # The form of another page has a token too, also when this page has no form.
+    return visitor.post("/setup", "/login", name=name, password=PASSWORD).status
+
+
+@pytest.mark.parametrize("mode", admission.MODES)
+def test_it_makes_one_staff_account_whatever_the_sign_up_mode(guest: Visitor, mode: str) -> None:
+    admission.set_mode(mode)
+    admission.set_approval(True)
+    link, second = new_link(), Visitor()
+    guest.get(link)
+    second.get(link)
+    assert guest.post("/setup", name="olga", password=PASSWORD).location == "/mod/overview"
+    assert guest.get("/mod").status == 200 and guest.get("/setup").location == "/mod/overview"
+    assert use(second, link, "mina") == 403
+    assert list(User.objects.values_list("name", "is_staff", "is_waiting")) == [("olga", True, False)]
+    assert set_up.new_link() is None
+
+
+def test_the_key_is_neither_stored_nor_on_a_page(guest: Visitor) -> None:
+    link = new_link()
+    key = link.partition("=")[2]
+    assert (guest.get(link).status, guest.get(link).location) == (303, "/setup")
+    page = guest.get("/setup")
+    assert page.status == 200 and key not in page.html + str(SetUp.objects.values()) + str(dict(guest.client.session))
+
+
+def test_a_refused_form_keeps_the_name_and_the_link(guest: Visitor) -> None:
+    link = new_link()
+    guest.get(link)
+    page = guest.post("/setup", name="olga", password="short")
+    assert page.status == 422 and 'value="olga"' in page.html
+    assert use(guest, link) == 303
+
+
+@pytest.mark.parametrize("link", ["/setup", "/setup?key=", "/setup?key=%00%ED%95%9C", f"/setup?key={'0' * 32}"])
+def test_no_other_key_works(guest: Visitor, link: str) -> None:
+    SetUp.objects.create(holds_sign_up=True)
+    assert use(guest, link) == 403
+    new_link()
+    assert use(guest, link) == 403 and "setup-link" in guest.get("/setup").text
+    assert not User.objects.exists()
+
+
+def test_it_ends_with_the_next_link_and_after_its_time(guest: Visitor) -> None:
+    first, second = new_link(), new_link()
+    assert use(guest, first) == 403
+    guest.get(second)
+    SetUp.objects.update(expires_at=timezone.now() - timedelta(seconds=1))
+    assert use(guest, second) == 403
+
+
+def test_it_stays_dead_when_staff_are_removed(guest: Visitor) -> None:
+    link, mina = new_link(), services.account_create(name="mina", password=PASSWORD)
+    standing.set_staff(mina, True, by=None)
+    standing.set_staff(mina, False, by=None)
+    assert use(guest, link) == 403
+    assert use(guest, new_link()) == 303
+
+
+def test_staff_of_scripts_do_not_count(guest: Visitor, settings: Any) -> None:
+    settings.PUBLIC_URL, printed = URL, StringIO()
+    call_command("setup_link", stdout=printed)
+    services.sample_account_ensure(name="board-staff", is_staff=True)
+    assert printed.getvalue().startswith(f"{URL}/setup?key=")
+    assert use(guest, printed.getvalue().strip().removeprefix(URL)) == 303
+
+
+def test_of_many_at_the_same_time_one_gets_it(database: Any) -> None:
+    digest, barrier, refused = set_up.digest_of(new_link().partition("=")[2]), threading.Barrier(4), []
+
+    def come(name: str) -> None:
+        barrier.wait()
+        try:
+            services.account_create(name=name, password=PASSWORD, is_staff=True, set_up_digest=digest)
+        except set_up.InvalidLink:
+            refused.append(name)
+        finally:
+            connection.close()
+
+    threads = [threading.Thread(target=come, args=(name,)) for name in ("olga", "mina", "jun", "sora")]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert (User.objects.count(), len(refused)) == (1, 3)
+
+
+@pytest.fixture
+def new_club(database: Any, settings: Any) -> None:
+    settings.PUBLIC_URL = URL
+    SetUp.objects.create(holds_sign_up=True)
+
+
+@pytest.mark.usefixtures("new_club")
+def test_strangers_wait_until_a_new_club_has_staff(guest: Visitor) -> None:
+    stranger, link = Visitor("en"), new_link()
+    assert "still being set up" in stranger.get("/signup").text
+    response = stranger.client.post("/v1/accounts", {"name": "mina", "password": PASSWORD}, "application/json")
+    assert (response.status_code, response.json()["errors"][0]["code"]) == (403, "not_set_up")
+    assert use(guest, link) == 303
+    assert stranger.post("/signup", name="mina", password=PASSWORD).status == 303
+
+
+@pytest.mark.usefixtures("new_club")
+def test_the_operator_can_let_people_in_earlier(settings: Any) -> None:
+    assert set_up.admit(admission.invite(by=None)) is not None
+    settings.SIGN_UP = admission.OPEN
+    admission.take_variable()
+    assert not services.sign_up(name="mina", password=PASSWORD, address="127.0.0.1").is_staff
