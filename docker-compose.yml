@@ -8,6 +8,7 @@
 # BROKER_METRICS_PORT, BROKER_2_METRICS_PORT, BROKER_3_METRICS_PORT.
 # The pages for other machines as well: WEB_ADDRESS=0.0.0.0. The console is then for staff alone.
 # Behind a proxy on this machine (docs/Caddyfile): BOARD_PUBLIC_URL=https://board.example.org, best in the file .env.
+# The link that creates its first staff account: docker compose run --rm board setup-link
 # TLS, a user for each service, ACLs and a password for Valkey: BOARD_SECURE=on. It is remembered, and the default for a new public board.
 # Several replicas of a service: see docker-compose.scale.yml.
 # Apache Kafka as the brokers, and nothing else changed: BROKER_IMAGE=apache/kafka:4.3.1 docker compose up --build --wait
@@ -47,6 +48,9 @@ x-service-environment: &service-environment
   # Unless BOARD_CONSOLE says who reads the console, everybody does while this is a loopback address, and otherwise staff.
   BOARD_COMPOSE_ADDRESS: ${WEB_ADDRESS:-127.0.0.1}
   BOARD_CONSOLE: ${BOARD_CONSOLE:-}
+  BOARD_MODE: ${BOARD_MODE:-}
+  # Where web finds the notes of backups and purges.
+  BOARD_DATA: /data
   BOARD_PUBLIC_URL: ${BOARD_PUBLIC_URL:-}
   BOARD_PROXY: ${BOARD_PROXY:-}
   # What links begin with when there is no public address.

@@ -1,4 +1,6 @@
-"""A real board remembers its public address, and is not healthy while it refuses its visitors."""
+"""A real public board: its first start as a club, its address, and its health while it refuses its visitors."""
+
+import re
 
 import pytest
 import requests
@@ -33,3 +35,24 @@ def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
 
         assert visit(board, "board.example.org") == 200
         assert "refuses visitors" not in board.run("status").stdout
+
+
+def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
+    environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_SECURE": "off"}
+    with embedded_board(tmp_path / "board", brokers=1, environment=environment) as board, requests.Session() as browser:
+        board.down()
+        said = board.must("up", "--detach", "--port-base", str(board.layout.port_base), "--brokers", "1")
+        (key,), web = re.findall(r"http://board.example.org/setup\?key=(\w+)", said), board.urls["web"]
+        browser.headers["Accept-Language"] = "en"
+        assert "still being set up" in browser.get(f"{web}/signup", timeout=TIMEOUT_SECONDS).text
+
+        form = browser.get(f"{web}/setup?key={key}", timeout=TIMEOUT_SECONDS).text
+        token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', form)[0]
+        fields = {"csrfmiddlewaretoken": token, "name": "olga", "password": "a long walk uphill"}
+        overview = browser.post(f"{web}/setup", fields, timeout=TIMEOUT_SECONDS)
+        assert (overview.status_code, overview.url) == (200, f"{web}/mod/overview")
+        assert "has staff already" in board.run("setup-link").stderr
+        assert not any(key in log.read_text() for log in board.layout.log_directory.glob("*.log"))
+
+        board.must("backup", str(tmp_path / "board.zip"))
+        assert "The last backup was made at" in browser.get(f"{web}/mod/system", timeout=TIMEOUT_SECONDS).text

@@ -148,3 +148,9 @@ def test_the_network_policy_opens_only_http_to_others() -> None:
 def test_bad_values_are_refused(value: str, message: str) -> None:
     with pytest.raises(AssertionError, match=f"(?s)Error: .*{message}"):
         objects(f"--set={value}")
+
+
+@pytest.mark.parametrize(("options", "data"), [((), "/data"), ((EXTERNAL,), None)])
+def test_web_learns_where_the_notes_and_the_disk_are(options: tuple[str, ...], data: str | None) -> None:
+    found = variables(pods(*options)["web"])
+    assert (bool(found["BOARD_IN_KUBERNETES"]), found.get("BOARD_DATA")) == (True, data)

@@ -11,6 +11,7 @@ from pathlib import Path
 from rich.filesize import decimal
 from rich.progress import Progress, TaskID
 
+from board_cli.clients.notes import note_backup
 from board_cli.deployment import containers, uploads_record
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
@@ -45,6 +46,7 @@ def run(arguments: argparse.Namespace) -> int:
         raise CliError(
             f"no backup was made: {place or 'standard output'}: {error.strerror}; fix that, or choose another place"
         ) from error
+    note_backup(layout.data, is_complete=not is_lost)
     written = f"{path} ({decimal(path.stat().st_size)})" if path else "the backup"
     terminal.say(f"wrote {written} in {time.monotonic() - began:.1f} s; it has the board's keys, so keep it secret")
     if path and path.resolve().is_relative_to(layout.data):

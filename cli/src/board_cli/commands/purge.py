@@ -14,6 +14,7 @@ from typing import NoReturn
 from confluent_kafka import KafkaException
 from redis import RedisError
 
+from board_cli.clients.notes import note_purge
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.purge_record import RETRY_SECONDS, History, Record, interval_seconds
@@ -44,6 +45,7 @@ def run(arguments: argparse.Namespace) -> int:
 def _watch(data: Path, terminal: Terminal) -> NoReturn:
     record, seconds = Record(data), interval_seconds()
     record.note_start(seconds)
+    note_purge(data)
     terminal.say(record.finding()[0])
     while True:
         time.sleep(WATCH_SECONDS)
@@ -81,6 +83,7 @@ def _once(data: Path, terminal: Terminal, *, is_job: bool) -> None:
         record.note(replace(record.history(), tried_at=time.time(), problem=problem))
         raise CliError(problem) from error
     finally:
+        note_purge(data)
         held.release()
 
 

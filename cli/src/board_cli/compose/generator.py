@@ -154,7 +154,6 @@ COMMANDS = """
       <<: [*service-environment, *private-keys, *s3]
       MARK: "1"
       BOARD_COMMAND: docker compose run --rm board
-      BOARD_DATA: /data
     volumes: &commands-volumes
       [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro,
        admin-secrets:/secrets:ro, LOGS, MOUNTS]

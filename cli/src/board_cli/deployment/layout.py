@@ -296,6 +296,7 @@ class Layout:
         if service.keys:
             settings |= {name: str(path) for name, path in self.private_key_files.items()}
             settings["BOARD_COMMAND"] = PROGRAM
+            settings["BOARD_DATA"] = str(self.data)
             settings |= uploads_record.variables(self.data)
             settings["BOARD_CONTROL_URL"] = f"http://{HOST}:{self.control_port}"
             settings["BOARD_CONTROL_TOKEN_FILE"] = str(self.control_token_file)

@@ -6,6 +6,7 @@ import signal
 import sys
 import time
 
+from board_cli.clients.notes import note_purge
 from board_cli.deployment import lock
 from board_cli.deployment.layout import STOP_TIMEOUT_SECONDS, Layout, ProcessSpec
 from board_cli.deployment.purge_record import RETRY_SECONDS, Record
@@ -21,6 +22,7 @@ class Timer:
         """Store the schedule, with a purge every `seconds`. Raises OSError if it cannot be written."""
         self._layout, self._record = layout, Record(layout.data)
         self._record.note_start(seconds)
+        note_purge(layout.data)
         command = (sys.executable, "-P", "-m", "board_cli", "purge", "--job", "--data", str(layout.data))
         self._child = Child(
             ProcessSpec("purge", command, layout.data, dict(os.environ), 0, 0), layout.log_directory / "purge.log"

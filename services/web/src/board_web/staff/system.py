@@ -2,13 +2,53 @@
 
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import render
+from django.urls import reverse
+from django.utils.translation import gettext as _
+from django.utils.translation import ngettext
 from django.views.decorators.http import require_safe
 
+from board_web import smtp
 from board_web.accounts.models import User
+from board_web.moderation import reports
+from board_web.personal import mail_status
+from board_web.staff import health_notes, health_parts
+from board_web.staff.health_findings import Finding, State
 from board_web.ui.signed_in import for_staff
 
 
 @require_safe
 @for_staff
 def show(request: HttpRequest, user: User) -> HttpResponse:
-    return render(request, "staff/system.html")
+    rows = [
+        (_("Parts of the board"), health_parts.parts()),
+        (_("Backup"), health_notes.backup()),
+        (_("Waiting mail"), _mail()),
+        (_("Purge of deleted content"), health_notes.purge()),
+        (_("Free disk space"), health_notes.disk()),
+        (_("Open reports"), _reports()),
+    ]
+    states = [finding.state for title, finding in rows]
+    context = {"rows": rows, "attention_count": states.count(State.NEEDS_ATTENTION), "has_unknown": State.UNKNOWN in states}
+    return render(request, "staff/system.html", context)
+
+
+def _mail() -> Finding:
+    link = reverse("staff:settings", query={"at": "mail"}, fragment="mail"), _("Mail settings")
+    if problem := mail_status.problem():
+        text = _("The mail server does not take the board's mail: %(problem)s") % {"problem": problem}
+        advice = _("Check the mail settings, and send a test message.")
+        return Finding(State.NEEDS_ATTENTION, text, advice, link=link)
+    if not smtp.is_configured():
+        return Finding(State.WELL, _("No mail server is set up, so the board sends no mail."), link=link)
+    return Finding(State.WELL, _("No mail is waiting because of an error."))
+
+
+def _reports() -> Finding:
+    if not (count := reports.count_cases()):
+        return Finding(State.WELL, _("No report is waiting."))
+    text = ngettext(
+        "%(count)s reported post or comment is waiting for a decision.",
+        "%(count)s reported posts or comments are waiting for a decision.",
+        count,
+    )
+    return Finding(State.NEEDS_ATTENTION, text % {"count": count}, link=(reverse("moderation:queue"), _("Look at the reports")))

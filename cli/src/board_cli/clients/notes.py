@@ -1,0 +1,49 @@
+"""Notes of the last backup and purge, for the staff's page about the board's health (`board_web.staff.health_notes`).
+
+A note is a JSON file in the data directory. In Kubernetes it is a key of Valkey, because web's pods may not have that volume.
+Times are seconds since the epoch. No command fails because its note cannot be written.
+"""
+
+import json
+import os
+import time
+from pathlib import Path
+from typing import Any
+
+from redis import RedisError
+
+from board_cli.clients import valkey
+from board_cli.deployment import containers
+from board_cli.deployment.purge_record import OVERDUE_SECONDS, Record, write_json
+from board_cli.terminal import Terminal
+
+KEY_PREFIX = "board:note:"
+# The schedule of a CronJob is not known here. This is the limit of its alert in deploy/monitoring/alerts.yml.
+CRON_JOB_SECONDS = 30 * 3600
+
+
+def note_backup(data: Path, *, is_complete: bool) -> None:
+    _write(data, "backup", {"at": time.time(), "is_complete": is_complete})
+
+
+def note_purge(data: Path) -> None:
+    """Call it when the schedule has changed or an attempt has ended. `overdue_at` is None while the job is off."""
+    record = Record(data)
+    history, due_at = record.history(), record.due_at()
+    overdue_at = None if due_at is None else due_at + OVERDUE_SECONDS
+    if containers.helm_release():
+        overdue_at = time.time() + CRON_JOB_SECONDS
+    failed_at = history.tried_at if history.failures else 0
+    _write(data, "purge", {"erased_until": history.erased_until, "failed_at": failed_at, "overdue_at": overdue_at})
+
+
+def _write(data: Path, name: str, note: dict[str, Any]) -> None:
+    try:
+        if containers.helm_release():
+            url, password_file = valkey.server_urls(os.environ["VALKEY_URL"])[0], os.environ.get("VALKEY_PASSWORD_FILE", "")
+            with valkey.connect(url, password_file, valkey.TIMEOUT_SECONDS) as client:
+                client.set(KEY_PREFIX + name, json.dumps(note))
+        else:
+            write_json(data / "run" / f"{name}.json", note)
+    except (OSError, RedisError) as error:
+        Terminal(stderr=True).say(f"warning: /mod/system will not show this {name}: {error}")

@@ -1,0 +1,97 @@
+"""Checks of the last backup and purge, by the notes that those commands leave (`board_cli.clients.notes`), and of the disk."""
+
+import json
+import shutil
+import time
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from django.conf import settings
+from django.template.defaultfilters import filesizeformat
+from django.utils import timezone
+from django.utils.translation import gettext as _
+from redis import RedisError
+from servicekit.runtime.valkey import client_for
+
+from board_web.deployment import board_command
+from board_web.staff.health_findings import Finding, State
+
+KEY_PREFIX = "board:note:"
+TIMEOUT_SECONDS = 1.0
+# A nightly backup may fail once. The text names this time.
+BACKUP_AGE_MAX_SECONDS = 2 * 24 * 3600
+# A disk is nearly full when less than both of these is free.
+FREE_SHARE_MIN, FREE_BYTES_MIN = 0.1, 5 << 30
+
+
+def _read(name: str, *fields: str) -> list[Any] | None:
+    """The numbers in these fields of a note. None if there is no note, or it cannot be read."""
+    try:
+        if settings.HELM_RELEASE:
+            with client_for(settings.VALKEY_URL, TIMEOUT_SECONDS) as client:
+                content: Any = client.get(KEY_PREFIX + name)
+        else:
+            content = Path(settings.DATA_DIRECTORY, "run", f"{name}.json").read_bytes() if settings.DATA_DIRECTORY else None
+        note = json.loads(content)
+        return [float(note[field] or 0) for field in fields]
+    except (OSError, RedisError, ValueError, TypeError, KeyError):
+        return None
+
+
+def _shown(moment: float) -> dict[str, str]:
+    return {"time": datetime.fromtimestamp(moment, timezone.get_current_timezone()).strftime("%Y-%m-%d %H:%M %Z")}
+
+
+def backup() -> Finding:
+    command = f"{board_command()} backup ~/board-$(date +%F).zip"
+    if settings.HELM_RELEASE or settings.COMPOSE_BROKERS:
+        command = f"(umask 077; {board_command().replace(' --rm ', ' --rm -T ')} backup - > board-$(date +%F).zip)"
+    advice = _("Make one with this command, and keep the file on another machine. The manual shows how to do that every night.")
+    if (note := _read("backup", "at", "is_complete")) is None:
+        # Only a data directory keeps its notes for good.
+        state = State.NEEDS_ATTENTION if settings.DATA_DIRECTORY and not settings.HELM_RELEASE else State.UNKNOWN
+        return Finding(state, _("No backup is on record."), advice, command)
+    at, is_complete = note
+    if time.time() - at > BACKUP_AGE_MAX_SECONDS:
+        text = _("The last backup is more than two days old: %(time)s.") % _shown(at)
+        return Finding(State.NEEDS_ATTENTION, text, advice, command)
+    if not is_complete:
+        text = _("The backup of %(time)s lacks pictures or files that the board has lost.") % _shown(at)
+        advice = _("Keep your older backups, which may have them. This command names the files:")
+        return Finding(State.NEEDS_ATTENTION, text, advice, f"{board_command()} verify")
+    return Finding(State.WELL, _("The last backup was made at %(time)s.") % _shown(at))
+
+
+def purge() -> Finding:
+    advice, command = _("This command erases it now, or says why it cannot:"), f"{board_command()} purge"
+    if (note := _read("purge", "erased_until", "failed_at", "overdue_at")) is None:
+        return Finding(State.UNKNOWN, _("It is not known when deleted content was last erased."), advice, command)
+    erased_until, failed_at, overdue_at = note
+    if failed_at:
+        text = _("The purge failed at %(time)s, so deleted content may still be on the disk.") % _shown(failed_at)
+    elif not overdue_at:
+        text = _("The regular purge is turned off, so deleted content stays on the disk.")
+    elif overdue_at < time.time():
+        text = _("The purge is overdue since %(time)s, so deleted content may still be on the disk.") % _shown(overdue_at)
+    elif erased_until:
+        return Finding(State.WELL, _("What was deleted before %(time)s is erased from the disk.") % _shown(erased_until))
+    else:
+        return Finding(State.WELL, _("The first purge, which erases deleted content from the disk, is not due yet."))
+    return Finding(State.NEEDS_ATTENTION, text, advice, command)
+
+
+def disk() -> Finding:
+    elsewhere = _("Check the disks with the tools of your hosting provider.")
+    try:
+        # An empty path names no directory, so it fails too.
+        usage = shutil.disk_usage(settings.DATA_DIRECTORY)
+    except OSError:
+        return Finding(State.UNKNOWN, _("The free space cannot be measured from here."), elsewhere)
+    text = _("%(free)s of %(total)s are free.") % {"free": filesizeformat(usage.free), "total": filesizeformat(usage.total)}
+    if settings.HELM_RELEASE:
+        text += " " + _("This is the disk for pictures and files; the other disks are not measured.")
+    if usage.free < min(usage.total * FREE_SHARE_MIN, FREE_BYTES_MIN):
+        advice = _("Move old backups elsewhere, or enlarge the disk. When it is full, nobody can write.")
+        return Finding(State.NEEDS_ATTENTION, text, advice)
+    return Finding(State.WELL, text)

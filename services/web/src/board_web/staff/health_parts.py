@@ -1,0 +1,97 @@
+"""Checks whether every part of the board answers: the services, their workers, the brokers and Valkey.
+
+All are asked at the same time, with one deadline. Workers have no address that is known here, so their consumer groups and
+outboxes speak for them.
+"""
+
+from concurrent.futures import Future, wait
+from contextlib import suppress
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Any, TypeVar
+
+from django.conf import settings
+from django.http import HttpRequest
+from django.utils import timezone
+from django.utils.translation import gettext as _
+from django.utils.translation import gettext_lazy
+from servicekit.outbox import backlog, faults
+from servicekit.rest.problems import Unavailable
+from servicekit.runtime.health import check_valkey
+
+from board_web.clients import board, http
+from board_web.clients.schemas import Outbox
+from board_web.console import snapshots
+from board_web.deployment import board_command
+from board_web.staff.health_findings import Finding, State
+
+T = TypeVar("T")
+DEADLINE_SECONDS = 3.5
+# An event is sent within a second, and a change of leader takes some more.
+UNSENT_MAX = timedelta(minutes=1)
+# The setting with a service's address -> what members know it as.
+SERVICES = {
+    "ARTICLE_URL": gettext_lazy("Posts"),
+    "COMMENT_URL": gettext_lazy("Comments"),
+    "READ_VIEW_URL": gettext_lazy("Lists of posts"),
+    "POPULAR_URL": gettext_lazy("Popular posts"),
+    "SEARCH_URL": gettext_lazy("Search"),
+    "NOTIFICATION_URL": gettext_lazy("Notifications"),
+}
+
+
+def parts() -> Finding:
+    ready = {name: http.part(partial(http.ask, "GET", f"{getattr(settings, name)}/readyz")) for name in SERVICES}
+    outboxes = [http.part(partial(board.outbox, url)) for url in (settings.ARTICLE_URL, settings.COMMENT_URL)]
+    valkey, sampled = http.part(check_valkey), http.part(_snapshot)
+    asked: list[Future[Any]] = [*ready.values(), *outboxes, valkey, sampled]
+    wait(asked, DEADLINE_SECONDS)
+
+    snapshot = _result(sampled)
+    silent = {name for name, future in ready.items() if _result(future) is None} | _without_workers(snapshot)
+    names = [str(label) for name, label in SERVICES.items() if name in silent]
+    if _result(valkey) != {}:
+        names.append(_("Live updates"))
+    if snapshot is not None and not (snapshot.cluster.alive and all(one.alive for one in snapshot.cluster.brokers.values())):
+        names.append(_("Delivery of changes"))
+    texts = [_("Not responding: %(parts)s.") % {"parts": ", ".join(names)}] if names else []
+    texts += _delivery_problems([found for future in outboxes if (found := _result(future)) is not None])
+
+    advice = _("Reload this page in a minute. If it says the same, this command names the cause:")
+    if texts:
+        return Finding(State.NEEDS_ATTENTION, " ".join(texts), advice, f"{board_command()} status")
+    if snapshot is None or not snapshot.is_current or not snapshot.cluster.groups_complete:
+        text = _("The pages respond, but it is not known whether the work in the background goes on.")
+        return Finding(State.UNKNOWN, text, advice, f"{board_command()} status")
+    return Finding(State.WELL, _("Every part of the board responds."))
+
+
+def _result(future: Future[T]) -> T | None:
+    """None for a request that has failed or is late."""
+    return future.result() if future.done() and future.exception() is None else None
+
+
+def _snapshot() -> snapshots.Snapshot:
+    """The first request may only wake the sampler. Raises Unavailable if there is no snapshot at all."""
+    with suppress(Unavailable):
+        if (first := snapshots.shown(HttpRequest())).is_current:
+            return first
+    return snapshots.shown(HttpRequest())
+
+
+def _without_workers(snapshot: snapshots.Snapshot | None) -> set[str]:
+    """The keys of SERVICES whose consumer group is known to have no member."""
+    if snapshot is None or not snapshot.is_current or not snapshot.cluster.groups_complete:
+        return set()
+    groups = snapshot.cluster.groups
+    return {name for group, name in settings.REPLAYING.items() if group not in groups or groups[group].member_count == 0}
+
+
+def _delivery_problems(outboxes: list[Outbox]) -> list[str]:
+    oldest = [backlog.waiting().oldest_at, *(datetime.fromisoformat(at) for one in outboxes if (at := one["oldest_at"]))]
+    texts = []
+    if any(at is not None and timezone.now() - at > UNSENT_MAX for at in oldest):
+        texts.append(_("New posts and other changes are saved, but have waited for over a minute to be shown everywhere."))
+    if any(one.get("log", faults.AGREES) not in (faults.AGREES, faults.NOT_EXAMINED) for one in outboxes):
+        texts.append(_("Some of the board's data needs repair."))
+    return texts

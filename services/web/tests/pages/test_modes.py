@@ -1,0 +1,111 @@
+"""A club's board and a learner's: which one a new board becomes, and what each shows."""
+
+import os
+import re
+import sqlite3
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.clients import board
+from board_web.site import mode
+from board_web.site.current import current
+from board_web.site.models import Site
+from django.urls import URLResolver, get_resolver
+from page_visitor import Visitor
+
+Join = Callable[..., Visitor]
+URL = "https://board.example.org"
+TECHNICAL = re.compile("kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", re.IGNORECASE)
+NO_PAGES_OF_A_CLUB = ("console", "learn", "v1/")
+
+
+def migrate(directory: Path, *arguments: str, **variables: str) -> tuple[list[str], int]:
+    """Start a board's database with these variables. Return its stored modes, and whether its sign-up waits."""
+    path = directory / "web.sqlite3"
+    env = os.environ | {"DATABASE_URL": f"sqlite:///{path}", "BOARD_CONSOLE": ""} | variables
+    subprocess.run([sys.executable, Path(__file__).parents[2] / "manage.py", "migrate", "-v0", *arguments], env=env, check=True)
+    if arguments:
+        return [], 0
+    with closing(sqlite3.connect(path)) as database:
+        modes = [found for (found,) in database.execute("SELECT mode FROM site")]
+        return modes, database.execute("SELECT count(*) FROM account_set_up WHERE holds_sign_up").fetchone()[0]
+
+
+@pytest.mark.full
+def test_a_new_public_board_becomes_a_club_and_stays_one(tmp_path: Path) -> None:
+    assert migrate(tmp_path, BOARD_PUBLIC_URL=URL) == (["club"], 1)
+    assert migrate(tmp_path, BOARD_MODE="learner") == (["club"], 1)
+
+
+@pytest.mark.full
+def test_a_board_that_was_there_before_gets_no_mode(tmp_path: Path) -> None:
+    migrate(tmp_path, "accounts", "0008")
+    assert migrate(tmp_path, BOARD_PUBLIC_URL=URL) == ([], 0)
+
+
+@pytest.mark.full
+def test_nor_does_a_laptop_that_becomes_public(tmp_path: Path) -> None:
+    assert migrate(tmp_path) == migrate(tmp_path, BOARD_PUBLIC_URL=URL) == ([], 0)
+
+
+@pytest.mark.parametrize(
+    ("fixed", "stored", "expected"), [("", "", ""), ("", "club", "club"), ("learner", "club", "learner"), ("club", "", "club")]
+)
+def test_the_variable_wins(settings: Any, monkeypatch: pytest.MonkeyPatch, fixed: str, stored: str, expected: str) -> None:
+    settings.MODE = fixed
+    monkeypatch.setattr(current, "site", Site(mode=stored))
+    assert (mode.fixed_mode(), mode.current_mode()) == (fixed, expected)
+
+
+@pytest.mark.parametrize("is_for_staff", [False, True])
+def test_a_public_learners_board_links_only_to_what_opens(guest: Visitor, settings: Any, is_for_staff: bool) -> None:
+    settings.MODE, settings.PUBLIC_URL, settings.PROXIES = "learner", URL, ["127.0.0.1"]
+    settings.CONSOLE_IS_PUBLIC, settings.KAFKA_IS_FOR_STAFF, settings.CONSOLE_IS_FOR_STAFF = False, True, is_for_staff
+    page = guest.get("/learn")
+    assert page.status == 200 and ('href="/console"' in page.html) != is_for_staff
+    assert guest.get("/console/outbox").status == (302 if is_for_staff else 200)
+
+
+def routes(patterns: list[Any], prefix: str = "") -> Iterator[str]:
+    for one in patterns:
+        route = prefix + str(one.pattern)
+        yield from routes(one.url_patterns, route) if isinstance(one, URLResolver) else [route]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("language", ["ko", "en"])
+def test_no_page_of_a_club_speaks_of_kafka(join: Join, services: BoardServices, settings: Any, language: str) -> None:
+    # BOARD_CONSOLE=everybody, which these tests have, changes nothing in a club.
+    settings.MODE = "club"
+    services.boards[:] = [one for one in services.boards if one["slug"] not in ("kafka", "django")]
+    guest, member, staff = Visitor(language), join("mina", language=language), join("olga", is_staff=True, language=language)
+    board.boards.reload()
+    post = services.article(writer_id=member.id, title="산행", content="토요일")
+    comment = services.comment(post["id"], writer_id=member.id, content="좋아요")
+    values = {"article_id": post["id"], "comment_id": comment["id"], "slug": "free", "name": "mina", "day": "2026-12-24"}
+    paths = ["/nowhere", "/search?q=hike"]
+    for route in routes(get_resolver().url_patterns):
+        if not route.startswith(NO_PAGES_OF_A_CLUB):
+            known = values | {"subject_id": comment["id"] if "comment/" in route else post["id"]}
+            paths.append("/" + re.sub(r"<(?:\w+:)?(\w+)>", lambda found, known=known: known.get(found[1], "1"), route))
+
+    shown = set()
+    for is_troubled in (False, True):
+        if is_troubled:
+            services.lag_ms, services.unsent, services.down = 60_000, 3, {"comment", "popular"}
+            services.found["index"] = {"state": "behind", "percent": 100, "age_ms": 60_000}
+        for visitor in (guest, member, staff):
+            for path in paths:
+                response = visitor.client.get(path)
+                text = "" if response.streaming else response.content.decode(errors="replace")
+                # A random token may spell anything.
+                assert not TECHNICAL.findall(re.sub(r'value="\w{64}"', "", text)), path
+                shown |= {path} if response.status_code == 200 else set()
+    assert {"/", f"/a/{post['id']}", "/settings", "/mod/system", "/mod/boards"} <= shown
+    assert [one.get("/console/outbox").status for one in (guest, member, staff)] == [404, 404, 200]

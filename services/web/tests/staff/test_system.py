@@ -1,0 +1,161 @@
+"""The page that says whether the board is well."""
+
+import json
+import os
+import shutil
+import time
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+from uuid import uuid4
+
+import pytest
+from board_cli.clients import notes
+from board_cli.deployment.purge_record import History, Record
+from board_services import BoardServices
+from board_web.accounts.models import User
+from board_web.clients import http
+from board_web.console.snapshots import Snapshot
+from board_web.moderation.models import Kind
+from board_web.moderation.reports import report
+from board_web.personal.models import ResetMail
+from board_web.staff import health_parts
+from django.utils import timezone
+from page_visitor import Visitor
+from peers.valkey import ValkeyServer
+from servicekit.outbox.publishing import unit_of_work
+from servicekit.rest.problems import Unavailable
+from tinykraft_cluster.values import Broker, Cluster, Group, Member
+
+DAY, GIB = 24 * 3600, 1 << 30
+GROUPS = ("popular", "read-view", "search", "notification")
+
+
+def sample(monkeypatch: pytest.MonkeyPatch, *, dead: int = 0, idle: str = "", age_ms: int = 0) -> None:
+    """Let the sampler have seen three brokers and all groups, but for a dead broker or a group without members."""
+    brokers = {number: Broker(number, "host", 1, fenced=False, answers=number != dead) for number in (1, 2, 3)}
+    groups = {name: Group(name, "Stable", 1, (Member("a", "b", "c"),)) for name in GROUPS} | {idle: Group(idle, "Empty", 1)}
+    snapshot = Snapshot(age_ms, Cluster(brokers=brokers, groups=groups, groups_complete=True))
+    monkeypatch.setattr(health_parts.snapshots, "shown", lambda request: snapshot)
+
+
+@pytest.fixture
+def read(
+    join: Callable[..., Visitor],
+    services: BoardServices,
+    server: ValkeyServer,
+    settings: Any,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> Callable[[], str]:
+    """The page's text, on a board that is well."""
+    settings.DATA_DIRECTORY, settings.VALKEY_URL, settings.NOTIFICATION_URL = str(tmp_path), server.url, f"{services.url}/bell"
+    answer = services.answer
+    monkeypatch.setattr(services, "answer", lambda asked: {"status": "ok"} if asked.path == "/readyz" else answer(asked))
+    monkeypatch.setattr(shutil, "disk_usage", lambda path: os.stat(path) and SimpleNamespace(free=30 * GIB, total=40 * GIB))
+    monkeypatch.setattr(http, "_breaker", http.CircuitBreaker())
+    sample(monkeypatch)
+    Record(tmp_path).note_start(DAY)
+    notes.note_purge(tmp_path)
+    notes.note_backup(tmp_path, is_complete=True)
+    staff = join("olga", is_staff=True, language="en")
+    return lambda: " ".join(staff.get("/mod/system").text.split())
+
+
+def test_only_staff_see_it(join: Callable[..., Visitor], guest: Visitor) -> None:
+    assert (guest.get("/mod/system").status, join("mina").get("/mod/system").status) == (302, 403)
+
+
+def test_a_board_that_is_well(read: Callable[[], str]) -> None:
+    text = read()
+    assert "The board is well." in text and "30.0 GB of 40.0 GB are free." in text and "Console" in text
+    assert "Needs attention" not in text and "Unknown" not in text
+
+
+@pytest.mark.parametrize(
+    ("content", "said"),
+    [
+        ("", "No backup is on record."),
+        ('{"at": "yesterday"}', "No backup is on record."),
+        ('{"at": 1700000000, "is_complete": true}', "more than two days old: 2023-11-15 07:13 KST."),
+    ],
+)
+def test_a_backup_that_is_missing_or_old(read: Callable[[], str], tmp_path: Path, content: str, said: str) -> None:
+    (tmp_path / "run" / "backup.json").write_text(content)
+    text = read()
+    assert said in text and "1 thing needs your attention." in text and "board backup ~/board-" in text
+
+
+def test_a_backup_without_lost_files(read: Callable[[], str], tmp_path: Path) -> None:
+    notes.note_backup(tmp_path, is_complete=False)
+    assert "lacks pictures or files" in read()
+
+
+def test_the_states_of_the_purge(read: Callable[[], str], tmp_path: Path) -> None:
+    record = Record(tmp_path)
+    assert "is not due yet" in read()
+    for history, said in (
+        (History(erased_until=time.time()), "is erased from the disk"),
+        (History(tried_at=time.time(), failures=1, problem="a broker has refused"), "The purge failed at"),
+    ):
+        record.note(history)
+        notes.note_purge(tmp_path)
+        assert said in read() and "broker" not in read()
+    record.note(History())
+    record.note_start(0)
+    notes.note_purge(tmp_path)
+    assert "is turned off" in read()
+    (tmp_path / "run" / "purge.json").write_text(json.dumps({"erased_until": 0, "failed_at": 0, "overdue_at": time.time() - 1}))
+    assert "The purge is overdue" in read()
+
+
+def test_in_kubernetes_the_notes_are_in_valkey(
+    read: Callable[[], str], settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settings.HELM_RELEASE, settings.DATA_DIRECTORY = "club", ""
+    monkeypatch.setenv("BOARD_IN_KUBERNETES", "club")
+    monkeypatch.setenv("VALKEY_URL", settings.VALKEY_URL)
+    text = read()
+    assert text.count("Unknown") == 3 and "not everything could be checked" in text and "deploy/club-commands" in text
+    Record(tmp_path).note(History(erased_until=time.time()))
+    notes.note_purge(tmp_path)
+    notes.note_backup(tmp_path, is_complete=True)
+    text = read()
+    assert text.count("Unknown") == 1 and "cannot be measured" in text
+
+
+def test_disk_mail_and_reports(read: Callable[[], str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=GIB, total=40 * GIB))
+    ResetMail.objects.create(task_id=uuid4(), user_ids=[], language="en", due_at=timezone.now(), failure="535 <b>no</b>")
+    with unit_of_work():
+        report(User.objects.get(), Kind.ARTICLE, 5, writer_id=7, reason="spam", note="")
+    text = read()
+    assert "3 things need your attention." in text and "enlarge the disk" in text
+    assert "535 &lt;b&gt;no" in text and "1 reported post or comment is waiting" in text
+
+
+def test_parts_that_are_down_are_named(read: Callable[[], str], services: BoardServices, monkeypatch: pytest.MonkeyPatch) -> None:
+    services.down, services.unsent = {"comment"}, 1
+    sample(monkeypatch, dead=2, idle="search")
+    text = read()
+    assert "Not responding: Comments, Search, Delivery of changes." in text and "waited for over a minute" in text
+
+
+def test_without_a_fresh_snapshot_the_rest_is_unknown(read: Callable[[], str], monkeypatch: pytest.MonkeyPatch) -> None:
+    def none(request: object) -> None:
+        raise Unavailable("nobody has looked")
+
+    sample(monkeypatch, idle="search", age_ms=60_000)
+    assert "it is not known whether" in read()
+    monkeypatch.setattr(health_parts.snapshots, "shown", none)
+    assert "it is not known whether" in read()
+
+
+@pytest.mark.full
+def test_services_that_hang_share_one_deadline(
+    read: Callable[[], str], services: BoardServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(health_parts, "DEADLINE_SECONDS", 0.2)
+    services.delay_seconds = 1.0
+    assert "Not responding: Posts, Comments, Lists of posts, Popular posts, Search, Notifications" in read()
