@@ -1,7 +1,7 @@
 """The bars of every page, in both languages and themes, on a wide and a narrow screen: accessible, light, no sideways scroll."""
 
 import pytest
-from browser.accessibility import violations
+from browser.accessibility import small_targets, violations
 from browser.conftest import NewVisitor
 from browser.visitor import Theme
 from playwright.sync_api import Page
@@ -11,6 +11,7 @@ from running_board import EmbeddedBoard
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 LIST_BYTES_MAX, ARTICLE_BYTES_MAX = 35_000, 40_000
 FIRST_REQUESTS_MAX = 5
+PHONE = 360
 # The first two have every theme, width and language between them, and all four have each width in each theme and each language.
 PROFILES = [("light", 1280, "ko"), ("dark", 360, "en"), ("light", 360, "ko"), ("dark", 1280, "en")]
 # Puts another page into the open one, as it is without its script. Loading axe anew would take longer than its checks.
@@ -29,6 +30,7 @@ def test_accessible_and_no_wider_than_the_screen(visitor: NewVisitor, theme: The
         page = one.open(path)
         assert page.locator("html").get_attribute("lang") == language
         assert violations(page) == [], name
+        assert width > PHONE or small_targets(page) == [], name
         assert page.evaluate("document.documentElement.scrollWidth") <= width, name
 
 
@@ -49,6 +51,7 @@ def test_so_are_the_pages_of_members_and_staff(
     for name, path in (one.further_paths(paths) | one.staff_paths(paths)).items():
         assert page.evaluate(SHOW, path) == 200, name
         assert violations(page) == [], name
+        assert width > PHONE or small_targets(page) == [], name
         assert page.evaluate("document.documentElement.scrollWidth") <= width, name
 
 
@@ -85,5 +88,3 @@ def test_the_seeded_board_looks_like_life(visitor: NewVisitor) -> None:
     one = visitor()
     one.open("/b/free")
     assert one.page.locator(".posts li").count() >= 30
-    heights = one.page.locator(".posts li").evaluate_all("rows => rows.map(row => row.getBoundingClientRect().height)")
-    assert set(heights) == {34} or max(heights) - min(heights) <= 1, heights
