@@ -1,5 +1,32 @@
 """Visitors of the pages."""
 
-from page_visitor import guest, join, pytest_generate_tests
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from board_web.clients import board
+from board_web.site.current import current
+from board_web.site.models import Site
+from page_visitor import Visitor, guest, join, pytest_generate_tests
 
 __all__ = ["guest", "join", "pytest_generate_tests"]
+
+
+@pytest.fixture(autouse=True)
+def _forget_the_site() -> Iterator[None]:
+    yield
+    current.site = Site()
+
+
+@pytest.fixture
+def policy(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
+    """Who reads the site, as the article service would store it."""
+    stored = {"site": "everybody", "site_is_fixed": False}
+    monkeypatch.setattr(board, "site_reading", stored.copy)
+    monkeypatch.setattr(board, "site_reading_change", lambda user, audience: stored.update(site=audience))
+    return stored
+
+
+@pytest.fixture
+def staff(join: Callable[..., Visitor], policy: dict[str, Any]) -> Visitor:
+    return join("olga", is_staff=True, language="en")

@@ -32,5 +32,5 @@ def items(site: Site) -> list[Item]:
         Item(_("Decide who reads and who joins"), _("Keep it open, or for members."), section("access"), Step.ACCESS in saved),
         Item(_("Make your boards"), _("One for each subject."), section("boards"), Step.BOARDS in saved),
         Item(_("Connect mail"), mail_hint, section("mail"), smtp.is_tested()),
-        Item(_("Invite your members"), _("Share one link in your group chat."), reverse("pages:admission"), has_invited),
+        Item(_("Invite your members"), _("One link can be for a whole group."), reverse("pages:admission"), has_invited),
     ]

@@ -1,0 +1,86 @@
+"""The checklist follows what staff have done, and they decide reports on their cards."""
+
+import re
+from collections.abc import Callable
+from importlib import import_module
+from types import SimpleNamespace
+
+import pytest
+from board_services import BoardServices
+from board_web import smtp
+from board_web.accounts import admission
+from board_web.accounts.models import User
+from board_web.moderation import reports
+from board_web.site.current import current
+from django.apps import apps
+from django.db import connection
+from page_visitor import Visitor
+
+PAGE = "/mod/overview"
+Join = Callable[..., Visitor]
+
+
+def done(staff: Visitor) -> list[str]:
+    """The first word of each step that is done."""
+    return re.findall(r"Completed: (\w+)", staff.get(PAGE).text)
+
+
+def test_each_step_is_done_by_its_own_cause(staff: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    admission.invite(by=None, makes_staff=True)
+    staff.post("/mod/settings", mode="club")
+    staff.post("/mod/site", content="Be kind")
+    assert staff.post("/mod/site", site_name="").status == 422 and "0 of 5 done" in staff.get(PAGE).text
+    for _ in range(2):
+        staff.post("/mod/reading", reading="everybody", mode="open")
+    assert done(staff) == ["Decide"] and current.site.saved_steps == " access"
+    staff.post("/mod/site", site_name="Hikers")
+    assert "Keep these boards" in staff.get("/mod/settings").text and staff.post(PAGE, action="keep_boards").location == PAGE
+    assert done(staff) == ["Choose", "Decide", "Make"] and "Keep these boards" not in staff.get("/mod/settings").text
+    assert "data-copied" in staff.post("/mod/sign-up/invitations", PAGE, uses=20, days=7).html
+    monkeypatch.setattr(smtp, "is_configured", lambda: True)
+    assert done(staff)[3:] == ["Invite"] and "Send a test message" in staff.get(PAGE).text
+    monkeypatch.setattr(smtp, "is_tested", lambda: True)
+    assert "Your board is ready 5 of 5 done" in staff.get(PAGE).text
+
+
+def test_a_new_board_counts_for_its_step(staff: Visitor) -> None:
+    assert staff.post("/mod/boards", name_en="Hikes").status == 303 and done(staff) == ["Make"]
+
+
+def test_the_checklist_is_hidden_for_all_staff_and_can_come_back(staff: Visitor, join: Join) -> None:
+    other = join("mina", is_staff=True, language="en")
+    assert staff.post(PAGE, action="hide").status == 303 and "Set up your board" not in other.get(PAGE).text
+    assert other.post(PAGE, action="show").status == 303 and "Set up your board" in staff.get(PAGE).text
+
+
+def test_a_board_that_had_accounts_starts_without_the_checklist(join: Join) -> None:
+    mark = import_module("board_web.site.migrations.0002_look_and_mode").mark_upgraded
+    mark(apps, SimpleNamespace(connection=connection))
+    assert not current.load().hides_checklist
+    staff = join("olga", is_staff=True, language="en")
+    current.change(name="Hikers")
+    mark(apps, SimpleNamespace(connection=connection))
+    assert "Set up your board" not in staff.get(PAGE).text and (current.site.name, current.site.is_upgraded) == ("Hikers", True)
+
+
+def test_reports_are_decided_on_their_cards(staff: Visitor, join: Join, services: BoardServices) -> None:
+    spam, unclear, member = services.article(writer_id=7), services.article(writer_id=7), join("mina")
+    member.post(f"/report/article/{spam['id']}", reason="other", note="It is my neighbour")
+    join("jun").post(f"/report/article/{spam['id']}", reason="spam")
+    member.post(f"/report/article/{unclear['id']}", reason="other", note="It is my neighbour")
+    html = staff.get(PAGE).html
+    assert re.findall(r'name="reason"[^>]*>([^<]*)<', html) == ["Spam or advertising", ""]
+    hide, dismiss = re.findall(r'case" method="post" action="([^"]+)"', html)[0], re.findall(r'formaction="([^"]+)"', html)[1]
+    assert staff.post(hide, PAGE, action="hide", reason="Spam or advertising").location == PAGE
+    assert staff.post(dismiss, PAGE, reason="").location == PAGE
+    assert spam["hidden_reason"] == "Spam or advertising" and not unclear["hidden_reason"] and reports.count_cases() == 0
+
+
+def test_the_first_applicants_are_shown(staff: Visitor, join: Join, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("board_web.moderation.templatetags.moderation.APPLICANTS", 1)
+    assert "Nothing is waiting" in staff.get(PAGE).text
+    first, _second = join("mina"), join("sora")
+    User.objects.filter(is_staff=False).update(is_waiting=True)
+    page = staff.get(PAGE)
+    assert re.findall(r'action="/members/(\d+)/approve', page.html) == [first.id]
+    assert "Waiting for approval: 2" in page.text and "See all who are waiting" in page.text

@@ -1,0 +1,135 @@
+"""One page has all settings. Each section saves only its own fields, and a variable that is set wins."""
+
+import io
+import re
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from board_services import BoardServices
+from board_web.accounts import admission
+from board_web.clients import board
+from board_web.site.current import current
+from django.core.files.uploadedfile import SimpleUploadedFile
+from page_visitor import Visitor
+from PIL import Image
+from servicekit.rest.problems import Unavailable
+
+PAGE = "/mod/settings"
+
+
+def png(width: int, height: int) -> SimpleUploadedFile:
+    """Red, with a blue left end."""
+    image, file = Image.new("RGB", (width, height), "red"), io.BytesIO()
+    image.paste("blue", (0, 0, width // 10, height))
+    image.save(file, "PNG")
+    return SimpleUploadedFile("logo.png", file.getvalue())
+
+
+def chosen(html: str) -> list[str]:
+    return re.findall(r'type="radio" name="(?:reading|mode)" value="(\w+)" checked', html)
+
+
+def test_the_look_and_the_rules_are_saved_apart(staff: Visitor, guest: Visitor) -> None:
+    assert staff.post("/mod/site", PAGE, content="Be kind").location == f"{PAGE}?saved=rules#rules"
+    saved = staff.post("/mod/site", PAGE, site_name="Hikers", tagline="", accent="pine")
+    assert saved.location == f"{PAGE}?saved=look#look" and staff.get(saved.location).text.count("have been saved") == 1
+    assert (current.site.name, current.site.rules) == ("Hikers", "Be kind") and 'data-accent="pine"' in guest.get("/login").html
+
+    refused = staff.post("/mod/site", PAGE, site_name="Walkers", accent="pink")
+    assert refused.status == 422 and 'value="Walkers"' in refused.html and "Be kind</textarea>" in refused.html
+    assert staff.post("/mod/site", site_name="Walkers", tagline="Slowly", content="").status == 303
+    assert (current.site.name, current.site.accent, current.site.rules) == ("Walkers", "pine", "")
+
+
+@pytest.mark.full
+def test_a_wide_logo_is_kept_whole_until_it_is_removed(staff: Visitor, guest: Visitor) -> None:
+    assert staff.post("/mod/site", PAGE, site_name="Hikers", logo=png(800, 200)).status == 303
+    (path,) = re.findall(r'<img class="logo" src="([^"]+)"', guest.get("/login").html)
+    logo = Image.open(io.BytesIO(guest.client.get(path).content))
+    left, above = logo.getpixel((4, 96)), logo.getpixel((96, 20))
+    assert (logo.format, logo.size) == ("WEBP", (192, 192)) and left[2] > 200 and left[3] == 255 and above[3] == 0
+
+    drawing = SimpleUploadedFile("logo.png", b"<svg onload='alert(1)'/>")
+    refused = staff.post("/mod/site", PAGE, site_name="Walkers", logo=drawing)
+    assert refused.status == 422 and 'id="id_logo_error"' in refused.html and 'value="Walkers"' in refused.html
+    assert staff.post("/mod/site", PAGE, tagline="Slowly").status == 303
+    assert current.site.name == "Hikers" and guest.client.get(path).status_code == 200
+    assert staff.post("/mod/site", PAGE, logo=png(1000, 1)).status == 303
+    assert staff.post("/mod/site", PAGE, site_name="Hikers", remove_logo="on").status == 303
+    assert guest.client.get(path).status_code == 404 and not current.load().logo
+
+
+def test_reading_and_joining_are_one_form(staff: Visitor, policy: dict[str, Any]) -> None:
+    assert staff.post("/mod/reading", PAGE, reading="members", mode="invitation", approval=["", "on"]).status == 303
+    assert chosen(staff.get(PAGE).html)[:2] == ["members", "invitation"] and admission.needs_approval()
+    assert staff.post("/mod/reading", reading="everybody").status == 303
+    assert (policy["site"], admission.mode(), admission.needs_approval()) == ("everybody", "invitation", True)
+    assert staff.post("/mod/reading", PAGE, reading="members", mode="ajar").status == 422 and policy["site"] == "everybody"
+    assert staff.post("/mod/reading", PAGE, approval="").status == 303 and not admission.needs_approval()
+
+
+def test_variables_are_named_and_win(staff: Visitor, policy: dict[str, Any], settings: Any) -> None:
+    policy |= {"site": "members", "site_is_fixed": True}
+    settings.SIGN_UP, settings.MODE = "invitation", "club"
+    admission.take_variable()
+    page = staff.get(PAGE)
+    assert page.html.count('<fieldset class="field" disabled>') == 3
+    assert all(
+        f"{one} sets this" in page.text for one in ("BOARD_READING=members", "BOARD_SIGN_UP=invitation", "BOARD_MODE=club")
+    )
+    refused = staff.post("/mod/reading", PAGE, reading="everybody", mode="open")
+    assert refused.status == 422 and chosen(refused.html) == ["members", "invitation"]
+    refused = staff.post(PAGE, mode="learner")
+    assert refused.status == 422 and chosen(refused.html)[2] == "club" and current.load().mode != "learner"
+    assert staff.post("/mod/reading", PAGE, approval="on").status == 303
+    assert (policy["site"], admission.mode(), admission.needs_approval()) == ("members", "invitation", True)
+
+
+def test_on_an_upgraded_board_the_latest_choice_of_sign_up_holds(staff: Visitor, settings: Any) -> None:
+    current.change(is_upgraded=True)
+    settings.SIGN_UP = "closed"
+    admission.take_variable()
+    assert "started with BOARD_SIGN_UP=closed" in staff.get(PAGE).text
+    assert staff.post("/mod/reading", PAGE, mode="open").status == 303 and admission.mode() == "open"
+
+
+def test_staff_choose_the_mode(staff: Visitor, guest: Visitor) -> None:
+    current.change(mode="")
+    assert "No mode has been chosen" in staff.get(PAGE).text and staff.post(PAGE, mode="shop").status == 422
+    assert staff.post(PAGE, mode="club").status == 303 and 'href="/learn"' not in guest.get("/login").html
+    assert staff.post(PAGE, mode="learner").status == 303 and 'href="/learn"' in guest.get("/login").html
+
+
+def test_the_page_works_while_nobody_knows_who_reads(staff: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(*arguments: Any) -> None:
+        raise Unavailable("the article service is down")
+
+    for name in ("site_reading", "site_reading_change"):
+        monkeypatch.setattr(board, name, fail)
+    assert "not responding" in staff.get(PAGE).text
+    assert staff.post("/mod/reading", PAGE, reading="members", mode="closed").status == 422 and admission.mode() == "open"
+    assert staff.post("/mod/reading", PAGE, mode="closed").status == 303 and admission.mode() == "closed"
+
+
+@pytest.mark.full
+@pytest.mark.usefixtures("policy")
+@pytest.mark.parametrize("language", ["en", "ko"])
+def test_a_clubs_staff_pages_have_no_technical_words(
+    join: Callable[..., Visitor], services: BoardServices, language: str
+) -> None:
+    current.change(mode="club")
+    services.boards[:] = [one for one in services.boards if one["slug"] != "kafka"]
+    board.boards.reload()
+    staff, post = join("olga", is_staff=True, language=language), services.article(writer_id=7)["id"]
+    join("mina").post(f"/report/article/{post}", reason="spam")
+    for path in ("", "/overview", "/settings", "/closed", "/u", "/u/mina", "/sign-up", "/boards", "log", f"/article/{post}"):
+        page = staff.get(f"/mod{path}")
+        assert page.status == 200 and not re.findall("(?i)kafka|broker|partition|offset|카프카|브로커|파티션|오프셋", page.html)
+
+
+def test_members_change_nothing(join: Callable[..., Visitor]) -> None:
+    member, before = join("mina"), current.load()
+    for path in (PAGE, "/mod/overview", "/mod/reading"):
+        assert member.get(path).status == member.post(path, "/rules", mode="club", action="hide").status == 403
+    assert current.load() is before and "/mod/settings" not in member.get("/modlog").html
