@@ -10,7 +10,7 @@ from email.errors import MessageError
 from email.header import Header
 from email.utils import make_msgid
 from ipaddress import ip_address
-from typing import Any, Self
+from typing import Any, Self, cast
 from urllib.parse import urlsplit
 
 from django.conf import settings
@@ -76,7 +76,7 @@ class _Backend(EmailBackend):
     def abort(self) -> None:
         """End the connection on which another thread waits."""
         with suppress(OSError):
-            if (connected := self._newest and self._newest.sock) is not None:
+            if self._newest is not None and (connected := self._newest.sock) is not None:
                 connected.shutdown(socket.SHUT_RDWR)
 
 
@@ -87,7 +87,7 @@ class _Message(EmailMultiAlternatives):
         made = super().message(**options)
         for part in made.walk():
             if part["Content-Transfer-Encoding"] == "8bit":
-                part.set_payload(quopri.encodestring(part.get_payload(decode=True)).decode())
+                part.set_payload(quopri.encodestring(cast("bytes", part.get_payload(decode=True))).decode())
                 part.replace_header("Content-Transfer-Encoding", "quoted-printable")
         # Python's default policy loses spaces when it folds a long subject that is not ASCII. `Header` folds it correctly.
         # A title that looks like an encoded word is encoded too, or mail programs would decode it.
