@@ -17,7 +17,10 @@ Join = Callable[..., Visitor]
 
 def rows(visitor: Visitor, path: str) -> list[str]:
     """The ids of a list's posts; that of a pinned one has a star."""
-    return [one + "*" * bool(mark) for one, mark in re.findall(r'<li data-article="(\d+)"( class)?', visitor.get(path).html)]
+    return [
+        one + "*" * bool(mark)
+        for one, mark in re.findall(r'<li data-article="(\d+)"( class="[^"]*pinned)?', visitor.get(path).html)
+    ]
 
 
 @pytest.mark.full

@@ -72,7 +72,7 @@ class NewBoardForm(BoardForm):
         if slug in taken:
             raise forms.ValidationError(gettext("This address is taken. Please choose another one."))
         name = self.cleaned_data.get("name_en") or self.cleaned_data.get("name_ko", "")
-        from_name = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")
+        from_name: str = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")
         numbered = (f"board-{number}" for number in range(1, len(taken) + 2))
         return next(one for one in (slug, from_name, *numbered) if one and one not in taken)
 
