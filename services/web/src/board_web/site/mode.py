@@ -7,9 +7,7 @@
 """
 
 from django.conf import settings
-
-from board_web.site.current import current
-from board_web.site.models import Mode
+from servicekit.runtime.board_mode import CLUB, LEARNER
 
 
 def fixed_mode() -> str:
@@ -18,17 +16,19 @@ def fixed_mode() -> str:
 
 
 def current_mode() -> str:
-    """One of `Mode`; empty on a board that never chose."""
+    """One of `models.Mode`; empty on a board that never chose."""
+    from board_web.site.current import current  # noqa: PLC0415 - it needs the models, and `live` is imported without Django
+
     return fixed_mode() or current.site.mode
 
 
 def is_club() -> bool:
-    return current_mode() == Mode.CLUB
+    return current_mode() == CLUB
 
 
 def opens_console() -> bool:
     """Whether the mode lets everybody read the console, also where that is not the default."""
-    return current_mode() == Mode.LEARNER and not settings.CONSOLE_IS_FOR_STAFF
+    return current_mode() == LEARNER and not settings.CONSOLE_IS_FOR_STAFF
 
 
 def kafka_is_for_staff() -> bool:
