@@ -589,7 +589,6 @@ services:
       <<: [*service-environment, *private-keys, *s3]
       BOARD_IN_COMPOSE: "1"
       BOARD_COMMAND: docker compose run --rm board
-      BOARD_DATA: /data
     volumes: &commands-volumes
       [data:/data, ledger:/data/ledger, public-keys:/keys/public:ro, private-keys:/keys/private:ro,
        admin-secrets:/secrets:ro, broker-1:/brokers/broker-1:ro, broker-2:/brokers/broker-2:ro, broker-3:/brokers/broker-3:ro, web-password:/passwords/web:ro, article-password:/passwords/article:ro, comment-password:/passwords/comment:ro, search-password:/passwords/search:ro, notification-password:/passwords/notification:ro]

@@ -38,7 +38,7 @@ def test_a_restart_keeps_the_address_and_status_notices_a_wrong_one(tmp_path):
 
 
 def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
-    environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_SECURE": "off"}
+    environment = {"BOARD_PUBLIC_URL": "http://board.example.org", "BOARD_SECURE": "off", "BOARD_READING": "members"}
     with embedded_board(tmp_path / "board", brokers=1, environment=environment) as board, requests.Session() as browser:
         board.down()
         said = board.must("up", "--detach", "--port-base", str(board.layout.port_base), "--brokers", "1")

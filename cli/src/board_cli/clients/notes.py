@@ -44,6 +44,6 @@ def _write(data: Path, name: str, note: dict[str, Any]) -> None:
             with valkey.connect(url, password_file, valkey.TIMEOUT_SECONDS) as client:
                 client.set(KEY_PREFIX + name, json.dumps(note))
         else:
-            write_json(data / "run" / f"{name}.json", note)
+            write_json(data / "notes" / f"{name}.json", note)
     except (OSError, RedisError) as error:
         Terminal(stderr=True).say(f"warning: /mod/system will not show this {name}: {error}")

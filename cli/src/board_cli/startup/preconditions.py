@@ -48,7 +48,7 @@ def _check_owner(layout: Layout) -> None:
     if (layout.data / CLUSTER_FILE).is_file():
         return
     own = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
-    own |= {layout.public_key_file.parent, layout.secrets.root}
+    own |= {layout.public_key_file.parent, layout.secrets.root, layout.data / "notes"}
     # ./board simulate, ./board pictures and the second board of the lessons may have run before the first ./board up.
     known = "valkey", "simulation", "pictures", "lessons", "uploads", DISK_HAS, *(service.name for service in SERVICES.values())
     own |= {layout.data / name for name in known}

@@ -23,7 +23,8 @@ def test_the_mode_of_a_new_board(monkeypatch: pytest.MonkeyPatch, url: str, cons
     assert board_mode.of_new_board() == expected
 
 
-def test_a_bad_value_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_bad_value_is_refused(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setenv("BOARD_MODE", "hiking")
-    with pytest.raises(SystemExit, match=r"BOARD_MODE.*CLUB, LEARNER"):
+    with pytest.raises(SystemExit):
         board_mode.read()
+    assert "BOARD_MODE='hiking' is not allowed: one of CLUB, LEARNER" in capsys.readouterr().err

@@ -5,6 +5,7 @@ import os
 import shutil
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -82,7 +83,7 @@ def test_a_board_that_is_well(read: Callable[[], str]) -> None:
     ],
 )
 def test_a_backup_that_is_missing_or_old(read: Callable[[], str], tmp_path: Path, content: str, said: str) -> None:
-    (tmp_path / "run" / "backup.json").write_text(content)
+    (tmp_path / "notes" / "backup.json").write_text(content)
     text = read()
     assert said in text and "1 thing needs your attention." in text and "board backup ~/board-" in text
 
@@ -106,7 +107,7 @@ def test_the_states_of_the_purge(read: Callable[[], str], tmp_path: Path) -> Non
     record.note_start(0)
     notes.note_purge(tmp_path)
     assert "is turned off" in read()
-    (tmp_path / "run" / "purge.json").write_text(json.dumps({"erased_until": 0, "failed_at": 0, "overdue_at": time.time() - 1}))
+    (tmp_path / "notes" / "purge.json").write_text(json.dumps({"erased_until": 0, "failed_at": 0, "overdue_at": time.time() - 1}))
     assert "The purge is overdue" in read()
 
 
@@ -127,7 +128,9 @@ def test_in_kubernetes_the_notes_are_in_valkey(
 
 def test_disk_mail_and_reports(read: Callable[[], str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=GIB, total=40 * GIB))
-    ResetMail.objects.create(task_id=uuid4(), user_ids=[], language="en", due_at=timezone.now(), failure="535 <b>no</b>")
+    ResetMail.objects.create(
+        task_id=uuid4(), created_at=timezone.now(), user_ids=[], language="en", due_at=timezone.now(), failure="535 <b>no</b>"
+    )
     with unit_of_work():
         report(User.objects.get(), Kind.ARTICLE, 5, writer_id=7, reason="spam", note="")
     text = read()
@@ -158,4 +161,6 @@ def test_services_that_hang_share_one_deadline(
 ) -> None:
     monkeypatch.setattr(health_parts, "DEADLINE_SECONDS", 0.2)
     services.delay_seconds = 1.0
-    assert "Not responding: Posts, Comments, Lists of posts, Popular posts, Search, Notifications" in read()
+    with ThreadPoolExecutor(http.CONNECTIONS) as threads:
+        monkeypatch.setattr(http, "_threads", threads)
+        assert "Not responding: Posts, Comments, Lists of posts, Popular posts, Search, Notifications" in read()

@@ -32,7 +32,7 @@ def _read(name: str, *fields: str) -> list[Any] | None:
             with client_for(settings.VALKEY_URL, TIMEOUT_SECONDS) as client:
                 content: Any = client.get(KEY_PREFIX + name)
         else:
-            content = Path(settings.DATA_DIRECTORY, "run", f"{name}.json").read_bytes() if settings.DATA_DIRECTORY else None
+            content = Path(settings.DATA_DIRECTORY, "notes", f"{name}.json").read_bytes() if settings.DATA_DIRECTORY else None
         note = json.loads(content)
         return [float(note[field] or 0) for field in fields]
     except (OSError, RedisError, ValueError, TypeError, KeyError):

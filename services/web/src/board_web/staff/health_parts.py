@@ -26,7 +26,7 @@ from board_web.deployment import board_command
 from board_web.staff.health_findings import Finding, State
 
 T = TypeVar("T")
-DEADLINE_SECONDS = 3.5
+DEADLINE_SECONDS = 3.0
 # An event is sent within a second, and a change of leader takes some more.
 UNSENT_MAX = timedelta(minutes=1)
 # The setting with a service's address -> what members know it as.
