@@ -10,6 +10,7 @@ ALIASES = {
     "board_web.console.looks": "board_web.console.snapshots",
     "board_web.console.telling": "board_web.console.descriptions",
     "board_web.live.heard": "board_web.live.update_counter",
+    "board_web.members.portraits": "board_web.pictures.thumbnails",
     "board_web.text_limits": "board_rules.text_limits",
     "board_web.pages.board": "board_web.clients.board",
     "board_web.pages.context": "board_web.ui.context",
@@ -43,7 +44,7 @@ ALIASES = {
     "board_web.pictures.sizes": "board_web.picture_sizes",
     "board_web.visits.noting": "board_web.visits.recording",
     # Names.
-    "board_web.members.portraits:CROP_SECONDS": "board_web.pictures.thumbnails:CROP_SECONDS",
+    "board_web.pictures.thumbnails:portrait_of": "board_web.pictures.thumbnails:square_of",
     "board_web.caching.guest_pages:KEPT_SECONDS": "board_web.caching.guest_pages:TTL_SECONDS",
     "board_web.caching.guest_pages:KeptLists": "board_web.caching.guest_pages:PageCache",
     "board_web.caching.guest_pages:PageCache.keep": "put",

@@ -1,5 +1,6 @@
 """Reading, writing, editing, deleting and liking an article."""
 
+import gzip
 import re
 from collections.abc import Callable
 from typing import Any
@@ -33,6 +34,15 @@ def test_an_article_with_its_thread(guest: Any, services: BoardServices) -> None
     guest.post("/preferences", form_at="/", events="off")
     page = guest.get(f"/a/{article['id']}")
     assert "article-topic" not in page.text and "이 글의 경로" not in page.text
+
+
+def test_a_long_page_is_compressed_with_padding_and_revalidated(guest, services):
+    path = f"/a/{services.article(content='한글 ' * 20_000)['id']}"
+    responses = [guest.client.get(path, headers={"Accept-Encoding": "gzip, br"}) for _ in range(6)]
+    last = responses[-1]
+    assert gzip.decompress(last.content) == guest.client.get(path).content and int(last["Content-Length"]) == len(last.content)
+    assert "Accept-Encoding" in last["Vary"] and len({len(one.content) for one in responses[1:]}) > 1
+    assert last["ETag"].startswith("W/") and guest.client.get(path, headers={"If-None-Match": last["ETag"]}).status_code == 304
 
 
 def test_a_long_thread_goes_on_by_cursor(guest: Any, services: BoardServices) -> None:

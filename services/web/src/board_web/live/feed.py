@@ -24,7 +24,6 @@ from board_web.live.badges import CHANNEL as BADGE_CHANNEL
 from board_web.live.badges import THREADS, badges, unread_threads
 from board_web.live.changes import Changes
 from board_web.live.update_counter import updates
-from board_web.site import mode
 
 log = logging.getLogger(__name__)
 # After this long without a message, the feed checks whether Valkey has failed over.
@@ -165,6 +164,8 @@ class Feed:
         self._broadcast_soon(to_all=False)
 
     def _take_brokers(self, brokers: Json) -> None:
+        from board_web.site import mode  # noqa: PLC0415 - the benchmarks import this module without Django's settings
+
         # The stream is the same for everybody. Staff have the console.
         if brokers != self._brokers and not mode.kafka_is_for_staff():
             self._brokers = brokers

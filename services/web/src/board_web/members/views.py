@@ -14,7 +14,7 @@ from board_web.accounts import profiles, standing
 from board_web.accounts.models import ABOUT_MAX, Profile, User
 from board_web.accounts.names import TYPED_MAX
 from board_web.members import finding
-from board_web.members.portraits import portrait_of
+from board_web.pictures import thumbnails
 from board_web.pictures.receiving import require_whole
 from board_web.pictures.refusals import NotTaken
 from board_web.ui.errors import nobody
@@ -81,7 +81,7 @@ def edit(request: HttpRequest, user: User) -> HttpResponse:
             require_whole(request)
             picture = b"" if form.cleaned_data["remove"] else None
             if upload := form.cleaned_data["picture"]:
-                picture = portrait_of(user, upload.file)
+                picture = thumbnails.square_of(user, upload.file)
             profiles.change(user, about=form.cleaned_data["about"].strip(), picture=picture)
             return see_other(reverse("pages:person", args=[user.name]))
         except NotTaken as refusal:
@@ -98,4 +98,6 @@ def approve(request: HttpRequest, user: User, user_id: int) -> HttpResponse:
         standing.approve(User.objects.get(id=user_id), by=user)
     except (User.DoesNotExist, NotFound):
         return nobody(request)
+    if "overview" in request.GET:
+        return see_other(reverse("staff:overview"))
     return see_other(reverse("members:list", query={"show": "waiting"}))

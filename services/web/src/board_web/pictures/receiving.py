@@ -30,7 +30,7 @@ from board_web.pictures.slots import RETRY_SECONDS, FairQueue, Slots
 from board_web.request_threads import BODY_SECONDS, TOO_SLOW, Environ, RequestThreads, environ_of
 from board_web.ui.errors import API, CUT
 
-PATHS = re.compile(r"/v1/pictures|/v1/files|/pictures|/settings/profile|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
+PATHS = re.compile(r"/v1/(pictures|files)|/pictures|/settings/profile|/mod/site|/b/[^/]+/new|/a/\d+/(edit|comments)|/c/\d+/edit")
 # A file input in which nothing was chosen is sent with an empty name.
 _FILE_PART = re.compile(rb'; filename="[^"]')
 # Room for the longest text and the other fields of a form.

@@ -30,7 +30,7 @@ def show(request: HttpRequest, name: str) -> HttpResponseBase:
 def show_thumbnail(request: HttpRequest, name: str) -> HttpResponseBase:
     """Serve the thumbnail to those who may see the picture. While none can be made, the picture itself stands in."""
     address = picture_addresses.parse(f"{picture_addresses.PREFIX}{name}")
-    picture = address and Picture.objects.select_related("owner").filter(id=address.id).first()
+    picture = Picture.objects.select_related("owner").filter(id=address.id).first() if address else None
     if picture is None or picture.address != address or not uses.may_see(picture, reader_of(request)):
         raise Http404
     content = thumbnails.thumbnail_of(picture)

@@ -10,6 +10,7 @@ from django.db import Error, connection
 from django.db.models import Value
 from django.db.models.functions import Concat
 
+from board_web import smtp
 from board_web.site.models import ONLY_ID, Site, Step
 
 log = logging.getLogger(__name__)
@@ -49,9 +50,10 @@ class Current:
         self.load()
 
     def follow(self) -> None:
-        """Load it now and from time to time. While the database is away the last known one stays."""
+        """Load it and the mail server now and from time to time. While the database is away the last known one stays."""
         try:
             self.load()
+            smtp.load()
             pause = RELOAD_SECONDS
         except Error as error:
             log.warning("the board's name and rules are not known: %s", error)

@@ -1,6 +1,7 @@
 """Names beside articles and comments, joined by id in one query however many there are; each leads to the page of its person."""
 
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from typing import Any, cast
 
 from board_events.fields import COMMENT_TEXTS, OPTIONAL_POST_TEXTS
@@ -16,6 +17,7 @@ from board_web.ui.reversing import cached_reverse
 EMPTY_TITLE = "[deleted]"
 # As in _tokens.css.
 COLOURS = 8
+AVATARS_MAX = 1024
 
 
 def add_names(items: Iterable[Mapping[str, Any]], reader: User | None = None) -> None:
@@ -54,6 +56,7 @@ def link(item: dict[str, Any]) -> SafeString:
     return format_html('<a class="person" href="{}">{}</a>', cached_reverse("pages:person", item["writer"]), item["writer"])
 
 
+@lru_cache(AVATARS_MAX)
 def avatar(user_id: int | str | None, name: str, picture_hash: str) -> SafeString:
     """A person's picture, or else their initial on a colour of their own. Without a name it is a grey figure."""
     if picture_hash:

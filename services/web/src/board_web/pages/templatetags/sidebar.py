@@ -1,5 +1,6 @@
-"""The boards in the sidebar. They are on every page, so each state of them is rendered once."""
+"""The links of the sidebar. They are on every page, so each state of them is rendered once."""
 
+from collections import Counter
 from typing import Any
 
 from django import template
@@ -7,25 +8,36 @@ from django.template.loader import get_template
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.translation import get_language
 
-from board_web.clients.schemas import Board
+from board_web.members.templatetags.members import waiting_count
 from board_web.memoize import memoized
 from board_web.pages import unread
 
 register = template.Library()
-CACHE_BYTES = 1 << 20
+CACHE_BYTES = 2 << 20
 SHOWN = ("id", "slug", "name_ko", "name_en", "reading", "staff_only")
 
 
-@register.simple_tag
-def board_links(boards: list[Board], current_slug: str, reader: Any) -> SafeString:
-    """`boards` are those that the reader may read. A member also sees how many posts of each are unread."""
-    counts = unread.counts_by_board(reader) if boards and reader.is_authenticated else {}
-    shown = tuple((counts.get(board["id"], 0), *map(board.get, SHOWN)) for board in boards)
-    return _links(shown, current_slug, get_language())
+@register.simple_tag(takes_context=True)
+def sidebar(context: template.Context) -> SafeString:
+    """A page about an error may have no context, and then has the links that everybody gets."""
+    user, boards, current = context.get("user"), context.get("boards") or [], context.get("board") or {}
+    is_member, is_staff = bool(user and user.is_authenticated), bool(user and user.is_staff)
+    counts = unread.counts_by_board(user) if user and is_member and boards else Counter()
+    shows_kafka = "shows_kafka" in context and context["shows_kafka"]()
+    return _render(
+        tuple((counts[board["id"]], *map(board.get, SHOWN)) for board in boards),
+        current=current.get("slug"),
+        section=context.get("section"),
+        is_member=is_member,
+        is_staff=is_staff,
+        waiting=is_staff and waiting_count(),
+        shows_kafka=shows_kafka,
+        offers_console=shows_kafka and context["offers_console"](),
+        language=get_language(),
+    )
 
 
 @memoized(CACHE_BYTES)
-def _links(shown: tuple[tuple[Any, ...], ...], current_slug: str, language: str) -> SafeString:
+def _render(shown: tuple[tuple[Any, ...], ...], **others: Any) -> SafeString:
     boards = [dict(zip(("unread", *SHOWN), one, strict=True)) for one in shown]
-    html = get_template("pages/_board_links.html").render({"boards": boards, "current": current_slug})
-    return mark_safe(html)  # noqa: S308 - a rendered template
+    return mark_safe(get_template("pages/_sidebar.html").render({"boards": boards, **others}))  # noqa: S308 - a rendered template

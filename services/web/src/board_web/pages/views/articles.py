@@ -87,8 +87,8 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
 
 def _participants(written: list[Article | Comment]) -> list[Article | Comment]:
     """One item of each person whose name the page shows, the first PARTICIPANTS_MAX of them."""
-    shown = (one for one in written if one.get("has_page") and not (one["is_blocked"] or one.get("deleted")))
-    return list({one["writer_id"]: one for one in shown}.values())[:PARTICIPANTS_MAX]
+    shown = {one["writer_id"]: one for one in written if not one.get("deleted")}.values()
+    return [one for one in shown if one.get("has_page") and not one["is_blocked"]][:PARTICIPANTS_MAX]
 
 
 def _add_warnings(readers: audiences.Readers, own_texts: list[Article | Comment]) -> None:
