@@ -1,6 +1,5 @@
 """The pages of the console on a real board: a record and its post, and a dead letter that is handled again."""
 
-import re
 from collections.abc import Iterator
 
 import pytest
@@ -62,7 +61,7 @@ def test_a_post_leads_to_its_record_and_back(visitor: NewVisitor, script: bool) 
     one.join()
     title = f"기록 {one.name}"
     path = one.write(title)
-    address = one.page.get_by_role("link", name=re.compile("article-topic·"))
+    address = one.page.get_by_role("link", name="레코드 보기")
     wait_until(lambda: bool(one.open(path)) and address.count() == 1, "the address of the post in the log")
     address.click()
     one.page.wait_for_url("**/console/topics/**")
@@ -74,7 +73,7 @@ def test_a_post_leads_to_its_record_and_back(visitor: NewVisitor, script: bool) 
     expect(record.locator("pre")).to_contain_text('"article_id"')
     record.get_by_role("link", name=title).click()
     expect(one.page.get_by_role("heading", name=title, level=1)).to_be_visible()
-    one.page.get_by_role("link", name="지나온 길").click()
+    one.page.get_by_role("link", name="콘솔에서 보기").click()
     one.page.wait_for_url("**/console/journey/**")
     groups = one.page.locator(".journey .done", has_text="읽었습니다")
     wait_until(lambda: bool(one.page.reload()) and groups.count() == len(GROUPS), "every group")

@@ -62,7 +62,7 @@ def test_collapsed_comments_are_passed_over(visitor: NewVisitor) -> None:
     press(one, "KeyF")
     expect(first.get_by_text("답글 1개")).to_be_visible()
     press(one, "KeyJ")
-    expect(one.comment_of("둘째 댓글").locator("> .by > a")).to_be_focused()
+    expect(one.comment_of("둘째 댓글").locator("> .by > a:has(time)")).to_be_focused()
 
 
 def test_write_without_a_mouse(visitor: NewVisitor) -> None:

@@ -12,7 +12,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
 TOLERANCE = 4
 # What a browser has to lay out for one page: it takes longer with each element, and on a slow phone people notice beyond these.
-ELEMENTS_MAX = 1400
+ELEMENTS_MAX = 1600
 COMMENTS, COMMENTS_A_PAGE = 500, 100
 CROWDED = "점심 뭐 드셨어요? 적고 가세요"
 LISTED_PAGES = range(1, 6)

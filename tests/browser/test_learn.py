@@ -17,7 +17,8 @@ RUN_MS = 120_000
 @pytest.mark.parametrize("script", [True, False], ids=["script", "no-script"])
 def test_predict_press_see_why(visitor: NewVisitor, script: bool) -> None:
     one = visitor(script=script, width=360)
-    one.open("/").get_by_role("link", name="배우기").click()
+    one.open("/").get_by_role("button", name="메뉴").click()
+    one.page.get_by_role("link", name="배우기").click()
     one.page.get_by_role("link", name=re.compile(SENTENCE)).click()
     sign_up = one.page.get_by_role("button", name="먼저 가입하기")
     if script:

@@ -160,7 +160,7 @@ def test_a_page_that_nobody_sees_has_no_stream(visitor: NewVisitor) -> None:
         assert not page.evaluate(hide, False)
 
 
-def test_a_broker_that_is_down_is_grey(visitor: NewVisitor, board: EmbeddedBoard) -> None:
+def test_a_broker_that_is_down_is_dotted(visitor: NewVisitor, board: EmbeddedBoard) -> None:
     page = watching(visitor(), "/")
     expect(page.get_by_role("img", name="작동 중인 브로커: 3/3")).to_be_visible()
     with board.stopped(board.broker_names()[1]):
@@ -168,8 +168,6 @@ def test_a_broker_that_is_down_is_grey(visitor: NewVisitor, board: EmbeddedBoard
         expect(page.get_by_role("img", name="작동 중인 브로커: 2/3")).to_be_visible(timeout=60_000)
         part = page.locator(".brokers i").nth(1)
         expect(part).to_have_class("off")
-        colour = "element => getComputedStyle(element).backgroundColor"
-        assert (
-            part.evaluate(colour) == page.locator(".brokers").evaluate(colour) != page.locator(".brokers i").last.evaluate(colour)
-        )
+        expect(part).to_have_css("border-top-style", "dotted")
+        expect(page.locator(".brokers i").last).to_have_css("border-top-style", "solid")
     expect(page.get_by_role("img", name="작동 중인 브로커: 3/3")).to_be_visible()

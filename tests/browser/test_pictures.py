@@ -26,12 +26,12 @@ GIVE = """(field, [kind, bytes]) => {
 }"""
 
 
-def shown(one: Visitor, board: EmbeddedBoard, alt: str) -> None:
-    """Within the screen, in its shape, and upright for guests as well."""
+def shown(one: Visitor, board: EmbeddedBoard, alt: str, ratio: float = 2) -> None:
+    """Within the screen, in its own shape or that of a gallery's cell, and upright for guests as well."""
     picture = one.page.get_by_role("img", name=alt)
     expect(picture).to_have_js_property("naturalWidth", 1344)
     box = picture.bounding_box()
-    assert box is not None and box["x"] + box["width"] <= 360 and round(box["width"] / box["height"], 1) == 2
+    assert box is not None and box["x"] + box["width"] <= 360 and box["width"] / box["height"] == pytest.approx(ratio, abs=0.05)
     image = opened(requests.get(f"{board.urls['web']}{picture.get_attribute('src')}", timeout=ANSWER_TIMEOUT_SECONDS).content)
     assert shows_scene(image) and not image.getexif()
 
@@ -57,7 +57,8 @@ def test_a_photo_is_chosen_pasted_and_dropped(visitor: NewVisitor, board: Embedd
     one.press("등록")
     held[0].continue_()
     expect(one.comment_of("저도요").get_by_role("img")).to_have_count(3)
-    shown(one, board, "남산")
+    expect(one.comment_of("저도요").locator(".gallery img")).to_have_count(3)
+    shown(one, board, "남산", ratio=4 / 3)
 
     text.fill("남는 글")
     text.evaluate(GIVE, ["paste", list(b"<svg/>")])
@@ -229,5 +230,5 @@ def test_a_file_and_a_description_keep_their_punctuation(visitor: NewVisitor, sc
     writer.press("등록")
     expect(page.locator(".prose img")).to_have_attribute("alt", description)
     link = page.locator(".prose a[href^='/files/']")
-    assert link.text_content() == name
+    assert link.locator("b").text_content() == name
     assert unquote(page.request.get(str(link.get_attribute("href"))).headers["content-disposition"]).endswith(f"''{name}")

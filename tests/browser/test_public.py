@@ -78,23 +78,25 @@ def test_people_sign_up_write_and_see_each_other_live(public: Public, visitor: N
     expect(reader.comment_of("프록시를 거친 댓글")).to_be_visible()
 
     # The first to sign up is a member like any other.
-    expect(writer.page.locator("a[href^='/console'], a[href^='/learn'], a[href='/mod'], .brokers, .address")).to_have_count(0)
+    expect(writer.page.locator("a[href^='/console'], a[href^='/learn'], a[href^='/mod/'], .brokers, .address")).to_have_count(0)
     assert public.proxy.ask("GET", "/live/page?of=/console").status == 404
     public.command("staff", writer.name)
-    expect(writer.open("/mod/site").get_by_role("link", name="콘솔")).to_be_visible()
-    writer.page.get_by_label("사이트 이름").fill("토요 등산 모임")
-    writer.page.get_by_label("이용 규칙").fill("광고는 안 됩니다.")
-    writer.press("저장")
-    writer.page.get_by_role("status").wait_for()
+    expect(writer.open("/mod/system").get_by_role("link", name="콘솔")).to_be_visible()
+    for section, label, text in (("#look", "사이트 이름", "토요 등산 모임"), ("#rules", "이용 규칙", "광고는 안 됩니다.")):
+        form = writer.open("/mod/settings").locator(section)
+        form.get_by_label(label).fill(text)
+        form.get_by_role("button", name="저장").click()
+        form.get_by_role("status").wait_for()
     expect(reader.open("/signup")).to_have_title("가입 · 토요 등산 모임")
     expect(reader.page.locator("main .prose")).to_have_text("광고는 안 됩니다.")
 
     writer.open("/mod/boards").get_by_label("주소").fill("hikes")
     writer.page.get_by_label("한국어 이름").fill("산행")
     writer.press("게시판 만들기")
-    writer.page.get_by_role("button", name="산행: 위로").click()
-    expect(writer.page.locator(".board-list li").last).to_contain_text("공지")
-    expect(reader.open("/").locator(".top nav a")).to_contain_text(["자유", "산행", "공지", "인기"])
+    writer.page.locator("#board-hikes").get_by_role("button").first.click()
+    writer.page.get_by_role("button", name="위로").click()
+    expect(writer.page.locator("#boards li").last).to_contain_text("공지")
+    expect(reader.open("/").locator(".side a[href^='/b/']")).to_contain_text(["자유", "질문", "자랑", "산행", "공지"])
     writer.write("첫 산행", board="hikes")
 
 

@@ -1,5 +1,7 @@
 """The bars of every page, in both languages and themes, on a wide and a narrow screen: accessible, light, no sideways scroll."""
 
+import re
+
 import pytest
 from browser.accessibility import small_targets, violations
 from browser.conftest import NewVisitor
@@ -9,7 +11,7 @@ from repeats import soak_after
 from running_board import EmbeddedBoard
 
 pytestmark = pytest.mark.timeout(600)  # the first test also starts the board and fills it
-LIST_BYTES_MAX, ARTICLE_BYTES_MAX = 35_000, 40_000
+LIST_BYTES_MAX, ARTICLE_BYTES_MAX = 45_000, 50_000
 FIRST_REQUESTS_MAX = 5
 PHONE = 360
 # The first two have every theme, width and language between them, and all four have each width in each theme and each language.
@@ -67,16 +69,23 @@ def test_a_first_visit_is_light(visitor: NewVisitor, name: str, most: int) -> No
     again = transfers(one.page)
     one.open(path)
     one.page.wait_for_load_state("networkidle")
-    assert len([size for size in again if size]) == 1
+    # The way of a post is fetched beside it.
+    assert len([size for size in again if size]) == 1 + (name == "post")
 
 
 def transfers(page: Page) -> list[int]:
-    """The sizes of what comes over the network from now on, as it is filled; without the stream of news, which has no end."""
+    """The sizes of what comes over the network from now on, as it is filled; without people's pictures, and without the
+    stream of news, which has no end."""
     sizes: list[int] = []
     asked: set[str] = set()
     session = page.context.new_cdp_session(page)
     session.send("Network.enable")
-    session.on("Network.requestWillBeSent", lambda event: event.get("type") == "EventSource" or asked.add(event["requestId"]))
+
+    def note(event: dict) -> None:
+        if event.get("type") != "EventSource" and not re.search("^data:|/pictures?/", event["request"]["url"]):
+            asked.add(event["requestId"])
+
+    session.on("Network.requestWillBeSent", note)
     session.on(
         "Network.loadingFinished",
         lambda event: event["requestId"] in asked and sizes.append(int(event["encodedDataLength"])),

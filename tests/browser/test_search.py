@@ -18,11 +18,11 @@ def test_a_comment_is_found_and_opened(visitor: NewVisitor, board: EmbeddedBoard
     wait_until(lambda: board.call("search", "GET", "search", q=word).json().get("items"), "the comment in the index")
     one = visitor(script=script, width=width)
     page = one.open("/b/free")
-    expect(page.get_by_role("searchbox")).to_be_in_viewport(ratio=0.99)
     if script:
         page.keyboard.press("/")
     else:
-        page.get_by_role("searchbox").click()
+        page.get_by_role("link", name="검색", exact=True).click()
+    expect(page.get_by_role("searchbox")).to_be_focused()
     page.keyboard.type(f"서울 {word}\n")
     expect(page.locator(".found mark")).to_have_text(["서울", word])
     page.get_by_label("게시판").select_option("kafka")

@@ -191,6 +191,8 @@ class Visitor:
             "password": "/settings/password",
             "members": "/members",
             "profile": "/settings/profile",
+            "saved": "/saved",
+            "following": "/notifications/following",
             "blocks": "/settings/blocks",
             "notifications": "/notifications",
             "muted": "/notifications/muted",
@@ -209,6 +211,10 @@ class Visitor:
     @staticmethod
     def staff_paths(paths: dict[str, str]) -> dict[str, str]:
         return {
+            "overview": "/mod/overview",
+            "site-settings": "/mod/settings",
+            "mail-server": "/mod/mail",
+            "system": "/mod/system",
             "queue": "/mod",
             "closed-reports": "/mod/closed",
             "decide": paths["post"].replace("/a/", "/mod/article/"),

@@ -44,7 +44,6 @@ def test_a_new_club_is_set_up_with_the_printed_link(tmp_path):
         said = board.must("up", "--detach", "--port-base", str(board.layout.port_base), "--brokers", "1")
         (key,), web = re.findall(r"http://board.example.org/setup\?key=(\w+)", said), board.urls["web"]
         browser.headers["Accept-Language"] = "en"
-        assert "still being set up" in browser.get(f"{web}/signup", timeout=TIMEOUT_SECONDS).text
 
         form = browser.get(f"{web}/setup?key={key}", timeout=TIMEOUT_SECONDS).text
         token = re.findall(r'name="csrfmiddlewaretoken" value="(\w+)"', form)[0]

@@ -269,8 +269,8 @@ MAY_SHOW_TEXTS = {
 WITHOUT_TEXTS = {
     *_routes(
         "web",
-        """/v1/accounts /v1/tokens /v1/site /v1/pictures /v1/pictures/{picture_id} /pictures /signup /login /logout /rules /modlog
-        /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
+        """/v1/accounts /v1/tokens /v1/site /v1/pictures /v1/pictures/{picture_id} /pictures /setup /signup /login /logout /rules
+        /modlog /settings /settings/password /settings/email /settings/mail /settings/data /settings/export /settings/delete
         /settings/blocks /settings/profile /preferences /forgot /forgot/sent /reset /reset/done /reset/ended /deleted
         /mail/confirm /mail/unsubscribe /robots.txt /sitemap-{before}.xml /b/{slug}/new /b/{slug}/follow /u/{name}/block
         /a/{article_id}/like /a/{article_id}/save /a/{article_id}/follow /a/{article_id}/comments /a/{article_id}/comments/new

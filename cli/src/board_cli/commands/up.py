@@ -7,7 +7,6 @@ none of its own. BOARD_KAFKA_CONFIG names the properties of all clients, which m
 import argparse
 import os
 import re
-import stat
 import subprocess
 import sys
 import time
@@ -136,10 +135,6 @@ def _offer_setup_link(terminal: Terminal, layout: Layout) -> None:
     """On a public board without staff. The board runs on if that fails."""
     if not layout.public_url:
         return
-    if _may_be_read_by_others():
-        # A new link would also end the one that the operator has.
-        terminal.say(f"if the board has no staff yet, {PROGRAM} setup-link prints the link that creates the first account")
-        return
     try:
         link = setup_link(layout)
     except CliError as error:
@@ -148,15 +143,6 @@ def _offer_setup_link(terminal: Terminal, layout: Layout) -> None:
     if link:
         terminal.say("to create the first staff account, open this link; it works once, for 24 hours, so keep it secret:")
         terminal.say(f"    {link}")
-
-
-def _may_be_read_by_others() -> bool:
-    """Whether standard output is a log: a socket, such as that of systemd's journal, or a file that is not its owner's alone."""
-    try:
-        mode = os.fstat(sys.stdout.fileno()).st_mode
-    except (OSError, ValueError):
-        return True
-    return stat.S_ISSOCK(mode) or (stat.S_ISREG(mode) and bool(mode & (stat.S_IRGRP | stat.S_IROTH)))
 
 
 def _detach(layout: Layout, terminal: Terminal, wish: bool | None = None) -> int:

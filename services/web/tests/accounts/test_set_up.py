@@ -110,27 +110,3 @@ def test_of_many_at_the_same_time_one_gets_it(database: Any) -> None:
     for thread in threads:
         thread.join()
     assert (User.objects.count(), len(refused)) == (1, 3)
-
-
-@pytest.fixture
-def new_club(database: Any, settings: Any) -> None:
-    settings.PUBLIC_URL = URL
-    SetUp.objects.create(holds_sign_up=True)
-
-
-@pytest.mark.usefixtures("new_club")
-def test_strangers_wait_until_a_new_club_has_staff(guest: Visitor) -> None:
-    stranger, link = Visitor("en"), new_link()
-    assert "still being set up" in stranger.get("/signup").text
-    response = stranger.client.post("/v1/accounts", {"name": "mina", "password": PASSWORD}, "application/json")
-    assert (response.status_code, response.json()["errors"][0]["code"]) == (403, "not_set_up")
-    assert use(guest, link) == 303
-    assert stranger.post("/signup", name="mina", password=PASSWORD).status == 303
-
-
-@pytest.mark.usefixtures("new_club")
-def test_the_operator_can_let_people_in_earlier(settings: Any) -> None:
-    assert set_up.admit(admission.invite(by=None)) is not None
-    settings.SIGN_UP = admission.OPEN
-    admission.take_variable()
-    assert not services.sign_up(name="mina", password=PASSWORD, address="127.0.0.1").is_staff

@@ -16,6 +16,7 @@ from board_web.accounts.models import User
 from board_web.personal import mailer, server_form, smtp_replies, subscriptions
 from board_web.personal.mail_collector import make_mail_collector
 from board_web.personal.models import MailServer as Row
+from board_web.site.current import current
 from django.db import connection
 from django.template import Context, Template
 from django.test.utils import CaptureQueriesContext
@@ -75,6 +76,14 @@ def test_other_processes_find_it_and_pages_do_not_ask(chair: Chair, guest: Visit
     with CaptureQueriesContext(connection) as queries:
         assert {guest.get("/signup").status, guest.get("/forgot").status, chair.visitor.get("/settings").status} == {200}
     assert not any("mail_server" in query["sql"] for query in queries)
+
+
+def test_a_web_process_finds_it_at_its_start(chair, monkeypatch):
+    chair.save()
+    monkeypatch.setattr(smtp, "_has_stored", False)
+    monkeypatch.setattr("board_web.site.current.threading.Timer.start", lambda timer: None)
+    current.follow()
+    assert smtp.is_configured()
 
 
 def test_the_section_stands_in_another_page(chair: Chair) -> None:

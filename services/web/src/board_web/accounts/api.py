@@ -81,8 +81,8 @@ class AccountsView(APIView):
     def post(self, request: Request) -> Response:
         """Sign up. The response holds a token, or is a 202 without one if staff have to approve the account first.
 
-        403 with the code `sign_up_closed`, `invitation_required`, `invitation_invalid` or `not_set_up` in `errors` when the
-        board does not take this visitor.
+        403 with the code `sign_up_closed`, `invitation_required` or `invitation_invalid` in `errors` when the board does not
+        take this visitor.
         """
         given = SignUpInput(data=request.data)
         given.is_valid(raise_exception=True)

@@ -14,5 +14,4 @@ class AccountsConfig(AppConfig):
         from board_web.accounts import admission, set_up  # noqa: PLC0415 - it needs the models
 
         post_migrate.connect(admission.take_variable, sender=self)
-        post_migrate.connect(set_up.hold_sign_up, sender=self)
         post_save.connect(set_up.end_if_staff, sender=self.get_model("User"))

@@ -93,6 +93,11 @@ def count_picture(user: User) -> None:
     _count({f"picture:{user.id}": PICTURES_PER_ACCOUNT}, HOUR)
 
 
+def count_test_mail(most: int) -> None:
+    """Raises TooMany if the board has sent `most` test messages within an hour."""
+    _count({"test-mail": most}, HOUR)
+
+
 def count_sign_up(address: str) -> None:
     """Raises TooMany if a rate limit is reached.
 

@@ -164,13 +164,12 @@ class FirstStaff(models.Model):
 
 
 class SetUp(models.Model):
-    """A board's wait for its first staff account (`set_up`). There is one row at most."""
+    """The link that creates the first staff account (`set_up`). There is one row at most."""
 
     only = models.PositiveSmallIntegerField(primary_key=True, default=1)
-    # The SHA-256 of the key in the newest link, and the end of that link. Empty and None before the first link.
-    digest = models.CharField(max_length=64, default="")
-    expires_at = models.DateTimeField(null=True)
-    holds_sign_up = models.BooleanField(default=False)
+    # The SHA-256 of the key in the newest link, and the end of that link.
+    digest = models.CharField(max_length=64)
+    expires_at = models.DateTimeField()
 
     class Meta:
         db_table = "account_set_up"

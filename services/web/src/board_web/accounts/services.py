@@ -65,7 +65,7 @@ def sign_up(
     Raises admission.NotAdmitted if the visitor may not sign up, BadInput if an argument is not valid, ValidationError if the
     password breaks a rule, and limits.TooMany if a rate limit is reached.
     """
-    invited = set_up.admit(invitation)
+    invited = admission.admit(invitation)
     check_new_name(name)
     limits.count_sign_up(address)
     makes_staff = invited is not None and invited.makes_staff

@@ -1,4 +1,4 @@
-"""The link that creates a board's first staff account, and the sign-up of a new club, which waits for that (ADR 0124).
+"""The link that creates a board's first staff account (ADR 0124).
 
 Invariant: the row of `SetUp` is deleted as soon as somebody who can log in is staff, so no link outlives that moment.
 """
@@ -8,16 +8,12 @@ import secrets
 from datetime import timedelta
 from typing import Any
 
-from django.conf import settings
 from django.contrib.auth.hashers import UNUSABLE_PASSWORD_PREFIX
 from django.db.models import QuerySet
 from django.urls import reverse
-from servicekit.db.first_migration import is_first_migration
 from servicekit.outbox.publishing import now, unit_of_work
-from servicekit.runtime import board_mode
 
-from board_web.accounts import admission
-from board_web.accounts.models import Invitation, SetUp, SignUpMode, User
+from board_web.accounts.models import SetUp, User
 
 # The commands and the page name this time.
 LIFETIME = timedelta(hours=24)
@@ -69,18 +65,3 @@ def end_if_staff(*, instance: User, **signal: Any) -> None:
     """After an account is saved: there are other ways to become staff, such as the command `staff`."""
     if instance.is_staff and instance.has_usable_password():
         SetUp.objects.all().delete()
-
-
-def hold_sign_up(*, using: str, plan: Any = None, **signal: Any) -> None:
-    """After `migrate`. A stranger who joined a new club would stay a member when its staff make it private."""
-    if settings.PUBLIC_URL and board_mode.of_new_board() == board_mode.CLUB and is_first_migration(using, plan):
-        SetUp.objects.update_or_create(only=1, defaults={"holds_sign_up": True})
-
-
-def admit(invitation: str) -> Invitation | None:
-    """As `admission.admit`. A new club also needs an invitation until it has staff, unless the operator has chosen a mode."""
-    invited = admission.admit(invitation)
-    is_held = settings.PUBLIC_URL and SetUp.objects.filter(holds_sign_up=True).exists() and not SignUpMode.objects.exists()
-    if is_held and invited is None:
-        raise admission.NotAdmitted("this board takes no members until its first staff account exists", "not_set_up")
-    return invited

@@ -153,7 +153,7 @@ class ServerForm(ConfirmForm):
             return True
         server = self.known if self.known and self.is_fixed else self._server
         try:
-            limits._count({"test-mail": TESTS_MAX}, limits.HOUR)
+            limits.count_test_mail(TESTS_MAX)
             mailer.send_test(server, _test_message(self.cleaned_data["recipient"]))
         except limits.TooMany as error:
             self.add_too_many(error)

@@ -11,9 +11,8 @@ class Migration(migrations.Migration):
             name="SetUp",
             fields=[
                 ("only", models.PositiveSmallIntegerField(default=1, primary_key=True, serialize=False)),
-                ("digest", models.CharField(default="", max_length=64)),
-                ("expires_at", models.DateTimeField(null=True)),
-                ("holds_sign_up", models.BooleanField(default=False)),
+                ("digest", models.CharField(max_length=64)),
+                ("expires_at", models.DateTimeField()),
             ],
             options={"db_table": "account_set_up"},
         ),

@@ -101,7 +101,8 @@ def article_rows(items: list[Article], with_boards: bool) -> SafeString:
     """The articles of a list, with their boards where there are several."""
     now, language, scope = _this_minute(), _language(), reader_scope()
     # While anything is private, only staff read the console.
-    has_console = settings.CONSOLE_IS_PUBLIC and not mode.is_club() and (scope.policy.is_public or scope.audience == STAFF)
+    is_open = mode.opens_console() or (settings.CONSOLE_IS_PUBLIC and not mode.is_club())
+    has_console = is_open and (scope.policy.is_public or scope.audience == STAFF)
     rows = [
         _render(
             "pages/_row.html",

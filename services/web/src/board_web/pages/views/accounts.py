@@ -19,7 +19,7 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
 from servicekit.rest.problems import BadInput, Unavailable
 
-from board_web.accounts import admission, limits, services, set_up
+from board_web.accounts import admission, limits, services
 from board_web.accounts.models import User
 from board_web.clients import board, reader
 from board_web.clients.http import Refused
@@ -72,7 +72,7 @@ def sign_up(request: HttpRequest) -> HttpResponse:
         return see_other(safe_next(request))
     invitation = request.POST.get("invitation") or request.GET.get("invitation", "")
     try:
-        set_up.admit(invitation)
+        admission.admit(invitation)
         return _sign_up(request, SignUpForm(request.POST or None, initial={"invitation": invitation}))
     except admission.NotAdmitted as error:
         # Who only followed the link in the menu has asked for nothing that could be refused.

@@ -1,5 +1,5 @@
 // What others do shows on an open page: numbers change, comments appear, new posts are announced, and a broker that is down turns
-// grey. One stream tells all of it (board_web/live). A page that nobody sees has none, and asks for what it missed when it is seen again.
+// dotted. One stream tells all of it (board_web/live). A page that nobody sees has none, and asks for what it missed when it is seen again.
 "use strict";
 
 // A busy thread is not fetched more often.
