@@ -110,7 +110,7 @@ def test_what_somebody_writes_on_the_pages_is_listed_by_its_event(board: Running
     wait_until(lambda: event() is not None, "the post in the list, with its event")
     # Guests see what the events made.
     assert title in board.page("/b/free")
-    assert f"{ARTICLE_TOPIC}·{event()['partition']} @{event()['offset']}" in board.page(place)
+    assert re.findall("<dd>(.*?)</dd>", board.page(place)) == [ARTICLE_TOPIC, str(event()["partition"]), str(event()["offset"])]
 
 
 def test_a_post_is_in_the_fast_view_without_its_origin(board: RunningBoard) -> None:

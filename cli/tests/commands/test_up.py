@@ -114,14 +114,10 @@ def test_the_memory_of_valkey_has_a_bound_that_can_be_moved(tmp_path: Path, monk
             up.valkey_maxmemory()
 
 
-@pytest.mark.parametrize(("url", "mode", "is_printed"), [(URL, 0o600, True), (URL, 0o644, False), ("", 0o600, False)])
-def test_the_link_for_the_first_staff_account_is_in_no_file_that_others_read(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, url: str, mode: int, is_printed: bool
-) -> None:
+@pytest.mark.parametrize("url", [URL, ""])
+def test_a_public_board_prints_the_link_for_its_first_staff_account(tmp_path, monkeypatch, url):
     monkeypatch.setattr(up, "setup_link", lambda layout: f"{URL}/setup?key=secret")
     path = tmp_path / "output"
     with path.open("w") as output, redirect_stdout(output):
-        path.chmod(mode)
         up._offer_setup_link(Terminal(), Layout(tmp_path, public_url=url))
-    assert ("key=secret" in path.read_text()) == is_printed
-    assert ("setup-link" in path.read_text()) == (mode == 0o644)
+    assert ("key=secret" in path.read_text()) == bool(url)

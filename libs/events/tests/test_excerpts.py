@@ -81,8 +81,10 @@ def test_ornaments_are_not_closed_and_white_space_does_not_hide_a_cut() -> None:
     assert excerpt("yes" + " " * 1000 + "not") == "yes …"
 
 
-@pytest.mark.parametrize("before", ["", "[a link]({})", "`![]({})`", "```\n![]({})\n```", "> ![]({})", "\\![]({})", "![]({}x)"])
+@pytest.mark.parametrize(
+    "before", ["", "[a link]({})", "`![]({})`", "`` ` ![]({}) ``", "```\n![]({})\n```", "> ![]({})", "\\![]({})", "![]({}x)"]
+)
 def test_the_first_picture_is_one_that_the_writer_shows(before):
     other, shown = (f"/pictures/{digit * 24}-8x6.jpg" for digit in "ab")
-    assert first_picture(f'{before.format(other)}\n\nlook ![a \\[hill\\]]({shown} "title") ![]({other})') == shown
+    assert first_picture(f'{before.format(other)}\n\nlook ![a \\[hill [top]]({shown} "title") ![]({other})') == shown
     assert first_picture(before.format(other)) is None

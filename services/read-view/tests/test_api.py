@@ -42,6 +42,7 @@ def test_an_article_with_its_counts_and_where_it_comes_from(web: Client, feed, n
         "board_id": "1",
         "title": "고친 글",
         "content": "본문",
+        "picture": None,
         "writer_id": "5",
         "writer_name": "민지",
         "created_at": "2026-03-01T03:00:00.000Z",

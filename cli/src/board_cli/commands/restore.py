@@ -52,7 +52,7 @@ def run(arguments: argparse.Namespace) -> int:
         ) from error
     if archive.missing:
         terminal.say(f"warning: {uploads.describe_missing(archive.missing)}; {uploads.LOSS_REMEDY}")
-    terminal.say("a mail server that staff have set on the settings page is paused until they save it again")
+    terminal.say("if staff have set a mail server on the settings page, mail is paused until they save it again")
     terminal.say(f"restored the backup of {archive.created}; start the board with")
     if release := containers.helm_release():
         terminal.say(f"    helm upgrade {release} CHART --reuse-values --set restoring=false --wait --timeout 1h")

@@ -36,7 +36,8 @@ _FENCE = re.compile(r"\s*+(`{3,}+(?!.*`)|~~~(?= ?[a-z]*$))(.*)")
 _TABLE_RULE = re.compile(r"(?=.*\|)(?=.*--)[-:|\s]+")
 _NUMBER_START = re.compile(r"(?:[-+] ?)?\d")
 _CODE_OR_PICTURE = re.compile(
-    r"\\.|`[^`]*+`|!\[(?:[^][\\]|\\.)*\]\((/pictures/[0-9a-f]{24}-[0-9]{1,5}x[0-9]{1,5}\.(?:page\.)?(?:jpg|png|webp))[ )]"
+    r"\\.|``.*?``|`[^`]*+`|!\[(?:[^][\\]|\\.|\[[^][]*+\])*\]"
+    r"\((/pictures/[0-9a-f]{24}-[0-9]{1,5}x[0-9]{1,5}\.(?:page\.)?(?:jpg|png|webp))[ )]"
 )
 _MARK = re.compile("[“”]|~+|`+")
 
@@ -76,7 +77,7 @@ def _first_lines(markdown: str) -> Iterator[Line]:
 
 
 def first_picture(markdown: str) -> str | None:
-    """Return the path of the first uploaded picture that a text shows, outside of quotations and code."""
+    """Return the path of the first uploaded picture that a text shows, outside of quotations and marked code."""
     if "](/pictures/" not in markdown:
         return None
     lines = (line.text for line in lines_of(markdown) if not (line.is_code or line.is_quoted))

@@ -154,6 +154,8 @@ CONTROL = control()
 FIRST_IS_STAFF = CONTROL is not None and not PROXIES
 # HSTS for other names of the same domain is not for this service to decide.
 SILENCED_SYSTEM_CHECKS = ["security.W005", "security.W021"]
+# The template library `i18n` replaces Django's on purpose.
+SILENCED_SYSTEM_CHECKS += ["templates.W003"]
 # With a proxy people reach the board over HTTPS alone, unless its address says otherwise.
 if PROXIES and not PUBLIC_URL.startswith("http://"):
     SECURE_SSL_REDIRECT = True

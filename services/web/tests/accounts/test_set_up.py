@@ -61,7 +61,6 @@ def test_a_refused_form_keeps_the_name_and_the_link(guest: Visitor) -> None:
 
 @pytest.mark.parametrize("link", ["/setup", "/setup?key=", "/setup?key=%00%ED%95%9C", f"/setup?key={'0' * 32}"])
 def test_no_other_key_works(guest: Visitor, link: str) -> None:
-    SetUp.objects.create(holds_sign_up=True)
     assert use(guest, link) == 403
     new_link()
     assert use(guest, link) == 403 and "setup-link" in guest.get("/setup").text

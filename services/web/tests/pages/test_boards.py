@@ -33,6 +33,7 @@ def test_a_board_without_an_address_gets_one_from_its_name_or_a_number(join: Joi
     staff, before = join("olga", is_staff=True), menu(guest)
     for name in ("Book_club & Café", "산행", "Free", "Load"):
         assert staff.post("/mod/boards", name_ko=name, listed="on").status == 303
+    assert staff.post("/mod/boards", name_ko="산행", listed="on").status == 422
     assert menu(guest) == [*before, "book-club-cafe", "board-1", "board-2", "board-3"]
 
 

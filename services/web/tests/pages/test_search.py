@@ -87,7 +87,7 @@ def test_it_says_what_waits(join: Join, services: BoardServices) -> None:
     member = join("minji", language="en")
     assert "Nothing was found" in member.get("/search?q=a").text
     services.found["index"] = {"state": "building", "percent": 42, "age_ms": None}
-    assert "being built: 42% done" in member.get("/search").text
+    assert "being prepared: 42% done" in member.get("/search").text
     services.found["index"] = {"state": "behind", "percent": 100, "age_ms": 12_500}
     assert "Search is 12 seconds behind" in member.get("/search?q=a").text
     services.down.add("search")

@@ -17,6 +17,7 @@ from board_web.personal import mailer, server_form, smtp_replies, subscriptions
 from board_web.personal.mail_collector import make_mail_collector
 from board_web.personal.models import MailServer as Row
 from board_web.site.current import current
+from board_web.staff import system
 from django.db import connection
 from django.template import Context, Template
 from django.test.utils import CaptureQueriesContext
@@ -76,6 +77,13 @@ def test_other_processes_find_it_and_pages_do_not_ask(chair: Chair, guest: Visit
     with CaptureQueriesContext(connection) as queries:
         assert {guest.get("/signup").status, guest.get("/forgot").status, chair.visitor.get("/settings").status} == {200}
     assert not any("mail_server" in query["sql"] for query in queries)
+
+
+def test_the_page_about_the_system_says_that_mail_is_paused(chair):
+    chair.save()
+    subscriptions.skip_restored_mail()
+    finding = system._mail()
+    assert finding.state == "needs-attention" and finding.link[0].endswith("#mail")
 
 
 def test_a_web_process_finds_it_at_its_start(chair, monkeypatch):

@@ -8,7 +8,7 @@ from board_web.accounts import standing
 from board_web.accounts.models import User
 from board_web.markup.markdown import render
 from board_web.pictures import removing, thumbnails
-from board_web.pictures.models import Picture, Thumbnail
+from board_web.pictures.models import Picture
 from board_web.pictures.presenting import with_galleries_and_cards
 from django.core.files.uploadedfile import SimpleUploadedFile
 from photos import photo
@@ -34,13 +34,13 @@ def thumbnail(mina, guest):
 def test_a_thumbnail_has_the_readers_of_its_picture_and_goes_with_it(thumbnail, mina, guest, services):
     response = guest.client.get(thumbnail)
     assert Image.open(io.BytesIO(response.content)).size == (192, 192) and "private" in response["Cache-Control"]
-    assert bytes(Thumbnail.objects.get().content) == response.content
+    assert bytes(Picture.objects.get().thumbnail) == response.content
     assert guest.client.get(re.sub(r"-\d+x", "-1x", thumbnail)).status_code == 404
     (article,) = services.now.articles.values()
     article["hidden_reason"] = "rude"
     assert [visitor.client.get(thumbnail).status_code for visitor in (guest, mina)] == [404, 200]
     removing.remove(Picture.objects.get())
-    assert not Thumbnail.objects.exists() and mina.client.get(thumbnail).status_code == 404
+    assert mina.client.get(thumbnail).status_code == 404
 
 
 @pytest.mark.full
@@ -48,7 +48,7 @@ def test_the_picture_stands_in_while_another_thumbnail_is_made(thumbnail, guest,
     monkeypatch.setattr(thumbnails, "WAIT_SECONDS", 0)
     with thumbnails._cropping:
         response = guest.client.get(thumbnail)
-    assert response["Location"] == Picture.objects.get().address.page_path and not Thumbnail.objects.exists()
+    assert response["Location"] == Picture.objects.get().address.page_path and not Picture.objects.get().thumbnail
 
 
 @pytest.mark.parametrize(

@@ -28,7 +28,7 @@ Join = Callable[..., Visitor]
 OPEN = {
     *("livez", "readyz", "robots.txt", "rules", "settings", "preferences", "logo/<slug:logo_hash>"),
     *("v1/openapi", "v1/site", "v1/accounts", "v1/tokens"),
-    *("login", "logout", "signup", "deleted", "forgot", "forgot/sent", "reset", "reset/done", "reset/ended"),
+    *("login", "logout", "signup", "setup", "deleted", "forgot", "forgot/sent", "reset", "reset/done", "reset/ended"),
     *("mail/confirm", "mail/unsubscribe"),
 }
 

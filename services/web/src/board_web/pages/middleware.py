@@ -32,7 +32,7 @@ class TextGZipMiddleware(GZipMiddleware):
         is_upload = response.get("Content-Type", "").startswith("image/") or request.path.startswith(FILE_PREFIX)
         if is_upload:
             return response
-        is_long = isinstance(response, HttpResponse) and int(response.get("Content-Length", 0)) > FAST_GZIP_BYTES
+        is_long = isinstance(response, HttpResponse) and int(response.get("Content-Length", "0")) > FAST_GZIP_BYTES
         if is_long and "Content-Encoding" not in response and re_accepts_gzip.search(request.headers.get("Accept-Encoding", "")):
             return self._compress_fast(cast("HttpResponse", response))
         return super().process_response(request, response)

@@ -62,6 +62,8 @@ class NewestPosts:
                     loaded_mark = mark
                 except (Refused, Unavailable) as error:
                     log.debug("the counts of unread posts stay as they were: %s", error)
+                except Exception:
+                    log.exception("the newest posts were not loaded")
 
 
 newest = NewestPosts()

@@ -14,6 +14,11 @@ def file_name(owner_id: int, path: str) -> str:
     return f"{DIRECTORY}/{owner_id}/{path.rpartition('/')[2]}"
 
 
+class _WithoutThumbnails(models.Manager["Picture"]):
+    def get_queryset(self) -> "models.QuerySet[Picture]":
+        return super().get_queryset().defer("thumbnail")
+
+
 class Picture(models.Model):
     """A picture, or an attachment (ADR 0102). Its files are stored before the row, and deleted after it."""
 
@@ -29,6 +34,10 @@ class Picture(models.Model):
     created_at = models.DateTimeField()
     # When it was last found in a text of its owner; None while it may be in a draft.
     seen_at = models.DateTimeField(null=True)
+    # A small WebP file for lists; empty until one needs it. Being in the row, it is deleted by every release (ADR 0122).
+    thumbnail = models.BinaryField(default=b"", db_default=b"")
+
+    objects = _WithoutThumbnails()
 
     class Meta:
         db_table = "picture"
@@ -43,13 +52,3 @@ class Picture(models.Model):
     def file_name(self, path: str) -> str:
         """In the storage, of the version with this path."""
         return file_name(self.owner_id, path)
-
-
-class Thumbnail(models.Model):
-    """A picture as lists show it: a small WebP file. Being a row, it is deleted with its picture (ADR 0122)."""
-
-    picture = models.OneToOneField(Picture, models.CASCADE, primary_key=True)
-    content = models.BinaryField()
-
-    class Meta:
-        db_table = "picture_thumbnail"

@@ -7,17 +7,15 @@ import logging
 import subprocess
 import sys
 import threading
-from contextlib import suppress
 from typing import IO
 
 from django.core.files.storage import default_storage
-from django.db import IntegrityError, transaction
 from servicekit.db.sqlite_lock import write_lock
 
 from board_web.accounts import limits
 from board_web.accounts.models import User
 from board_web.pictures import converting
-from board_web.pictures.models import Picture, Thumbnail
+from board_web.pictures.models import Picture
 from board_web.pictures.refusals import NotTaken
 
 log = logging.getLogger(__name__)
@@ -30,8 +28,9 @@ _cropping = threading.Lock()
 
 def thumbnail_of(picture: Picture) -> bytes | None:
     """Return a small, square WebP file, or None if none can be made right now."""
-    if stored := Thumbnail.objects.filter(picture=picture).first():
-        return bytes(stored.content)
+    row = Picture.objects.filter(id=picture.id)
+    if stored := row.values_list("thumbnail", flat=True).first():
+        return bytes(stored)
     if not _cropping.acquire(timeout=WAIT_SECONDS):
         return None
     try:
@@ -42,9 +41,8 @@ def thumbnail_of(picture: Picture) -> bytes | None:
         return None
     finally:
         _cropping.release()
-    # Another request may have stored it meanwhile, or the picture may have been deleted.
-    with suppress(IntegrityError), write_lock(), transaction.atomic():
-        Thumbnail.objects.create(picture=picture, content=content)
+    with write_lock():
+        row.update(thumbnail=content)
     return content
 
 

@@ -26,11 +26,12 @@ class Accent(models.TextChoices):
 
 
 class Step(models.TextChoices):
-    """The steps of the checklist that are done by being saved, because their defaults can be a choice too."""
+    """The steps of the checklist that are done by sending their form, because their defaults can be a choice too."""
 
     LOOK = "look"
     ACCESS = "access"
     BOARDS = "boards"
+    INVITED = "invited"
 
 
 class Site(models.Model):

@@ -7,7 +7,6 @@ from django.utils.translation import gettext as _
 
 from board_web import smtp
 from board_web.accounts import admission
-from board_web.accounts.models import User
 from board_web.site.models import Site, Step
 
 
@@ -23,7 +22,7 @@ def items(site: Site) -> list[Item]:
         return reverse("staff:settings", query={"at": name}, fragment=name)
 
     saved = site.saved_steps.split()
-    has_invited = admission.unused().filter(makes_staff=False).exists() or User.objects.filter(is_staff=False).exists()
+    has_invited = Step.INVITED in saved or admission.unused().filter(makes_staff=False).exists()
     mail_hint = _("For password resets and notifications.")
     if smtp.is_configured() and not smtp.is_tested():
         mail_hint = _("Send a test message to see that it works.")

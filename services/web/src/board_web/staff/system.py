@@ -34,11 +34,14 @@ def show(request: HttpRequest, user: User) -> HttpResponse:
 
 def _mail() -> Finding:
     link = reverse("staff:settings", query={"at": "mail"}, fragment="mail"), _("Mail settings")
-    if problem := mail_status.problem():
+    if problem := mail_status.failure():
         text = _("The mail server does not take the board's mail: %(problem)s") % {"problem": problem}
-        advice = _("Check the mail settings, and send a test message.")
+        advice = _("The mail is kept, and tried again. Check the mail settings, and send a test message.")
         return Finding(State.NEEDS_ATTENTION, text, advice, link=link)
-    if not smtp.is_configured():
+    if (in_use := smtp.load()) is None and smtp.stored() is not None:
+        text = _("Mail is paused: this board was restored or has a new address. Save to resume, unless it is a copy.")
+        return Finding(State.NEEDS_ATTENTION, text, link=link)
+    if in_use is None:
         return Finding(State.WELL, _("No mail server is set up, so the board sends no mail."), link=link)
     return Finding(State.WELL, _("No mail is waiting because of an error."))
 

@@ -72,6 +72,9 @@ class NewBoardForm(BoardForm):
         if slug in taken:
             raise forms.ValidationError(gettext("This address is taken. Please choose another one."))
         name = self.cleaned_data.get("name_en") or self.cleaned_data.get("name_ko", "")
+        # A form that is sent twice would otherwise make two boards, and boards are never removed.
+        if not slug and any(name in (one["name_en"], one["name_ko"]) for one in board.boards.all()):
+            raise forms.ValidationError(gettext("A board has this name already. To make another, give it an address."))
         from_name: str = slugify(name.replace("_", " "))[:SLUG_MAX].strip("-")
         numbered = (f"board-{number}" for number in range(1, len(taken) + 2))
         return next(one for one in (slug, from_name, *numbered) if one and one not in taken)

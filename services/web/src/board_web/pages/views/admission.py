@@ -85,6 +85,7 @@ def invite(request: HttpRequest, user: User) -> HttpResponse:
     except BadInput:
         form.add_error(None, gettext("There are too many unused invitations. Revoke some first."))
         return _page(request, form)
+    current.mark_saved(Step.INVITED)
     response = _page(request, InvitationForm(), link=absolute(request, path), uses=form.cleaned_data["uses"])
     response["Cache-Control"] = "no-store"
     return response

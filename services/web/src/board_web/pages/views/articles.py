@@ -66,7 +66,8 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     context = {
         "article": article,
         "audience": audience,
-        "board": board.boards.by_id(article["board_id"]),
+        "board": (shown := board.boards.by_id(article["board_id"])),
+        "may_write": user is not None and shown is not None and board.may_write(user, shown),
         "comments": comments,
         "participants": lambda: _participants(written),
         "is_saved": is_saved,

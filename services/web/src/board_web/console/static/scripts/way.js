@@ -3,10 +3,10 @@
 "use strict";
 
 document.querySelectorAll("[data-way]").forEach((box) => {
-  const WAITING_MS = 2000;
-  const TRIES_MAX = 150;
+  // The pauses grow, so that readers do not add to the load of a cluster that is behind.
+  const [FIRST_PAUSE_MS, LAST_PAUSE_MS] = [500, 60_000];
 
-  async function renew(triesLeft) {
+  async function renew(pauseMs) {
     if (!document.hidden) {
       const response = await fetch(box.dataset.way).catch(() => null);
       const steps = response?.ok && new DOMParser().parseFromString(await response.text(), "text/html").querySelector(".way-steps");
@@ -14,13 +14,13 @@ document.querySelectorAll("[data-way]").forEach((box) => {
       box.replaceChildren(steps);
       if (!steps.querySelector(".waits")) return;
     }
-    if (triesLeft) setTimeout(renew, WAITING_MS, triesLeft - 1);
+    if (pauseMs <= LAST_PAUSE_MS) setTimeout(renew, pauseMs, 1.5 * pauseMs);
   }
 
   const observer = new IntersectionObserver((entries) => {
     if (!entries.some(({ isIntersecting }) => isIntersecting)) return;
     observer.disconnect();
-    renew(TRIES_MAX);
+    renew(FIRST_PAUSE_MS);
   });
   observer.observe(box);
 });

@@ -74,7 +74,7 @@ function rest() {
   disconnect();
 }
 
-// As in base.html.
+// As in _account_menu.html.
 function showBadge(unseen) {
   const badge = document.querySelector("[data-unseen]");
   const text = unseen > 99 ? "99+" : String(unseen || "");
