@@ -51,3 +51,11 @@ def test_accounts_and_views_outlast_a_restored_database_and_a_lost_log(stores: S
     found = stores.events()
     assert short(found) == accounts | views
     assert [one.data["view_count"] for one in found if one.time == first_day] == [5]
+
+
+def test_a_clock_that_was_set_back_moves_no_count_to_an_earlier_day(stores):
+    first_day = (now() + timedelta(days=1)).replace(microsecond=0)
+    later = first_day + timedelta(days=2)
+    views_import([{"article_id": "7", "view_count": count, "counted_at": at} for count, at in ((3, first_day), (5, later))])
+    stores.send()
+    assert {(one.data["view_count"], one.time) for one in stores.events(stores.republish())} == {(3, first_day), (5, later)}

@@ -199,7 +199,8 @@ class _Run:
         logged, run = self._summary.logged(table, ids), self._result.run
         with unit_of_work():
             restated = list(table.restate(logged))
-            present = max(now(), run)
+            # After the clock is set back, an earlier time would make later views and likes count for a post's first day.
+            present = max(now(), run, self._summary.latest)
             rows = [outbox_row(event, time or present, republished=run) for event, time in restated]
             if sender is not None:
                 changed = {row.key for row, one in zip(rows, restated, strict=True) if not bulk.is_redundant(table, logged, one)}

@@ -6,7 +6,7 @@ SQLite keeps it in a file that has no name, so memory stays flat and a killed pr
 import json
 import sqlite3
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import UTC, datetime
 
 from servicekit.envelope import Envelope
 from servicekit.upkeep.republishing.tables import CONFLICT, Count, Logged, Said, Table, day_of
@@ -42,6 +42,8 @@ class Summary:
         self._tables = tables
         self._database = sqlite3.connect("")
         self._database.executescript(_SCHEMA)
+        # The latest time of any event that was taken.
+        self.latest = datetime.fromtimestamp(0, UTC)
 
     def close(self) -> None:
         self._database.close()
@@ -52,7 +54,7 @@ class Summary:
 
     def take(self, event: Envelope, *, is_applied: bool = True) -> None:
         """Add an event of the log. `is_applied` is false if a consumer may have missed it."""
-        version = event.aggregateversion or 0
+        version, self.latest = event.aggregateversion or 0, max(self.latest, event.time)
         for number, table in enumerate(self._tables):
             if event.type not in table.types:
                 continue
