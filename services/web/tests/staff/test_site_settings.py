@@ -47,8 +47,7 @@ def test_a_wide_logo_is_kept_whole_until_it_is_removed(staff: Visitor, guest: Vi
     assert staff.post("/mod/site", PAGE, site_name="Hikers", logo=png(800, 200)).status == 303
     (path,) = re.findall(r'<img class="logo" src="([^"]+)"', guest.get("/login").html)
     logo = Image.open(io.BytesIO(guest.client.get(path).content))
-    left, above = logo.getpixel((4, 96)), logo.getpixel((96, 20))
-    assert (logo.format, logo.size) == ("WEBP", (192, 192)) and left[2] > 200 and left[3] == 255 and above[3] == 0
+    assert (logo.format, logo.size) == ("WEBP", (576, 144)) and logo.getpixel((4, 96))[2] > 200
 
     drawing = SimpleUploadedFile("logo.png", b"<svg onload='alert(1)'/>")
     refused = staff.post("/mod/site", PAGE, site_name="Walkers", logo=drawing)

@@ -61,7 +61,7 @@ def square_of(user: User, upload: IO[bytes], *, whole: bool = False) -> bytes:
 
 
 def crop(converted: bytes, *, whole: bool = False) -> bytes:
-    """Return the middle of a picture that `converting` has written, or with `whole` all of it between transparent margins.
+    """Return the middle of a picture that `converting` has written, or with `whole` all of it in its own shape.
 
     Raises OSError or SubprocessError if that fails.
     """

@@ -37,10 +37,11 @@ COLUMNS = {"site_name": "name", "tagline": "tagline", "accent": "accent", "conte
 class SiteForm(Form):
     """The rules are its `content`, which pages about errors give back."""
 
-    site_name = WholeField(label=_("Site name"), max_length=NAME_MAX)
+    site_name = WholeField(label=_("Site name"), max_length=NAME_MAX, help_text=_("At most 40 characters."))
     tagline = WholeField(label=_("Tagline"), max_length=TAGLINE_MAX, required=False, help_text=_("One line on the home page."))
     accent = forms.ChoiceField(label=_("Colour"), choices=list(ACCENT_NAMES.items()), error_messages={"invalid_choice": CHOOSE})
     logo = forms.FileField(label=_("Logo"), required=False, widget=forms.FileInput({"accept": "image/*"}))
+    logo.help_text = _("It is shown as high as a line of the header, so a square one without small letters works best.")
     remove_logo = forms.BooleanField(label=_("Remove the logo"), required=False)
     content = TextField(label=_("Rules"), max_length=RULES_MAX, rows=8, required=False)
 

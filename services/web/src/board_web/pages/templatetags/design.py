@@ -30,9 +30,7 @@ def avatar(who: User | dict[str, Any]) -> SafeString:
 def logo(site: Site) -> SafeString:
     """The board's logo, or else the initial of its name."""
     if site.logo_hash:
-        return format_html(
-            '<img class="logo" src="{}" alt="" width="32" height="32">', cached_reverse("site:logo", site.logo_hash)
-        )
+        return format_html('<img class="logo" src="{}" alt="" height="32">', cached_reverse("site:logo", site.logo_hash))
     return format_html('<span class="logo" data-initial="{}" aria-hidden="true"></span>', people.initial(site.name))
 
 
