@@ -3,6 +3,7 @@
 The rows of the map are written here: they change with every snapshot, and as a template they cost a third of the page.
 """
 
+import shlex
 from collections.abc import Collection
 from functools import lru_cache
 from typing import Any
@@ -167,3 +168,9 @@ def elapsed(begin_ms: int, end_ms: int) -> str:
     """The time between two moments, in milliseconds while that is short."""
     took_ms = max(0, end_ms - begin_ms)
     return f"{took_ms:,} ms" if took_ms < 10_000 else f"{took_ms // 1000:,} s"
+
+
+@register.filter
+def shell_word(name: str) -> str:
+    """A name as one argument of a command. `shlex.quote` alone would also quote every Korean name."""
+    return name if name.isalnum() else shlex.quote(name)
