@@ -19,13 +19,15 @@ RETAINED = (
     *("rows:web counted_batch", "rows:web mail_item", "rows:web visit", "keys:popular:*"),
     *("bytes:topic board.queue.*", "bytes:topic __cluster_metadata", "files:topic __cluster_metadata"),
 )
-# These are cut by size, and a club does not reach that size often enough to show a level.
+# These are cut by size or compacted, and a club does not cause that often enough to show a level.
 LIMITS = {
     "bytes:log *": 20 * MB,
     "bytes:journal *": 8 * MB,
     # Three replicas of 1 MiB in the active segment, and as much being compacted, for each group's partition.
     "bytes:topic __consumer_offsets": 3 * 2 * 4 * MB,
     "bytes:topic __share_group_state": 3 * 2 * 3 * MB,
+    # It is empty until a task is first retried, whenever that is. Compaction then keeps three replicas below eight segments.
+    "files:topic board.delayed.*": 3 * 8 * 4,
     "restarts:all": 0,
 }
 # The bounds of web's caches of rendered texts and comments, which a run of hours does not fill. The shifted run makes them small,

@@ -16,6 +16,8 @@ from year.growth import MB, problems
         ("rows:web visit", lambda day: day, True),
         ("bytes:database article", lambda day: day * 2000, False),
         ("bytes:database article", lambda day: day * day * 20, True),
+        ("files:topic board.delayed.web-jobs", lambda day: 12 if day < 300 else 27 + day % 4 * 12, False),
+        ("files:topic board.delayed.web-jobs", lambda day: 12 + day // 30 * 12, True),
         ("restarts:all", lambda day: day == 7, True),
     ],
 )
