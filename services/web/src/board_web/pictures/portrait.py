@@ -16,7 +16,8 @@ LOGO_RATIO_MAX = 3
 
 
 def main() -> None:
-    image, output = Image.open(io.BytesIO(sys.stdin.buffer.read())), io.BytesIO()
+    image: Image.Image = Image.open(io.BytesIO(sys.stdin.buffer.read()))
+    output = io.BytesIO()
     image.draft(None, (SIDE, SIDE))
     if "--whole" in sys.argv:
         image = image.convert("RGBA")
