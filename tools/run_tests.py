@@ -307,7 +307,7 @@ def main(argv: list[str]) -> int:
     outcomes += run_suites(plan, directory, record)
     remark = f"{what} took {time.monotonic() - began:.0f} s; the times of all tests are in {directory}"
     if results:
-        remark += f"\nthe results are recorded for {results.version[:8]}; ./board test --soak continues with the suites that have not passed"
+        remark += f"\nrecorded for {results.version[:8]}; ./board test --soak continues with the suites that have not passed"
     return 0 if reports.summarize(outcomes, remark, require_all=require_all) else 1
 
 
