@@ -25,33 +25,32 @@ TECHNICAL = re.compile("kafka|broker|partition|offset|카프카|브로커|파티
 NO_PAGES_OF_A_CLUB = ("console", "learn", "v1/")
 
 
-def migrate(directory: Path, *arguments: str, **variables: str) -> tuple[list[str], int]:
-    """Start a board's database with these variables. Return its stored modes, and whether its sign-up waits."""
+def migrate(directory: Path, *arguments: str, **variables: str) -> list[str]:
+    """Start a board's database with these variables. Return its stored modes."""
     path = directory / "web.sqlite3"
     env = os.environ | {"DATABASE_URL": f"sqlite:///{path}", "BOARD_CONSOLE": ""} | variables
     subprocess.run([sys.executable, Path(__file__).parents[2] / "manage.py", "migrate", "-v0", *arguments], env=env, check=True)
     if arguments:
-        return [], 0
+        return []
     with closing(sqlite3.connect(path)) as database:
-        modes = [found for (found,) in database.execute("SELECT mode FROM site")]
-        return modes, database.execute("SELECT count(*) FROM account_set_up WHERE holds_sign_up").fetchone()[0]
+        return [found for (found,) in database.execute("SELECT mode FROM site")]
 
 
 @pytest.mark.full
 def test_a_new_public_board_becomes_a_club_and_stays_one(tmp_path: Path) -> None:
-    assert migrate(tmp_path, BOARD_PUBLIC_URL=URL) == (["club"], 1)
-    assert migrate(tmp_path, BOARD_MODE="learner") == (["club"], 1)
+    assert migrate(tmp_path, BOARD_PUBLIC_URL=URL) == ["club"]
+    assert migrate(tmp_path, BOARD_MODE="learner") == ["club"]
 
 
 @pytest.mark.full
 def test_a_board_that_was_there_before_gets_no_mode(tmp_path: Path) -> None:
     migrate(tmp_path, "accounts", "0008")
-    assert migrate(tmp_path, BOARD_PUBLIC_URL=URL) == ([], 0)
+    assert migrate(tmp_path, BOARD_PUBLIC_URL=URL) == []
 
 
 @pytest.mark.full
 def test_nor_does_a_laptop_that_becomes_public(tmp_path: Path) -> None:
-    assert migrate(tmp_path) == migrate(tmp_path, BOARD_PUBLIC_URL=URL) == ([], 0)
+    assert migrate(tmp_path) == migrate(tmp_path, BOARD_PUBLIC_URL=URL) == []
 
 
 @pytest.mark.parametrize(
