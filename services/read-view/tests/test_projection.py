@@ -87,6 +87,7 @@ def test_the_view_is_the_last_of_everything(history: History) -> None:
             "title": history.title,
             **dict.fromkeys(OPTIONAL_POST_TEXTS, ""),
             "excerpt": "본문",
+            "picture": None,
             "writer_id": "5",
             "writer_name": "민지",
             "created_at": format_time(history.created_at),
