@@ -83,6 +83,11 @@ def writer_of(asked: Question) -> str:
     return asked.path.split("/")[3]
 
 
+class _Server(ThreadingHTTPServer):
+    # A page may call all services at once. With the default backlog of 5, the kernel drops connections, which then time out.
+    request_queue_size = 128
+
+
 class BoardServices:
     """The services on one port, told apart by the first part of the path."""
 
@@ -116,8 +121,7 @@ class BoardServices:
         self._keys: dict[tuple[str, str], tuple[Json, Json]] = {}
         self._last_id = 1000
         self._lock = threading.Lock()
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self))
-        self._server.daemon_threads = True
+        self._server = _Server(("127.0.0.1", 0), _handler(self))
         self.url = f"http://127.0.0.1:{self._server.server_port}"
         threading.Thread(target=self._server.serve_forever, args=(0.01,), daemon=True).start()
 
