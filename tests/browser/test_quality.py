@@ -57,6 +57,19 @@ def test_so_are_the_pages_of_members_and_staff(
         assert page.evaluate("document.documentElement.scrollWidth") <= width, name
 
 
+def test_a_link_that_is_scrolled_under_the_header_is_no_violation(visitor: NewVisitor) -> None:
+    page = visitor(width=PHONE).open("/console/topics/article-topic/0")
+    link = page.locator("main li[data-key] a").first
+    link.evaluate("""link => {
+        const headerBottom = document.querySelector(".top").offsetHeight;
+        scrollTo({top: link.getBoundingClientRect().bottom + scrollY - headerBottom - 8, behavior: "instant"});
+    }""")
+    scrolled = page.evaluate("scrollY")
+    assert scrolled > 0
+    assert violations(page) == []
+    assert page.evaluate("scrollY") == scrolled
+
+
 @pytest.mark.parametrize(("name", "most"), [("list", LIST_BYTES_MAX), ("post", ARTICLE_BYTES_MAX)])
 def test_a_first_visit_is_light(visitor: NewVisitor, name: str, most: int) -> None:
     path = visitor().paths()[name]
