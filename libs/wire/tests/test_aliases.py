@@ -10,7 +10,13 @@ FILES = {
     "store/__main__.py": "import sys; print(__name__, sys.argv[1:])",
     "store/prices.py": "from store.orders import cart\nclass Sum: ...",
     "store/orders/__init__.py": "",
-    "store/orders/bill.py": "",
+    "store/orders/bill.py": """import dataclasses
+def double(price): return 2 * price
+@dataclasses.dataclass(frozen=True)
+class Bill:
+    total: int
+    @classmethod
+    def of(cls, price, count): return cls(price * count)""",
     "store/orders/cart.py": "class Cart:\n    size = 0\n    def add(self): self.size += 1",
     "shop/__init__.py": """from tinykraft_wire.aliases import install
 install({
@@ -20,6 +26,10 @@ install({
     "shop.buying.basket:Total": "store.prices:Sum",
     "store.orders.cart:Cart.put": "add",
     "store.orders.cart:Cart.count": "size",
+    "store.orders.bill:double(cost)": "price",
+    "store.orders.bill:Bill.of(cost)": "price",
+    "store.orders.bill:Bill.of(times)": "count",
+    "store.orders.bill:Bill.__init__(sum)": "total",
 })""",
 }
 
@@ -65,6 +75,18 @@ basket.Total = 2
 print(patched, restored, prices.Sum)
 """
     assert python("-c", program) == "1 True 2"
+
+
+def test_a_renamed_parameter_accepts_its_former_keyword(python):
+    program = """from shop.buying.bill import Bill, double
+print(double(cost=1), double(price=2), double(3), Bill.of(cost=2, times=4).total, Bill(sum=10).total)
+"""
+    assert python("-c", program) == "2 4 6 8 10"
+
+
+def test_giving_both_names_of_a_parameter_is_an_error(python):
+    error = python("-c", "from shop.buying.bill import double; double(cost=1, price=2)")
+    assert error.startswith("TypeError: double() got an unexpected keyword argument 'cost'")
 
 
 def test_a_former_package_runs_as_a_program(python):

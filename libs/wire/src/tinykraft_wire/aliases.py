@@ -1,22 +1,23 @@
 """Keeps former import paths working after a module or a name has moved (docs/upgrading.md).
 
 Each distribution has one table of aliases, in its module `_aliases`, and its package passes that table to `install`. This module
-is part of `tinykraft_wire` because every other distribution already carries that package. A table has three kinds of rows:
+is part of `tinykraft_wire` because every other distribution already carries that package. A table has four kinds of rows:
 
     "shop.basket": "shop.cart"                  a module, or a package with everything in it
     "shop.basket:Total": "shop.prices:Sum"      a name in a module
     "shop.cart:Cart.put": "add"                 a method or an attribute; the key names the class where it is defined today
+    "shop.cart:Cart.add(thing)": "item"         a parameter; the key names the function as it is called today
 
 A former path gives the same object as the current one, so `isinstance` and `except` work with either. A renamed method can be
 called by its former name, but overriding that name has no effect. So a method that subclasses are meant to override keeps its
-name, and so do parameters.
+name. A renamed field of a dataclass needs two rows: one for the attribute, and one for the parameter of `__init__`.
 """
 
 import importlib
 import importlib.util
 import sys
-from collections.abc import Mapping, Sequence
-from functools import reduce
+from collections.abc import Callable, Mapping, Sequence
+from functools import reduce, wraps
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 from typing import Any
@@ -131,7 +132,7 @@ class _ModuleWithFormerNames(ModuleType):
             super().__delattr__(name)
 
     def __dir__(self) -> list[str]:
-        return [*vars(self), *(name for name in _FINDER.names[self.__name__] if "." not in name)]
+        return [*vars(self), *(name for name in _FINDER.names[self.__name__] if name.isidentifier())]
 
     def _current_place(self, name: str) -> tuple[object, str]:
         """Return the owner of the name and its name there. The import is lazy, because the owner may import this module."""
@@ -144,9 +145,30 @@ def _add_former_names(module: ModuleType) -> None:
     rows = _FINDER.names[module.__name__]
     module.__class__ = _ModuleWithFormerNames
     for old, new in rows.items():
-        class_name, _, attribute = old.partition(".")
-        if attribute and class_name in vars(module):
-            setattr(vars(module)[class_name], attribute, _FormerAttribute(new))
+        path, _, parameter = old.removesuffix(")").partition("(")
+        name, _, attribute = path.partition(".")
+        if name not in vars(module):
+            continue
+        if parameter:
+            owner = vars(module)[name] if attribute else module
+            _add_former_parameter(owner, attribute or name, parameter, new)
+        elif attribute:
+            setattr(vars(module)[name], attribute, _FormerAttribute(new))
+
+
+def _add_former_parameter(owner: object, function_name: str, former: str, current: str) -> None:
+    """Replace a function of a module or a class by a wrapper that also accepts the former keyword."""
+    defined = vars(owner)[function_name]
+    is_decorated = isinstance(defined, classmethod | staticmethod)
+    function: Callable[..., Any] = defined.__func__ if is_decorated else defined
+
+    @wraps(function)
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        if former in kwargs and current not in kwargs:
+            kwargs[current] = kwargs.pop(former)
+        return function(*args, **kwargs)
+
+    setattr(owner, function_name, type(defined)(wrapper) if is_decorated else wrapper)
 
 
 _FINDER = _AliasFinder()
