@@ -46,6 +46,7 @@ _draw = random.Random(0)
 _SYLLABLES = [chr(0xAC00 + 28 * number) for number in range(399)]
 WORDS = ["".join(_draw.choices(_SYLLABLES, k=_draw.choice((2, 2, 3, 4)))) for _ in range(VOCABULARY)]
 _WEIGHTS = list(itertools.accumulate(1 / rank for rank in range(1, VOCABULARY + 1)))
+WITHOUT_MATCH = "a phrase of common words without a match"
 QUERIES = {
     "a rare word": {"q": RARE},
     "a common word": {"q": WORDS[0]},
@@ -53,7 +54,7 @@ QUERIES = {
     "a word of one post in 500": {"q": WORDS[3000]},
     "two common words": {"q": f"{WORDS[1]} {WORDS[20]}"},
     "a phrase of common words": {"q": f'"{WORDS[0]} {WORDS[1]}"'},
-    "a phrase of common words without a match": {"q": f'"{" ".join(WORDS[:3] * 3)}"'},
+    WITHOUT_MATCH: {"q": f'"{" ".join(WORDS[:3] * 3)}"'},
     "a common word with filters": {"q": WORDS[0], "board_id": 2, "writer_id": 7, "since": BEGIN.isoformat()},
 }
 GROWTH, OF_RARE = "CPU of a search for {}, large index x small one", "CPU of a search for a rare word, x /livez"
@@ -149,12 +150,18 @@ def _costs(web: ServiceProcess) -> Figures:
     pids, session = [web.process.pid], requests.Session()
     session.trust_env = False
 
-    def cpu(path: str) -> float:
+    def cpu(path: str, *, has_results: bool = False) -> float:
         before = cpu_seconds(pids)
         for _ in range(REQUESTS):
             answer = session.get(web.url + path, timeout=TIMEOUT_SECONDS)
-        assert answer.json().get("items", answer.ok) or answer.json().get("partial"), f"nothing is found at {path}"
+        answer.raise_for_status()
+        # A search that has reached its limit of work is marked as partial, and may have found nothing yet.
+        body = answer.json()
+        assert bool(body.get("items")) == has_results or body.get("partial"), f"unexpected results at {path}: {body}"
         return cpu_seconds(pids) - before
 
     wait_until(lambda: session.get(f"{web.url}/v1/search?q=").json()["index"]["state"] == "current", "a current index")
-    return {name: cpu(f"/v1/search?{urlencode(query)}") / cpu("/livez") for name, query in QUERIES.items()}
+    return {
+        name: cpu(f"/v1/search?{urlencode(query)}", has_results=name != WITHOUT_MATCH) / cpu("/livez")
+        for name, query in QUERIES.items()
+    }
