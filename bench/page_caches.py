@@ -21,14 +21,17 @@ from contextlib import ExitStack
 from pathlib import Path
 from unittest.mock import patch
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))  # The `bench` package is not installed.
+
 import django
-import pages_post
 import requests
 from board_cli.services import ROOT, SERVICES
-from brokers import cpu_seconds
 from running_board import EmbeddedBoard
 from tinykraft.testing.ports import free_ports
 from waiting import wait_until
+
+from bench.board import pages_post
+from bench.harness.brokers import cpu_seconds
 
 VIEWS = 10
 CASES = {

@@ -4,27 +4,27 @@ Owns the command line, the order of the rounds, and what is printed and written.
 with its reason, and the others continue: no figure is made up. `./board bench pages` is another measurement, that of `pages.py`.
 """
 
+# ruff: noqa: E402 - the `bench` package and the test helpers are not installed, so sys.path is set first
+
 import argparse
 import contextlib
 import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(ROOT / "tests"), str(ROOT / "tests/support"), str(ROOT / "bench")]
+sys.path[:0] = [str(ROOT / "tests"), str(ROOT / "tests/support")]
+sys.path.append(str(ROOT))
 
-import confluent_kafka  # noqa: E402
-import console as console_bench  # noqa: E402
-import document  # noqa: E402
-import image  # noqa: E402
-import pages  # noqa: E402
-import since  # noqa: E402
-import size  # noqa: E402
-import table  # noqa: E402
-import tasks  # noqa: E402
-from peers.java import PeerMissing, libs  # noqa: E402
-from rich.console import Console  # noqa: E402
-from rich.table import Table  # noqa: E402
-from rows import KINDS, MEASUREMENTS, Side  # noqa: E402
+import confluent_kafka
+from peers.java import PeerMissing, libs
+from rich.console import Console
+from rich.table import Table
+
+from bench.board import console as console_bench
+from bench.board import pages, size
+from bench.broker import image, since, tasks
+from bench.broker.catalog import KINDS, MEASUREMENTS, Side
+from bench.report import document, table
 
 PARTS = {"pages": pages, "size": size, "console": console_bench, "tasks": tasks, "since": since, "image": image}
 TITLES = {1: "One broker", 3: "Three brokers, replication factor 3, acks=all, min.insync.replicas 2"}

@@ -1,0 +1,210 @@
+"""`./board bench console`: what watching the cluster costs, and how soon an open page shows a new leader.
+
+The cost of viewers is the CPU time of all processes of the board, less that of a span without viewers in the same round. It is a
+small difference of two large numbers, so every span has the same requests, and nothing else may run on the machine meanwhile.
+"""
+
+import argparse
+import selectors
+import socket
+import statistics
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from itertools import count, cycle, islice
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from board_cli.drills import drill_lock
+from board_cli.drills.journal import Journal
+from board_web.console.snapshot_store import PREFIX
+from browser.visitor import BrowserMissing, Visitor, open_chromium
+from confluent_kafka import ElectionType
+from confluent_kafka.admin import AdminClient
+from playwright.sync_api import Page, expect
+from redis import Redis
+from rich.console import Console
+from running_board import EmbeddedBoard, embedded_board
+from waiting import wait_until
+
+from bench.board import pages
+from bench.harness.brokers import cpu_seconds
+from bench.report.table import Figures
+
+TITLE = "Console"
+EXPLANATION = """What watching the cluster costs, measured by `./board bench console` on a board of its own with three brokers.
+CPU time is that of all processes of the board above that without viewers, in percent of one core; medians of the rounds. A
+viewer has both event streams of the map open. "Busy" is 20 requests a second, 8 of them writes. The brokers are killed in turn,
+{kills} times in all; the time ends when every row of the map in Chromium has a leader on another broker."""
+ROUNDS, SECONDS, KILLS = 9, 5, 20
+# Many viewers are measured in every third round. One viewer is hardest to tell from the noise, and gets all rounds.
+MANY_EVERY = 3
+RATE, MANY = 20, 200
+STREAMS = ("/live/page?of=/console", "/live?age=0")
+# Until the sampler has noticed that viewers came or left, and until it has noticed that nothing changes.
+SETTLE_SECONDS, QUIET_SECONDS = 1, 6
+TIMEOUT_SECONDS = 60.0
+RECEIVE_BYTES = 1 << 20
+BOUNDS = {
+    "CPU for 1 viewer, busy, %": 3.0,
+    f"CPU for {MANY} viewers, busy, %": 15.0,
+    f"CPU for {MANY} viewers, quiet, %": 1.0,
+    "kill -9 to new leaders on the page, worst, s": 1.0,
+}
+# The page notes the time itself, so that asking it adds nothing. A broker's column has the number of its id.
+NOTE_NEW_LEADERS = """(killed) => {
+  window.movedAt = null;
+  const hasMoved = (row) => row.querySelector(".leader") && !row.cells[killed].querySelector(".leader");
+  new MutationObserver((changes, observer) => {
+    if (![...document.querySelectorAll(".map tbody tr")].every(hasMoved)) return;
+    window.movedAt = Date.now();
+    observer.disconnect();
+  }).observe(document.querySelector(".map"), { subtree: true, childList: true, attributes: true });
+}"""
+Traffic = Iterator[object]
+
+
+def traffic(board: EmbeddedBoard) -> Traffic:
+    """Each step is a request: three reads for two writes, as in `./board load`, but the same ones in every second."""
+    while True:
+        article_id = board.post()["id"]
+        yield article_id
+        yield board.comment(article_id)
+        for method in ("PUT", "DELETE"):
+            yield board.made("read-view", "GET", "articles")
+            yield board.made("popular", "GET", "popular")
+            yield board.like(article_id, 2, method)
+            yield board.made("read-view", "GET", f"articles/{article_id}")
+
+
+@contextmanager
+def viewers(board: EmbeddedBoard, number: int) -> Iterator[Callable[[], None]]:
+    """This many open maps; the function reads what they have been sent."""
+    address = urlsplit(board.urls["web"])
+    with selectors.DefaultSelector() as streams, ExitStack() as stack:
+        for path in STREAMS * number:
+            stream = stack.enter_context(socket.create_connection((address.hostname, address.port or 80), TIMEOUT_SECONDS))
+            stream.sendall(f"GET {path} HTTP/1.1\r\nHost: {address.netloc}\r\n\r\n".encode())
+            answer = stream.recv(RECEIVE_BYTES)
+            assert answer.startswith(b"HTTP/1.1 200"), answer
+            streams.register(stream, selectors.EVENT_READ, stream)
+
+        def read() -> None:
+            for key, _ in streams.select(0):
+                data = key.data.recv(RECEIVE_BYTES)
+                assert data and not data.endswith(b"\r\n0\r\n\r\n"), "a viewer was sent away"
+
+        yield read
+
+
+def rest_sampler(board: EmbeddedBoard) -> None:
+    """By itself it continues for 15 seconds after the last viewer has left."""
+    with Redis(port=board.layout.valkey_port) as valkey:
+
+        def rests() -> bool:
+            valkey.delete(f"{PREFIX}wanted")
+            return not valkey.exists(f"{PREFIX}working")
+
+        wait_until(rests, "a sampler that rests")
+
+
+def percent(board: EmbeddedBoard, number: int, steps: Traffic, seconds: int, settle_seconds: int = SETTLE_SECONDS) -> float:
+    """The CPU time of the whole board with this many viewers, in percent of a core."""
+    pids = [board.supervisor_pid(), *(process["pid"] for process in board.processes().values())]
+    if not number:
+        rest_sampler(board)
+    with viewers(board, number) as read:
+
+        def span(length: int) -> float:
+            began, before = time.monotonic(), cpu_seconds(pids)
+            for step, _ in enumerate(islice(steps, RATE * length), 1):
+                read()
+                time.sleep(max(0.0, began + step / RATE - time.monotonic()))
+            return 100 * (cpu_seconds(pids) - before) / (time.monotonic() - began)
+
+        span(settle_seconds)
+        return span(seconds)
+
+
+def busy(board: EmbeddedBoard, seconds: int, *, with_many: bool) -> Figures:
+    """One round."""
+    without, one = (percent(board, number, traffic(board), seconds) for number in (0, 1))
+    figures = {"CPU for 1 viewer, busy, %": one - without, "CPU without viewers, busy, %": without}
+    if with_many:
+        figures[f"CPU for {MANY} viewers, busy, %"] = percent(board, MANY, traffic(board), seconds) - without
+    return figures
+
+
+def quiet(board: EmbeddedBoard, seconds: int) -> Figures:
+    """One round. Its spans are longer: by default that with viewers has the 20 seconds between two keep-alives of a stream."""
+    many = percent(board, MANY, count(), 4 * seconds, QUIET_SECONDS)
+    without = percent(board, 0, count(), 2 * seconds)
+    return {f"CPU for {MANY} viewers, quiet, %": many - without}
+
+
+def new_leaders(board: EmbeddedBoard, page: Page, kills: int) -> Figures:
+    """Each broker leads its share of the partitions again before it is killed."""
+    admin = AdminClient({"bootstrap.servers": board.bootstrap_servers, "log_level": 0})
+    waits, controllers = [], 0
+    for node_id in islice(cycle(board.layout.broker_ids), kills):
+        board.wait_ready()
+        expect(page.locator(".state .trouble")).to_have_count(0)
+        admin.elect_leaders(ElectionType.PREFERRED).result(TIMEOUT_SECONDS)
+        expect(page.locator(f".map td:nth-of-type({node_id}) .leader").first).to_be_visible()
+        controllers += "★" in page.locator(".map thead th").nth(node_id).inner_text()
+        waits.append(seconds_to_new_leaders(board, page, node_id))
+    return {
+        "kill -9 to new leaders on the page, worst, s": max(waits),
+        "kill -9 to new leaders on the page, median, s": statistics.median(waits),
+        "killed brokers that were the active controller": controllers,
+    }
+
+
+def seconds_to_new_leaders(board: EmbeddedBoard, page: Page, node_id: int) -> float:
+    """The broker is held as in a drill: otherwise the supervisor would wait longer before each restart."""
+    name, journal = board.layout.broker_name(node_id), Journal(board.layout.drill_journal)
+    taken = drill_lock.take(board.layout, "bench", by="bench", replicas=board.layout.brokers)
+    try:
+        journal.hold(name)
+        page.evaluate(NOTE_NEW_LEADERS, node_id)
+        began = time.time()
+        board.kill(name)
+        wait_until(lambda: page.evaluate("window.movedAt"), "new leaders on the page")
+        wait_until(lambda: board.processes()[name]["status"] == "held", "the supervisor's notice")
+        journal.release(name)
+    finally:
+        taken.lock.release()
+    return float(page.evaluate("window.movedAt")) / 1000 - began
+
+
+def main(argv: list[str]) -> int:
+    parser = argparse.ArgumentParser(prog="./board bench console", description="Measure what watching the cluster costs.")
+    parser.add_argument(
+        "--rounds", type=int, default=ROUNDS, help=f"with one viewer; a third as many with {MANY} (default {ROUNDS})"
+    )
+    parser.add_argument("--seconds", type=int, default=SECONDS, help=f"of each busy span (default {SECONDS})")
+    parser.add_argument("--kills", type=int, default=KILLS, help=f"of leaders (default {KILLS})")
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
+    options = parser.parse_args(argv)
+    if min(options.rounds, options.seconds, options.kills) < 1:
+        parser.error("--rounds, --seconds and --kills must be 1 or more")
+    console = Console(highlight=False)
+    with ExitStack() as stack:
+        try:
+            chromium = stack.enter_context(open_chromium())
+        except BrowserMissing as missing:
+            parser.exit(1, f"bench: {missing}\n")
+        console.print("starting a board")
+        directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="board-bench-"))
+        board = stack.enter_context(embedded_board(Path(directory)))
+        console.print("watching")
+        # It makes accounts, fills caches and opens connections.
+        percent(board, 1, traffic(board), options.seconds)
+        found = [busy(board, options.seconds, with_many=number % MANY_EVERY == 0) for number in range(options.rounds)]
+        found += [quiet(board, options.seconds) for _ in range(0, options.rounds, MANY_EVERY)]
+        console.print("killing leaders")
+        with Visitor(chromium, board.urls["web"]) as visitor:
+            found.append(new_leaders(board, visitor.open("/console"), options.kills))
+    pages.report(TITLE, EXPLANATION.format(kills=options.kills), pages.rows(found, BOUNDS), write=not options.no_write)
+    return 0

@@ -1,0 +1,87 @@
+"""How long a like takes to appear on other readers' open pages, under a steady load of writes.
+
+A click sends the same request to the article service as here; a page shows the number as soon as its event stream delivers it.
+"""
+
+import json
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from itertools import cycle, islice
+
+import requests
+from running_board import RunningBoard
+
+from bench.report.table import Figures
+
+RATE, SECONDS = 50, 20
+PEOPLE = 16
+# Each article is liked and unliked every four seconds.
+ARTICLES = 200
+TIMEOUT_SECONDS = 30.0
+
+
+class OpenPage:
+    """Receives the event stream of an open page: (article, likes) -> time."""
+
+    def __init__(self, board: RunningBoard) -> None:
+        self._stream = requests.get(f"{board.urls['web']}/live", params={"age": 0}, stream=True, timeout=TIMEOUT_SECONDS)
+        self.heard: list[tuple[str, int, float]] = []
+        self.is_done = False
+        threading.Thread(target=self._listen, daemon=True).start()
+
+    def _listen(self) -> None:
+        for line in self._stream.iter_lines(chunk_size=1):
+            if self.is_done:
+                # A board with an open page is not idle.
+                self._stream.close()
+                return
+            if line.startswith(b"data: "):
+                now = time.monotonic()
+                for article_id, facts in json.loads(line[6:])["articles"].items():
+                    self.heard.append((article_id, facts.get("like_version", 0), now))
+
+
+def likes_seen(board: RunningBoard) -> Figures:
+    """Seconds from a like to its number on an open page, at RATE likes a second."""
+    articles: list[str] = []
+    cursor = None
+    while len(articles) < ARTICLES:
+        page = board.made("read-view", "GET", "articles", page_size=100, cursor=cursor)
+        articles += [item["id"] for item in page["items"]]
+        cursor = page["next_cursor"]
+    for number in range(PEOPLE):
+        board.person(number)
+    page, liked = OpenPage(board), set[str]()
+    clicks: list[tuple[str, int, float]] = []
+
+    def click(article_id: str, person: int) -> None:
+        method = "DELETE" if article_id in liked else "PUT"
+        liked.symmetric_difference_update({article_id})
+        began = time.monotonic()
+        answer = board.like(article_id, person, method)
+        clicks.append((article_id, answer["like_version"], began))
+
+    began = time.monotonic()
+    with ThreadPoolExecutor(PEOPLE) as pool:
+        # The same person always returns to the same article.
+        turns = [(article_id, place % PEOPLE) for place, article_id in enumerate(articles[:ARTICLES])]
+        for number, turn in enumerate(islice(cycle(turns), RATE * SECONDS)):
+            time.sleep(max(0.0, began + number / RATE - time.monotonic()))
+            pool.submit(click, *turn)
+    return _waits(clicks, page)
+
+
+def _waits(clicks: list[tuple[str, int, float]], page: OpenPage) -> Figures:
+    """A like has appeared when the page receives its version, or a later one."""
+    assert len(clicks) == RATE * SECONDS, "some likes failed"
+    deadline, waits = time.monotonic() + TIMEOUT_SECONDS, []
+    for article_id, version, clicked in clicks:
+        while not (seen := [at for one, found, at in list(page.heard) if one == article_id and found >= version]):
+            assert time.monotonic() < deadline, f"the likes of {article_id} were never seen"
+            time.sleep(0.01)
+        waits.append(seen[0] - clicked)
+    page.is_done = True
+    waits.sort()
+    half, most = waits[len(waits) // 2], waits[len(waits) * 99 // 100]
+    return {"like to number on another page, p50, s": half, "like to number on another page, p99, s": most}

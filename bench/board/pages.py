@@ -1,0 +1,276 @@
+"""`./board bench pages`: the cost of reading the board, measured on a seeded one that is started for it.
+
+CPU time is that of the process that serves a page, as a multiple of the cost of its own /livez in the same round, which is what
+Django and the web server need for any response. So figures of two machines are comparable, and other programs may run meanwhile.
+Memory is the proportional set size: a memory page that several processes share counts once in the sum.
+
+Each file `pages_NAME.py` beside this one adds rows, and `--only NAME` runs it alone. It has `BOUNDS`, and one or both of
+`measure(board, rounds)`, on the seeded board, and `measure_alone(rounds)`, when that is down. Both return a list of figures.
+"""
+
+import argparse
+import importlib
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from types import ModuleType
+
+import requests
+from board_cli.services import SERVICES
+from redis import Redis
+from rich.console import Console
+from rich.table import Table
+from running_board import EmbeddedBoard, embedded_board
+
+from bench.board import upkeep
+from bench.board.live_likes import likes_seen
+from bench.harness.brokers import cpu_seconds
+from bench.report import document
+from bench.report.table import Figures, rounded
+
+TITLE = "Pages"
+HEADER = ("metric", "measured", "spread", "bound", "verdict")
+EXPLANATION = """What reading costs, measured by `./board bench pages` on a seeded board of its own. CPU time is that of the
+process that serves a page, as a multiple of what its own `/livez` costs in the same round; medians. Memory is the
+proportional set size. The idle board is all of its processes, with the supervisor and Valkey, for 24 seconds that begin
+25 seconds after the last request."""
+ROUNDS, REQUESTS, STARTS = 5, 100, 3
+TIMEOUT_SECONDS = 60.0
+# Runs `./board up` without the services in the first arguments.
+UP_WITHOUT = """
+import sys
+from board_cli.__main__ import main
+from board_cli.services import SERVICES
+for name in sys.argv.pop(1).split():
+    del SERVICES[name]
+sys.exit(main())
+"""
+
+
+@dataclass(frozen=True)
+class Page:
+    """A page, and the service that serves it."""
+
+    name: str
+    service: str
+    path: str
+
+
+# None of them may be exceeded.
+BOUNDS = {
+    "CPU of a list page, x /livez": 2.5,
+    "CPU of an article from read-view, x /livez": 1.5,
+    "CPU of 20 articles from read-view, x /livez": 2.5,
+    "round trips to Valkey for an article from read-view": 1,
+    "round trips to Valkey for 20 articles from read-view": 1,
+    "pages that are sent again though nothing has changed": 0,
+    "like to number on another page, p50, s": 0.4,
+    "like to number on another page, p99, s": 1.0,
+    "start, x one without web": 1.6,
+    "memory of the largest web process, MB": 90,
+}
+
+
+def some_pages(board: EmbeddedBoard) -> list[Page]:
+    """The article with the most likes, the newest articles, and its board."""
+    article = board.made("read-view", "GET", "articles?sort=liked&page_size=1")["items"][0]
+    slug = next(one["slug"] for one in board.made("article", "GET", "boards")["items"] if one["id"] == article["board_id"])
+    return [
+        Page("a list page", "web", f"/b/{slug}"),
+        Page("an article from read-view", "read-view", f"/v1/articles/{article['id']}"),
+        Page("20 articles from read-view", "read-view", "/v1/articles?view=short"),
+    ]
+
+
+class Reader:
+    """A guest with one open connection to each service."""
+
+    def __init__(self, board: EmbeddedBoard) -> None:
+        self._board = board
+        self._session = requests.Session()
+        self._session.trust_env = False
+
+    def get(self, service: str, path: str, **headers: str) -> requests.Response:
+        answer = self._session.get(f"{self._board.urls[service]}{path}", headers=headers, timeout=TIMEOUT_SECONDS)
+        answer.raise_for_status()
+        return answer
+
+    def cpu_ms(self, service: str, path: str, count: int) -> float:
+        """CPU time of the service's web process for one request."""
+        pid = self._board.pid(service)
+        before = cpu_seconds([pid])
+        for _ in range(count):
+            self.get(service, path)
+        return (cpu_seconds([pid]) - before) / count * 1000
+
+
+def costs(board: EmbeddedBoard, rounds: int) -> list[Figures]:
+    """By round: the CPU time of each page, relative to the /livez before it."""
+    found: list[Figures] = []
+    reader, pages = Reader(board), some_pages(board)
+    for number in range(rounds + 1):
+        figures: Figures = {}
+        for page in pages:
+            livez = reader.cpu_ms(page.service, "/livez", REQUESTS)
+            figures[f"CPU of {page.name}, x /livez"] = reader.cpu_ms(page.service, page.path, REQUESTS) / livez
+            figures[f"CPU of /livez of {page.service}, ms"] = livez
+        # The first round fills caches and opens connections.
+        found += [figures] if number else []
+    return found
+
+
+def round_trips(board: EmbeddedBoard) -> Figures:
+    """Round trips to Valkey per page, while all its other clients are suspended."""
+    reader, figures = Reader(board), Figures()
+    valkey = Redis(port=board.layout.valkey_port)
+    others = [name for name in board.processes() if name not in ("read-view", "valkey", *board.broker_names())]
+    pages = [page for page in some_pages(board) if page.service == "read-view"]
+    with board.stopped(*others):
+        for page in pages:
+            before = valkey.info("stats")["total_reads_processed"]
+            for _ in range(REQUESTS):
+                reader.get(page.service, page.path)
+            # One of them was the request for this number.
+            reads = valkey.info("stats")["total_reads_processed"] - before - 1
+            figures[f"round trips to Valkey for {page.name}"] = reads / REQUESTS
+    return figures
+
+
+def sent_again(board: EmbeddedBoard) -> Figures:
+    """Pages that do not answer 304 to their own ETag."""
+    reader, count = Reader(board), 0
+    for page in some_pages(board):
+        tag = reader.get(page.service, page.path).headers.get("ETag", "")
+        count += reader.get(page.service, page.path, **{"If-None-Match": tag}).status_code != requests.codes.not_modified
+    return {"pages that are sent again though nothing has changed": count}
+
+
+def memory(board: EmbeddedBoard) -> Figures:
+    """Memory of every process after the other measurements, and notable values."""
+    pids = {name: process["pid"] for name, process in board.processes().items()} | {"supervisor": board.supervisor_pid()}
+    found = {name: proportional_mb(pid) for name, pid in pids.items()}
+    return {
+        **{f"memory of {name}, MB": size for name, size in found.items()},
+        "memory of the largest web process, MB": max(found[name] for name in SERVICES),
+    }
+
+
+def proportional_mb(pid: int) -> float:
+    """The proportional set size: shared memory is divided among the processes."""
+    lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("Pss:")) * 1024 / 1e6
+
+
+def starts(board: EmbeddedBoard, count: int) -> list[Figures]:
+    """By round: the start time of a board with data, compared with one without web."""
+    found = []
+    for _ in range(count):
+        found.append({"start, x one without web": start_seconds(board) / start_seconds(board, "web")})
+    return found
+
+
+def start_seconds(board: EmbeddedBoard, *without: str) -> float:
+    command = [sys.executable, "-c", UP_WITHOUT, " ".join(without), "up"]
+    command += ["--data", str(board.layout.data), "--port-base", str(board.layout.port_base)]
+    began = time.monotonic()
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdout is not None
+        said = []
+        for line in process.stdout:
+            said.append(line)
+            if line == "ready\n":
+                break
+        took = time.monotonic() - began
+        process.terminate()
+        process.communicate(timeout=TIMEOUT_SECONDS)
+    assert said[-1] == "ready\n", "".join(said)
+    return took
+
+
+def rows(rounds: list[Figures], bounds: dict[str, float]) -> list[tuple[str, ...]]:
+    """Medians of the rounds, those with a bound first."""
+    names = dict.fromkeys([*bounds, *(name for figures in rounds for name in figures)])
+    made = []
+    for name in names:
+        values = [figures[name] for figures in rounds if name in figures]
+        value, bound = statistics.median(values), bounds.get(name)
+        spread = f"{rounded(min(values))} to {rounded(max(values))}" if len(values) > 1 else "-"
+        verdict = ("", "") if bound is None else (f"must be <= {bound:g}", "holds" if value <= bound else "MISSED")
+        made.append((name, rounded(value), spread, *verdict))
+    return made
+
+
+def report(title: str, explanation: str, made: list[tuple[str, ...]], *, write: bool) -> None:
+    """Print the rows, and write them as a section of the benchmark pages in docs/."""
+    console, table = Console(highlight=False), Table(*HEADER, box=None)
+    for row in made:
+        table.add_row(*row)
+    console.width = max(console.width, 130)
+    console.print(table)
+    if write:
+        document.write_section(title, explanation, document.circumstances() + ".", document.table(HEADER, made, numbers=1))
+
+
+def parts() -> dict[str, ModuleType]:
+    """The files that add rows, by name. They are imported late, so that they can use what is here."""
+    paths = sorted(Path(__file__).parent.glob("pages_*.py"))
+    return {path.stem.removeprefix("pages_"): importlib.import_module(f"{__package__}.{path.stem}") for path in paths}
+
+
+def main(argv: list[str]) -> int:
+    parser = argparse.ArgumentParser(prog="./board bench pages", description="Measure what the board's pages and upkeep cost.")
+    parser.add_argument("--rounds", type=int, default=ROUNDS, help=f"of {REQUESTS} requests for each page (default {ROUNDS})")
+    parser.add_argument("--starts", type=int, default=STARTS, help=f"with and without web (default {STARTS})")
+    parser.add_argument(
+        "--only",
+        choices=("reading", "upkeep", *parts()),
+        help="upkeep: backup, restore, republish, purge and verify; the others are parts of reading, and are only printed",
+    )
+    parser.add_argument(
+        "--posts", type=int, nargs=2, default=upkeep.SIZES, metavar="N", help="the two sizes for upkeep (default %(default)s)"
+    )
+    parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
+    options = parser.parse_args(argv)
+    if not 0 < options.posts[0] < options.posts[1]:
+        parser.error("argument --posts: a smaller and a larger number above 0 are needed")
+    if options.only in parts():
+        part = parts()[options.only]
+        report(TITLE, EXPLANATION, rows(one_part(part, options.rounds), part.BOUNDS), write=False)
+        return 0
+    if options.only != "upkeep":
+        bounds = BOUNDS | {name: bound for part in parts().values() for name, bound in part.BOUNDS.items()}
+        report(TITLE, EXPLANATION, rows(reading(options), bounds), write=not options.no_write)
+    if options.only != "reading":
+        explanation = f"{upkeep.EXPLANATION} The sizes are {options.posts[0]:,} and {options.posts[1]:,} posts."
+        report(upkeep.TITLE, explanation, rows([upkeep.measure(options.posts)], upkeep.BOUNDS), write=not options.no_write)
+    return 0
+
+
+def reading(options: argparse.Namespace) -> list[Figures]:
+    console = Console(highlight=False)
+    with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
+        console.print("starting a board, and seeding it")
+        with embedded_board(Path(directory)) as board:
+            board.must("seed")
+            console.print("reading")
+            found = [*costs(board, options.rounds), round_trips(board), sent_again(board), likes_seen(board), memory(board)]
+            for part in parts().values():
+                found += part.measure(board, options.rounds) if hasattr(part, "measure") else []
+        console.print("starting it again, with and without web")
+        found += starts(board, options.starts)
+    for part in parts().values():
+        found += part.measure_alone(options.rounds) if hasattr(part, "measure_alone") else []
+    return found
+
+
+def one_part(part: ModuleType, rounds: int) -> list[Figures]:
+    found: list[Figures] = []
+    if hasattr(part, "measure"):
+        with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, embedded_board(Path(directory)) as board:
+            board.must("seed")
+            found += part.measure(board, rounds)
+    return found + (part.measure_alone(rounds) if hasattr(part, "measure_alone") else [])

@@ -1,0 +1,129 @@
+"""How soon a consumer group of 100 members settles after a join, and whether the other members go on reading meanwhile.
+
+Both brokers have their default settings, which are equal: a heartbeat every 5 s. All members are librdkafka's, in this process.
+"""
+
+import statistics
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+
+from confluent_kafka import Consumer, ConsumerGroupState, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
+
+from bench.broker.measurements import create_topic
+from bench.harness.brokers import Broker, client_settings
+from bench.report.table import Figures
+
+MEMBERS, PARTITIONS_EACH = 100, 3
+# Seconds before each join. The members' heartbeats come close together, and joins should fall everywhere between them.
+DELAYS_S = (1.25, 2.5, 3.75)
+RECORD_EVERY_S, DESCRIBE_EVERY_S, ROUND_S, TIMEOUT_S = 0.25, 0.1, 0.02, 120
+NAME = "join to 100 members"
+
+
+class Member:
+    """A consumer, with what it owns and what it has given up."""
+
+    def __init__(self, broker: Broker, topic: str) -> None:
+        self.owned: set[int] = set()
+        self.revoked: set[int] = set()
+        self.last_record_s = self.longest_silence_s = 0.0
+        settings = {"group.id": topic, "group.protocol": "consumer", "auto.offset.reset": "earliest", "log_level": 0}
+        self._consumer = Consumer({**client_settings(broker), **settings})
+        self._consumer.subscribe([topic], on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._revoked)
+
+    def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        self.owned |= {one.partition for one in partitions}
+
+    def _revoked(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
+        self.owned -= {one.partition for one in partitions}
+        self.revoked |= {one.partition for one in partitions}
+
+    def poll(self) -> None:
+        if self._consumer.consume(100, 0):
+            now = time.monotonic()
+            self.longest_silence_s, self.last_record_s = max(self.longest_silence_s, now - self.last_record_s), now
+
+    def watch(self) -> None:
+        self.revoked, self.longest_silence_s, self.last_record_s = set(), 0.0, time.monotonic()
+
+    def close(self) -> None:
+        self._consumer.close()
+
+
+class Group:
+    """The members, and a producer that keeps every partition busy."""
+
+    def __init__(self, broker: Broker, topic: str, partitions: int) -> None:
+        self.members: list[Member] = []
+        self._topic, self._partitions = topic, partitions
+        self._producer = Producer(client_settings(broker))
+        self._admin = AdminClient(client_settings(broker))
+        self._produced_s = self._described_s = 0.0
+
+    def run_until(self, holds: Callable[[], bool]) -> float:
+        """Returns when it held."""
+        deadline = time.monotonic() + TIMEOUT_S
+        while not holds():
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"the group has not settled in {TIMEOUT_S} s")
+            if time.monotonic() >= self._produced_s + RECORD_EVERY_S:
+                self._produced_s = time.monotonic()
+                for partition in range(self._partitions):
+                    self._producer.produce(self._topic, b"x", partition=partition)
+                self._producer.poll(0)
+            for member in self.members:
+                member.poll()
+            time.sleep(ROUND_S)
+        return time.monotonic()
+
+    def run_for(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        self.run_until(lambda: time.monotonic() >= end)
+
+    def is_balanced(self) -> bool:
+        """Every partition has one owner, and every member its share."""
+        owned = sorted(partition for member in self.members for partition in member.owned)
+        share = self._partitions // len(self.members)
+        return owned == list(range(self._partitions)) and all(len(member.owned) >= share for member in self.members)
+
+    def is_stable(self) -> bool:
+        """By the broker's word: also the members that keep their partitions have heard of the new epoch."""
+        if time.monotonic() < self._described_s + DESCRIBE_EVERY_S:
+            return False
+        self._described_s = time.monotonic()
+        described = self._admin.describe_consumer_groups([self._topic])[self._topic].result()
+        return bool(described.state == ConsumerGroupState.STABLE)
+
+    def close(self) -> None:
+        self._producer.flush(TIMEOUT_S)
+
+
+def joins(broker: Broker, topic: str, members: int = MEMBERS) -> Figures:
+    """The times are the means of three joins, one after the other."""
+    partitions = (members + len(DELAYS_S)) * PARTITIONS_EACH
+    create_topic(broker, topic, partitions=partitions)
+    settled, stable, silences, paused = [], [], [], 0
+    with ExitStack() as stack:
+        group = stack.enter_context(closing(Group(broker, topic, partitions)))
+        group.members += [stack.enter_context(closing(Member(broker, topic))) for _ in range(members)]
+        group.run_until(lambda: group.is_balanced() and group.is_stable())
+        for delay in DELAYS_S:
+            group.run_for(delay)
+            before = {member: set(member.owned) for member in group.members}
+            for member in before:
+                member.watch()
+            began = time.monotonic()
+            group.members.append(stack.enter_context(closing(Member(broker, topic))))
+            settled.append(group.run_until(group.is_balanced) - began)
+            stable.append(group.run_until(group.is_stable) - began)
+            keepers = [member for member, owned in before.items() if member.owned == owned]
+            paused += sum(bool(member.revoked) for member in keepers)
+            silences += [max(member.longest_silence_s, time.monotonic() - member.last_record_s) for member in keepers]
+    return {
+        f"{NAME}, s until all partitions have their new owners": statistics.mean(settled),
+        f"{NAME}, s until the group is Stable": statistics.mean(stable),
+        f"{NAME}, members that keep their partitions and pause": paused,
+        f"{NAME}, their longest wait for a record (4 a second), s": max(silences),
+    }

@@ -1,0 +1,139 @@
+"""Brokers with TLS, SCRAM and ACLs: throughput, what many ACLs cost, a crowd that logs in, and readers that stall."""
+
+import statistics
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+
+from confluent_kafka import KafkaError, Producer
+from tinykraft.cli.acls import delete_acls
+from tinykraft.cli.wire import Connection
+from tinykraft.testing.rights import acls_of
+from tinykraft_wire.client.blocking import BlockingConnection
+from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed
+from tinykraft_wire.client.security import ClientSecurity
+from tinykraft_wire.protocol.acls import AclFilter, AclOperation
+from tinykraft_wire.protocol.messages.fetch import FetchResponse
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
+from waiting import wait_until
+
+from bench.broker import measurements as measure
+from bench.broker.readers import ASKED_BYTES, FETCH_VERSION, STALLED_READERS, SteadyWriter, large_fetch
+from bench.harness.brokers import USER, Secured, client_settings, cpu_seconds, resident_mb
+from bench.harness.processes import together, wait_for_start
+from bench.report.table import Figures
+
+LARGE_TOPIC = "bench-warm-up"
+ACLS = 10_000
+TURNS, REQUESTS = 15, 300
+LOGINS, LOGINS_AT_ONCE = 500, 50
+STALL_SECONDS = 3.0
+
+
+def warm_up(broker: Secured, total_bytes: int) -> None:
+    """A JVM compiles each path by itself."""
+    measure.produce(broker, LARGE_TOPIC, 1000, total_bytes)
+    measure.consume(broker, LARGE_TOPIC, total_bytes // 2000, 1000)
+    if broker.replication_factor == 1:
+        logins(broker, -1)
+        _cpu_of_requests(broker, LARGE_TOPIC)
+
+
+def throughput(broker: Secured, number: int, total_bytes: int) -> Figures:
+    topic = f"bench-kilobyte-{number}"
+    figures = measure.produce(broker, topic, 1000, total_bytes) | measure.consume(broker, topic, total_bytes // 1000, 1000)
+    return {f"SASL_SSL, {name}": value for name, value in figures.items()}
+
+
+def cost_of_acls(broker: Secured, number: int) -> Figures:
+    """With a record in each request, where authorisation weighs most. Without them it is measured before and after."""
+    topic = f"bench-acls-{number}"
+    measure.create_topic(broker, topic)
+    # Of 100 users, the writer among them; half of them prefixes, and all close to the topic's name.
+    users = [USER, *(f"user-{index}" for index in range(99))]
+    rights = (f"write topic {topic}{index}; read topic {topic}{index}-*" for index in range(ACLS // 2))
+    acls = [acl for index, right in enumerate(rights) for acl in acls_of(users[index % len(users)], right)]
+    before = _cpu_of_requests(broker, topic)
+    broker.nodes.change_acls(add=acls)
+    with_them = _cpu_of_requests(broker, topic)
+    with closing(Connection(*_address(broker), "bench", measure.TIMEOUT_SECONDS, broker.nodes.client().for_tinykraft)) as admin:
+        for operation in (AclOperation.WRITE, AclOperation.READ):
+            delete_acls(admin, [AclFilter(acls[0].resource_type, operation=operation)])
+    wait_until(lambda: broker.nodes.acls().isdisjoint(acls), "the ACLs to be gone")
+    without = (before + _cpu_of_requests(broker, topic)) / 2
+    return {f"SASL_SSL, cost of {ACLS:,} ACLs, % of a request's CPU": (with_them / without - 1) * 100}
+
+
+def _cpu_of_requests(broker: Secured, topic: str) -> float:
+    """The median of short turns. One request at a time: how many arrive together would change the cost of each."""
+    one_by_one = {"acks": "all", "linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1}
+    producer = Producer(client_settings(broker) | one_by_one)
+    errors: list[KafkaError | None] = []
+    producer.list_topics(topic, timeout=measure.TIMEOUT_SECONDS)
+    used = []
+    for _ in range(TURNS):
+        before = cpu_seconds(broker.pids)
+        left = measure.send(producer, topic, measure.SINGLE_BYTES, REQUESTS, lambda error, _: errors.append(error))
+        used.append(cpu_seconds(broker.pids) - before)
+        if left or any(errors):
+            raise RuntimeError(f"{broker.name}: {left} records left; the first error: {next(filter(None, errors), None)}")
+    return statistics.median(used)
+
+
+def logins(broker: Secured, number: int) -> Figures:
+    """Acknowledgements of a steady writer, while another process opens connections: each a handshake, a login and a request."""
+    writer = SteadyWriter(broker, f"bench-logins-{number}")
+    with together(1, _log_in, _address(broker), broker.nodes.client(USER).java) as crowd:
+        began = time.monotonic()
+        p99 = writer.p99_ms_until(crowd)
+        seconds = time.monotonic() - began
+    return {
+        f"SASL_SSL, acknowledged p99 while {LOGINS} clients log in, ms": p99,
+        f"SASL_SSL, {LOGINS} clients logged in, s": seconds,
+    }
+
+
+def _log_in(address: tuple[str, int], properties: dict[str, str]) -> None:
+    """In a client process."""
+    security = ClientSecurity.of(properties)
+    _logged_in(address, security).close()  # The password is salted once, or that would set the pace.
+    wait_for_start()
+    with ThreadPoolExecutor(LOGINS_AT_ONCE) as pool:
+        connections = list(pool.map(lambda _: _logged_in(address, security), range(LOGINS)))
+    for connection in connections:
+        connection.close()
+
+
+def stalled_readers(broker: Secured) -> Figures:
+    """Memory while many clients request much data without reading it; then the first and the last read on."""
+    security = broker.nodes.client(USER).for_tinykraft
+    before = resident_mb(broker.pids)
+    with ExitStack() as crowd:
+        clients = [crowd.enter_context(closing(_logged_in(_address(broker), security))) for _ in range(STALLED_READERS)]
+        asked = [client.begin(large_fetch(LARGE_TOPIC), version_max=FETCH_VERSION) for client in clients]
+        time.sleep(STALL_SECONDS)
+        used = resident_mb(broker.pids) - before
+        for index in (0, -1):
+            records = clients[index].wait(asked[index], FetchResponse).responses[0].partitions[0].records
+            if len(records or b"") < ASKED_BYTES // 2:
+                raise RuntimeError(f"{len(records or b'')} bytes were answered, {ASKED_BYTES} were asked for")
+    return {f"SASL_SSL, memory for {STALLED_READERS} clients that do not read, MB": used}
+
+
+def _address(broker: Secured) -> tuple[str, int]:
+    host, _, port = broker.bootstrap_servers.rpartition(":")
+    return host, int(port)
+
+
+def _logged_in(address: tuple[str, int], security: ClientSecurity) -> BlockingConnection:
+    """Our client gives a handshake five seconds. Then it tries again, as the clients of applications do."""
+    deadline = time.monotonic() + measure.TIMEOUT_SECONDS
+    while True:
+        try:
+            connection = BlockingConnection(*address, "bench", measure.TIMEOUT_SECONDS, security=security)
+        except ConnectionFailed as error:
+            if isinstance(error, LoginFailed) or time.monotonic() > deadline:
+                raise
+        else:
+            connection.ask(MetadataRequest(topics=[]), MetadataResponse)
+            return connection

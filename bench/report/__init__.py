@@ -1,0 +1,1 @@
+"""Turns measured figures into result tables, and writes those into the documentation."""

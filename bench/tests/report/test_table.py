@@ -1,0 +1,123 @@
+"""Medians, quartiles and ratios, and what a table says about a measurement that failed."""
+
+import pytest
+
+from bench.report.table import (
+    FAILED,
+    HEADER,
+    MISSED,
+    OURS,
+    REASON_LENGTH,
+    THEIRS,
+    Outcome,
+    ratios,
+    reason,
+    rounded,
+    rows,
+    spread,
+    verdict,
+)
+
+KILLED = "leader killed, s without acknowledgement"
+
+
+def outcome(name: str, *values: float, failures: tuple[str, ...] = ()) -> Outcome:
+    return Outcome([{name: value} for value in values], list(failures))
+
+
+def test_a_spread_is_the_median_with_the_quartiles() -> None:
+    assert spread([5, 1, 4, 2, 3]) == "3 (2 to 4)"
+    assert spread([1, 2]) == "1.50 (1.25 to 1.75)"
+    assert spread([7]) == "7"
+    assert spread([1, 1, 9], worst=True) == "1 (1 to 5), worst 9"
+
+
+def test_a_result_has_three_significant_digits() -> None:
+    values = (205604.69, 311.34, 99.96, 37.86, 22.0, 1.257, 0.994, 0.004, -12.26, float("inf"))
+    assert " ".join(map(rounded, values)) == "206,000 311 100 37.9 22 1.26 0.99 0.00 -12.3 inf"
+
+
+def test_rounds_are_compared_one_by_one() -> None:
+    """The machine was slow in the second round, for both."""
+    assert ratios([10, 100], [5, 50]) == [2, 2]
+
+
+def test_what_was_done_more_often_on_one_side_is_compared_by_its_median() -> None:
+    assert ratios([1, 2, 30], [4]) == [0.5]
+
+
+def test_a_ratio_to_nothing_is_no_error() -> None:
+    assert ratios([1], [0]) == [float("inf")]
+
+
+def test_a_row_has_both_sides_and_their_ratio() -> None:
+    name = "produce 1 kB, MB/s"
+    results = {"throughput": {OURS: outcome(name, 300, 310), THEIRS: outcome(name, 150, 155)}}
+    (row,) = rows(results, 1)
+    assert len(row) == len(HEADER)
+    assert row == (
+        name,
+        "305 (302 to 308)",
+        "152 (151 to 154)",
+        "2 (2 to 2)",
+        "must >= 1.5 x",
+        "holds",
+    )
+
+
+def test_an_absolute_bound_has_no_ratio() -> None:
+    name = "memory for 200 clients that do not read, MB"
+    results = {"stalled-readers": {OURS: outcome(name, 0.87), THEIRS: outcome(name, -0.07)}}
+    assert rows(results, 1) == [(name, "0.87", "-0.07", "-", "must be <= 64", "holds")]
+
+
+def test_the_worst_kill_counts() -> None:
+    results = {"kill": {OURS: outcome(KILLED, 0.1, 0.1, 0.1, 1.5), THEIRS: outcome(KILLED, 10)}}
+    (row,) = rows(results, 3)
+    assert row[1].endswith("worst 1.50")
+    assert row[-2:] == ("must be <= 1", MISSED)
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "cells", "times"),
+    [
+        (outcome("x", failures=("no",)), outcome("x", 2), ("failed", "2"), ("1 of 1 failed", "-")),
+        (outcome("x", 1), outcome("x", failures=("no", "no")), ("1", "failed"), ("-", "2 of 2 failed")),
+        (outcome("x", 1, failures=("no",)), outcome("x", 2), ("1", "2"), ("1 of 2 failed", "-")),
+    ],
+)
+def test_a_failure_on_one_side_leaves_the_other(
+    ours: Outcome, theirs: Outcome, cells: tuple[str, str], times: tuple[str, str]
+) -> None:
+    figure, failure = rows({"measurement": {OURS: ours, THEIRS: theirs}}, 1)
+    assert (figure[0], *figure[1:3]) == ("x", *cells)
+    assert (failure[0], *failure[1:3], failure[-1]) == ("measurement", *times, FAILED)
+    assert failure[-2] == f"{OURS if ours.failures else THEIRS}: no"
+
+
+def test_what_failed_on_both_sides_has_a_row_too() -> None:
+    results = {"cut-off": {OURS: Outcome(failures=["needs root"]), THEIRS: Outcome(failures=["needs root"])}}
+    assert rows(results, 3) == [
+        ("cut-off", "1 of 1 failed", "1 of 1 failed", "-", "ours: needs root; Apache Kafka: needs root", FAILED)
+    ]
+
+
+def test_our_side_alone_has_no_ratio_and_only_its_own_bounds() -> None:
+    results = {"all": {OURS: Outcome([{"memory idle, MB": 70, "produce 1 kB, MB/s": 100}])}}
+    assert rows(results, 1) == [
+        ("memory idle, MB", "70", "-", "-", "must be <= 60", MISSED),
+        ("produce 1 kB, MB/s", "100", "-", "-", "", ""),
+    ]
+
+
+def test_an_aim_that_is_missed_is_no_failure() -> None:
+    assert verdict("produce 100 B, MB/s", 50, 0.5, 1) == ("aim >= 1 x", "not reached")
+
+
+def test_a_reason_fits_into_a_cell() -> None:
+    assert reason(RuntimeError("a | b\nmore")) == "RuntimeError: a / b"
+    assert len(reason(RuntimeError("x" * 1000))) == REASON_LENGTH
+
+
+def test_every_longest_wait_has_one_bound() -> None:
+    assert verdict("longest wait beside Fetch, ms", 101, None, 3) == ("must be <= 100", MISSED)
