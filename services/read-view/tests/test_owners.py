@@ -112,7 +112,7 @@ def test_a_silent_owner_is_given_up_within_the_time_and_then_left_alone(
     asking, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(neighbours, "TIMEOUT_SECONDS", 0.6)
-    monkeypatch.setattr(owners_module, "CIRCUIT_OPEN_SECONDS", 60.0)
+    monkeypatch.setattr(asking._breaker, "open_seconds", 60.0)
     owners.know(history())
     gate = threading.Event()
     owners.before = lambda path: gate.wait(30)
@@ -127,7 +127,7 @@ def test_a_silent_owner_is_given_up_within_the_time_and_then_left_alone(
             asking.articles(["100"])
     assert len(owners.paths) == count
     # The next one is not stuck behind the one that failed.
-    asking._open_until = 0.0
+    asking._breaker.record_success("articles")
     assert asking.articles(["100"])[0] is not None
 
 
@@ -158,7 +158,7 @@ def test_nobody_waits_longer_than_his_patience(asking, owners: FakeOwners, monke
 @pytest.mark.full
 def test_a_comment_service_that_hangs_costs_one_wait(asking, owners: FakeOwners, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(neighbours, "TIMEOUT_SECONDS", 0.6)
-    monkeypatch.setattr(owners_module, "CIRCUIT_OPEN_SECONDS", 60.0)
+    monkeypatch.setattr(asking._breaker, "open_seconds", 60.0)
     owners.know(history(100), history(101))
     gate = threading.Event()
     owners.before = lambda path: gate.wait(30) if path == "/v1/comment-counts" else None

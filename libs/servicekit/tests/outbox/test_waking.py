@@ -110,7 +110,7 @@ def test_a_valkey_that_hangs_keeps_nobody_for_long(server: ValkeyServer) -> None
 
 
 def test_a_valkey_that_comes_back_is_found_again(server: ValkeyServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(waking, "QUIET_SECONDS", 0.0)
+    monkeypatch.setattr(waking._waker._breaker, "open_seconds", 0.0)
     listener = WakeupListener()
     listener.wait(0.01)
     server.kill()

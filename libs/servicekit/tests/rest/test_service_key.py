@@ -7,6 +7,7 @@ from unittest.mock import Mock
 import pytest
 from redis import RedisError
 from servicekit.rest import service_key
+from servicekit.runtime import circuit_breaker
 
 
 class Valkey:
@@ -29,7 +30,8 @@ class Valkey:
 def valkey(monkeypatch: pytest.MonkeyPatch) -> Iterator[Valkey]:
     made = Valkey()
     monkeypatch.setattr(service_key, "client_for", Mock(return_value=made))
-    monkeypatch.setattr(service_key, "time", SimpleNamespace(monotonic=lambda: made.now))
+    for module in (service_key, circuit_breaker):
+        monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: made.now))
     service_key._stored.cache_clear()
     yield made
     service_key._stored.cache_clear()

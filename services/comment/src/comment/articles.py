@@ -20,6 +20,7 @@ from servicekit.rest.neighbours import Neighbours
 from servicekit.rest.pagination import SHORT
 from servicekit.rest.problems import NotFound, Unavailable
 from servicekit.rest.server import WEB_THREADS
+from servicekit.runtime.circuit_breaker import CircuitBreaker
 
 log = logging.getLogger(__name__)
 # Two requests of this length still end before a page times out on this service.
@@ -64,7 +65,7 @@ class Articles:
 
     def __init__(self) -> None:
         self._neighbours = Neighbours(WEB_THREADS, TIMEOUT_SECONDS)
-        self._open_until: dict[str, float] = {}
+        self._breaker = CircuitBreaker(1, CIRCUIT_OPEN_SECONDS, half_open=False)
         self._closed: dict[int, Access] = {}
 
     def require(
@@ -121,14 +122,14 @@ class Articles:
     def _ask(self, url: str, ids: set[int], authorization: str | None, **query: str) -> dict[str, Any] | None:
         """Return the response's body, or None if there are no ids or the service does not respond."""
         began = time.monotonic()
-        if not ids or began < self._open_until.get(url, 0.0):
+        if not ids or self._breaker.is_open(url):
             return None
         try:
             return self._neighbours.get(url, authorization=authorization, ids=",".join(map(str, sorted(ids))), **query)
         except Unavailable as error:
             log.warning("the state of articles is not known first hand: %s", error)
             if time.monotonic() - began >= TIMEOUT_SECONDS:
-                self._open_until[url] = time.monotonic() + CIRCUIT_OPEN_SECONDS
+                self._breaker.record_failure(url)
             return None
 
     def _cache(self, found: dict[int, Access]) -> None:

@@ -27,6 +27,7 @@ from servicekit.rest.pagination import FULL, SHORT
 from servicekit.rest.problems import Unavailable
 from servicekit.rest.service_key import AS_SERVICE
 from servicekit.runtime import crash_points
+from servicekit.runtime.circuit_breaker import CircuitBreaker
 
 from read_view import projection
 
@@ -71,8 +72,8 @@ class OwningServices:
         self._neighbours = Neighbours(CONNECTIONS)
         self._pool = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="owner")
         self._slots = threading.BoundedSemaphore(WAITING_MAX)
-        # Until when each circuit breaker is open, in monotonic time: for articles, for comment counts, and for likes.
-        self._open_until = self._comments_open_until = self._likes_open_until = 0.0
+        # It has three circuits: "articles", "comments" and "likes".
+        self._breaker = CircuitBreaker(1, CIRCUIT_OPEN_SECONDS, half_open=False)
         self._lock = threading.Lock()
         self._flights: dict[tuple[str, ...], Flight] = {}
         # Maps the id of an article that does not exist to the time when that cache entry expires.
@@ -83,14 +84,14 @@ class OwningServices:
     @contextmanager
     def _waiting(self) -> Iterator[None]:
         """Hold a slot of the bulkhead. Raises Unavailable if the circuit breaker is open, or no slot becomes free in time."""
-        if time.monotonic() < self._open_until or not self._slots.acquire(timeout=SLOT_TIMEOUT_SECONDS):
+        if self._breaker.is_open("articles") or not self._slots.acquire(timeout=SLOT_TIMEOUT_SECONDS):
             raise Unavailable("the owning services did not respond in time; try again soon")
         began = time.monotonic()
         try:
             yield
         except Unavailable:
             if time.monotonic() - began >= SLOW_SECONDS:
-                self._open_until = time.monotonic() + CIRCUIT_OPEN_SECONDS
+                self._breaker.record_failure("articles")
             raise
         finally:
             self._slots.release()
@@ -133,7 +134,7 @@ class OwningServices:
 
     def _comment_counts(self, article_ids: Sequence[str]) -> dict[str, dict[str, Any]]:
         """Return the comment counts by article id, or none if the comment service is down: articles are shown without them."""
-        if not article_ids or time.monotonic() < self._comments_open_until:
+        if not article_ids or self._breaker.is_open("comments"):
             return {}
         began = time.monotonic()
         try:
@@ -143,7 +144,7 @@ class OwningServices:
         except Unavailable as error:
             log.warning("articles are shown without their comments: %s", error)
             if time.monotonic() - began >= SLOW_SECONDS:
-                self._comments_open_until = time.monotonic() + CIRCUIT_OPEN_SECONDS
+                self._breaker.record_failure("comments")
             response = None
         return {counts["article_id"]: counts for counts in (response or {"items": []})["items"]}
 
@@ -235,7 +236,7 @@ class OwningServices:
         return self._pool.submit(copy_context().run, self._liked, article_id, authorization)
 
     def _liked(self, article_id: str, authorization: str) -> bool | None:
-        if time.monotonic() < self._likes_open_until:
+        if self._breaker.is_open("likes"):
             return None
         try:
             url = f"{settings.ARTICLE_URL}/v1/articles/{article_id}/likes/me"
@@ -250,5 +251,5 @@ class OwningServices:
         try:
             return asked.result(LIKED_SECONDS)
         except TimeoutError:
-            self._likes_open_until = time.monotonic() + CIRCUIT_OPEN_SECONDS
+            self._breaker.record_failure("likes")
             return None

@@ -7,6 +7,7 @@ import pytest
 import urllib3
 from board_web.clients import http
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime import circuit_breaker
 
 URL = "http://comment.example/v1/comments"
 
@@ -29,7 +30,7 @@ class Service:
 def service(monkeypatch: pytest.MonkeyPatch) -> Service:
     service = Service()
     monkeypatch.setattr(http, "_http", service)
-    monkeypatch.setattr(http, "_breaker", http.CircuitBreaker())
+    monkeypatch.setattr(http, "_breaker", circuit_breaker.CircuitBreaker(http.FAILURES_MAX, http.OPEN_SECONDS))
     return service
 
 
@@ -45,7 +46,7 @@ def unanswered(questions: int, method: str = "GET") -> int:
 
 def test_a_silent_service_is_tried_by_one_question_at_a_time(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
     clock = SimpleNamespace(monotonic=lambda: now)
-    monkeypatch.setattr(http, "time", clock)
+    monkeypatch.setattr(circuit_breaker, "time", clock)
     now = 100.0
     assert unanswered(20) == 20 and service.asked == http.FAILURES_MAX
     now += http.OPEN_SECONDS

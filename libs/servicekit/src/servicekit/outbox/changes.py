@@ -6,12 +6,12 @@ not keep an entry for longer. That also limits staleness when the key is not set
 """
 
 import logging
-import time
 from functools import cache
 
 from redis import RedisError
 
 from servicekit.outbox.waking import QUIET_SECONDS, TIMEOUT_SECONDS, valkey_client
+from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import valkey_url
 
 log = logging.getLogger(__name__)
@@ -22,10 +22,10 @@ _client = cache(valkey_client)
 
 
 class Changes:
-    """Sets and checks the keys. After an error it leaves Valkey alone for QUIET_SECONDS, like a circuit breaker."""
+    """Sets and checks the keys. After an error, a circuit breaker stops calls to Valkey for QUIET_SECONDS."""
 
     def __init__(self) -> None:
-        self._quiet_until = 0.0
+        self._breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)
 
     def note(self, subject: str) -> None:
         self._send("SET", f"{KEY_PREFIX}:{subject}", "", "EX", NOTED_SECONDS)
@@ -37,12 +37,12 @@ class Changes:
     def _send(self, *command: str | int) -> object:
         """Run a command and return its result, or None if Valkey is not available."""
         url = valkey_url()
-        if url is None or time.monotonic() < self._quiet_until:
+        if url is None or self._breaker.is_open():
             return None
         try:
             return _client(url, TIMEOUT_SECONDS).execute_command(*command)  # type: ignore[no-untyped-call]
         except RedisError as error:
-            self._quiet_until = time.monotonic() + QUIET_SECONDS
+            self._breaker.record_failure()
             log.warning("the notes about changes are not available: %s", error)
             return None
 

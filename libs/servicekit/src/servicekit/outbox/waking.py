@@ -12,6 +12,7 @@ import time
 from redis import Redis, RedisError
 from redis.client import PubSub
 
+from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import service_name, valkey_url
 from servicekit.runtime.valkey import check_subscription, client_for
 
@@ -35,19 +36,19 @@ def _channel() -> str:
 class _Waker:
     def __init__(self) -> None:
         self._client: Redis | None = None
-        self._quiet_until = 0.0
+        self._breaker = CircuitBreaker(1, QUIET_SECONDS, half_open=False)
         self._lock = threading.Lock()
 
     def wake(self) -> None:
         url = valkey_url()
-        if not url or time.monotonic() < self._quiet_until:
+        if not url or self._breaker.is_open():
             return
         try:
             with self._lock:
                 self._client = self._client or valkey_client(url, TIMEOUT_SECONDS)
             self._client.publish(_channel(), b"")
         except RedisError as error:
-            self._quiet_until = time.monotonic() + QUIET_SECONDS
+            self._breaker.record_failure()
             log.warning("failed to wake the relay, it polls instead: %s", error)
 
 

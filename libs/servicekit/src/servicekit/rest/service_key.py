@@ -10,6 +10,7 @@ from functools import cache
 
 from redis import RedisError
 
+from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.runtime.project import valkey_url
 from servicekit.runtime.valkey import client_for
 
@@ -18,7 +19,7 @@ KEY = "servicekit:service-key"
 # As the `authorization` of `Neighbours.get`, this sends the key. A space and a user's header may follow, to send both.
 AS_SERVICE = "service"
 TIMEOUT_SECONDS = 0.5
-# How long a key is accepted without another look at Valkey, and how long Valkey is left alone after an error.
+# How long the key is cached, and how long the circuit breaker stays open after an error of Valkey.
 CACHED_SECONDS = 2.0
 # With the flag allow-oom the script may write while Valkey is full.
 GET_OR_CREATE = """#!lua flags=allow-oom
@@ -32,15 +33,16 @@ class _Stored:
     def __init__(self, url: str | None) -> None:
         self._client = client_for(url, TIMEOUT_SECONDS, decode_responses=True) if url else None
         self._key = secrets.token_urlsafe()
-        self._cached_until = self._quiet_until = 0.0
+        self._cached_until = 0.0
+        self._breaker = CircuitBreaker(1, CACHED_SECONDS, half_open=False)
 
     def read(self) -> str:
-        if self._client is not None and time.monotonic() >= self._quiet_until:
+        if self._client is not None and not self._breaker.is_open():
             try:
                 self._key = str(self._client.eval(GET_OR_CREATE, 1, KEY, secrets.token_urlsafe()))
                 self._cached_until = time.monotonic() + CACHED_SECONDS
             except RedisError:
-                self._quiet_until = time.monotonic() + CACHED_SECONDS
+                self._breaker.record_failure()
         return self._key
 
     def matches(self, sent: bytes) -> bool:

@@ -5,7 +5,6 @@ The requests themselves are in `board.py`.
 
 import json
 import logging
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import copy_context
@@ -21,6 +20,7 @@ from servicekit.correlation import HEADER, require_id
 from servicekit.rest.identity import KEYWORD
 from servicekit.rest.problems import IDEMPOTENCY_HEADER, Unavailable
 from servicekit.rest.retrying import IDEMPOTENT_METHODS, with_reconnect
+from servicekit.runtime.circuit_breaker import CircuitBreaker
 from servicekit.telemetry import tracing
 
 from board_web.accounts import keys
@@ -43,6 +43,7 @@ OPEN_SECONDS = 2.0
 
 _http = urllib3.PoolManager(num_pools=8, maxsize=CONNECTIONS, block=False, retries=False, timeout=TIMEOUT)
 _threads = ThreadPoolExecutor(CONNECTIONS, thread_name_prefix="upstream")
+_breaker = CircuitBreaker(FAILURES_MAX, OPEN_SECONDS)
 
 
 class Refused(Exception):
@@ -58,35 +59,6 @@ class Refused(Exception):
     def fields(self) -> set[str]:
         """What the service found something wrong with."""
         return {error.get("field", "") for error in self.problem.get("errors", [])}
-
-
-class CircuitBreaker:
-    """Makes reads fail at once while their service does not respond, so that waiting pages do not take all the threads.
-
-    Once in OPEN_SECONDS it lets one request through (half-open), and any response closes it.
-    """
-
-    def __init__(self) -> None:
-        self._failures: dict[str, int] = {}
-        self._retry_at: dict[str, float] = {}
-
-    def is_open(self, service: str) -> bool:
-        if self._failures.get(service, 0) < FAILURES_MAX:
-            return False
-        if time.monotonic() < self._retry_at[service]:
-            return True
-        self._retry_at[service] = time.monotonic() + OPEN_SECONDS
-        return False
-
-    def record_failure(self, service: str) -> None:
-        self._retry_at[service] = time.monotonic() + OPEN_SECONDS
-        self._failures[service] = self._failures.get(service, 0) + 1
-
-    def record_success(self, service: str) -> None:
-        self._failures.pop(service, None)
-
-
-_breaker = CircuitBreaker()
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,6 @@ import logging
 import os
 import shutil
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from datetime import datetime
@@ -19,6 +18,7 @@ from botocore import exceptions
 from botocore.config import Config
 from django.core.files import File
 from servicekit.rest.problems import Unavailable
+from servicekit.runtime.circuit_breaker import CircuitBreaker
 from storages.backends.s3 import S3Storage
 
 from board_web.uploads import names
@@ -70,7 +70,7 @@ class BucketStorage(S3Storage):  # type: ignore[misc] # django-storages has no t
         super().__init__(client_config=client, transfer_config=transfer, **options)
         # The base class builds a boto3 session for each thread, which takes megabytes. The client in it is thread-safe.
         self._connections = SimpleNamespace()
-        self._breaker_closes_at = 0.0
+        self._breaker = CircuitBreaker(1, BREAKER_OPEN_SECONDS, half_open=False)
 
     def _create_session(self) -> Any:
         """Turn off boto3's checksums for a server other than Amazon's, unless the operator has chosen.
@@ -183,7 +183,7 @@ class BucketStorage(S3Storage):  # type: ignore[misc] # django-storages has no t
 
     @contextmanager
     def _translating_errors(self) -> Iterator[None]:
-        if time.monotonic() < self._breaker_closes_at:
+        if self._breaker.is_open():
             raise self._unavailable("does not answer: a request has just timed out")
         try:
             endpoint = self._client.meta.endpoint_url
@@ -198,7 +198,7 @@ class BucketStorage(S3Storage):  # type: ignore[misc] # django-storages has no t
             raise self._unavailable(f"needs credentials; {_CREDENTIALS}") from error
         except (exceptions.ConnectionError, exceptions.HTTPClientError) as error:
             if isinstance(error, exceptions.ConnectTimeoutError | exceptions.ReadTimeoutError):
-                self._breaker_closes_at = time.monotonic() + BREAKER_OPEN_SECONDS
+                self._breaker.record_failure()
             raise self._unavailable(f"does not answer: {error}; check the server and AWS_ENDPOINT_URL") from error
         except exceptions.BotoCoreError as error:
             raise self._unavailable(f"cannot be used: {error}") from error
