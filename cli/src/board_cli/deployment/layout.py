@@ -273,6 +273,8 @@ class Layout:
             # Otherwise glibc keeps a heap for each thread, and the memory once used to hash a password: twice the memory.
             "MALLOC_ARENA_MAX": "2",
             "MALLOC_MMAP_THRESHOLD_": str(1 << 20),
+            # With a fixed mmap threshold, glibc returns free memory above 128 kB at once, and each long page faults it in again.
+            "MALLOC_TRIM_THRESHOLD_": str(2 << 20),
         }
 
     def service_env(self, service: Service) -> dict[str, str]:
