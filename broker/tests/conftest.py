@@ -1,4 +1,4 @@
-"""What the broker's unit tests share: the option that writes scenario files anew, and fewer garbage collections."""
+"""Shared set-up of the broker's unit tests: the `--rewrite` option for scenario files, and a higher GC threshold."""
 
 import gc
 
@@ -18,5 +18,5 @@ def pytest_collection_finish() -> None:
 
 @pytest.fixture
 def rewrite(request: pytest.FixtureRequest) -> bool:
-    """Whether scenario files are to be written anew."""
+    """True if `--rewrite` was given, in which case scenario files are updated instead of compared."""
     return bool(request.config.getoption("--rewrite", default=False))

@@ -1,4 +1,4 @@
-"""Scenario files: a text of commands and the trace they are expected to leave, told as a story.
+"""Scenario files: the runner of data-driven tests, which are text files of commands and their expected output (trace).
 
     # What happens and why it matters.
     append 5 timestamp=10s
@@ -7,12 +7,12 @@
     append: 0..4
     log 0..5
 
-A block is commands, `----`, the expected lines, and a blank line; lines that begin with `#` are kept as they are. Whoever
-runs a file gives a stage: an object with one method per command, `do_append(command)` for `append` (`-` becomes `_`), which
-returns the lines it leaves (a text, several, or None). A KafkaError is a line of the trace, too, and so is each line that the
+A block is commands, `----`, the expected lines, and a blank line; lines that begin with `#` are comments. The test that
+runs a file passes a stage: an object with one method per command, `do_append(command)` for `append` (`-` becomes `_`), which
+returns its output (a string, several lines, or None). A KafkaError is a line of the trace, too, and so is each line that the
 broker logs. One stage lives for one file.
-With `--rewrite` the files are written anew from what happens now; read the difference before it is committed.
-The form is etcd-io/raft's (``datadriven``).
+With `--rewrite` the files are updated with the actual output; review the diff before you commit it.
+The format is etcd-io/raft's (``datadriven``).
 """
 
 import contextlib
@@ -46,7 +46,7 @@ class Command:
     options: Mapping[str, str] = field(default_factory=dict)
 
     def word(self, number: int, default: str = "") -> str:
-        """The word at a place; the default where the line has ended."""
+        """Return the positional word at index `number`, or `default` if there is none."""
         return self.words[number] if number < len(self.words) else default
 
     def number(self, place: int | str, default: int = 0) -> int:
@@ -60,13 +60,13 @@ class Command:
         return milliseconds(text) if text else default
 
     def flag(self, name: str) -> bool:
-        """Whether a word of that name stands in the line."""
+        """Return True if `name` is one of the positional words."""
         return name in self.words
 
 
 @dataclass
 class Block:
-    """Commands with what is expected of them. `head`: the lines of the file up to and without the separator."""
+    """Commands and their expected output. `head` holds the lines of the file before the separator."""
 
     line: int
     head: list[str] = field(default_factory=list)
@@ -76,7 +76,7 @@ class Block:
 
 
 def milliseconds(text: str) -> int:
-    """Raises ValueError if the text is no duration."""
+    """Parse a duration such as `2h30m`; raises ValueError if it is malformed."""
     parts = _DURATION.findall(text)
     if not parts or "".join(number + unit for number, unit in parts) != text:
         raise ValueError(f"{text!r} is no duration such as 10s, 5ms or 2h30m")
@@ -115,7 +115,7 @@ def parse(text: str) -> list[Block]:
 
 
 def play(blocks: Iterable[Block], stage: object) -> str:
-    """Run all commands on a stage: the file as it ought to be."""
+    """Run all commands on a stage, and return the text of the file with the actual output."""
     lines: list[str] = []
     for block in blocks:
         lines += block.head
@@ -133,7 +133,7 @@ def play(blocks: Iterable[Block], stage: object) -> str:
 
 @contextlib.contextmanager
 def logged_lines() -> Iterator[list[str]]:
-    """What the broker logs meanwhile at its default level, which operators rely on as clients do on responses."""
+    """Capture what the broker logs at INFO level. Traces include the log because operators rely on it."""
     logger, handler, lines = logging.getLogger("tinykraft"), logging.Handler(), list[str]()
     handler.emit = lambda record: lines.append(f"{record.levelname} {_RANDOM_SUFFIX.sub('', record.getMessage())}")
     level = logger.level
@@ -147,25 +147,25 @@ def logged_lines() -> Iterator[list[str]]:
 
 
 def perform(command: Command, stage: object) -> list[str]:
-    """The lines that one command leaves."""
+    """Run one command and return its output lines."""
     method = getattr(stage, "do_" + command.name.replace("-", "_"), None)
     if method is None:
         known = sorted(name.removeprefix("do_").replace("_", "-") for name in dir(stage) if name.startswith("do_"))
         raise ScenarioError(f"{command.name} is no command; there are {', '.join(known)}")
     try:
-        left: Trace = method(command)
+        output: Trace = method(command)
     except KafkaError as error:
         return [f"{command.name}: {error.code.name}" + (f": {error.message}" if error.message else "")]
-    if left is None:
+    if output is None:
         return []
-    found = left.splitlines() if isinstance(left, str) else list(left)
+    found = output.splitlines() if isinstance(output, str) else list(output)
     if blank := [line for line in found if not line.strip()]:
         raise ScenarioError(f"{command.name} left {len(blank)} blank lines; a blank line ends a block")
     return found
 
 
 def run_scenario(path: Path, stage: object, *, rewrite: bool = False) -> None:
-    """Play a file; raises AssertionError with the difference if it leaves another trace. `rewrite`: make that the file."""
+    """Run a scenario file; raises AssertionError with a diff if the output differs. With `rewrite`, update the file instead."""
     text = path.read_text(encoding="utf-8")
     played = play(parse(text), stage)
     if rewrite:

@@ -1,10 +1,10 @@
-"""The text of a broker's metrics, read back by the parser of Prometheus' own client, and strictly."""
+"""Test helper that parses a broker's metrics page with the official Prometheus client, and checks that it is well-formed."""
 
 from prometheus_client.parser import text_string_to_metric_families
 
 
 class ScrapedMetrics(dict[str, float]):
-    """Samples as they are written, without quotes: `name` or `name{label=value,…}`. `families`: the type of each metric."""
+    """Maps `name` or `name{label=value,…}` (without quotes) to the sample's value. `families` maps each metric to its type."""
 
     def __init__(self, text: str) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""A response as its client gets it."""
+"""Test helpers that flatten responses and log reads, which may refer to file slices, into plain bytes."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -7,10 +7,10 @@ from tinykraft.log.file_slice import Batches, FileSlice
 
 
 def sent_bytes(parts: Sequence[Any]) -> bytes:
-    """The encoded parts of a response in one piece, those that are still in their files included."""
+    """Join the encoded parts of a response, reading those that are file slices."""
     return b"".join(part.read() if isinstance(part, FileSlice) else bytes(part) for part in parts)
 
 
 def content(batches: Batches | None) -> bytes:
-    """What was found in a log; empty when there was nothing."""
+    """Return the bytes of batches read from a log; empty for None."""
     return sent_bytes([batches] if batches is not None else [])

@@ -1,4 +1,7 @@
-"""The exchange on the ports: opens when it is needed, once more after a loss, and never leaves a request without an outcome."""
+"""Tests of `ClientConnection`, with which a node sends requests to another, on a fake network and a simulated clock.
+
+It connects on demand, reconnects after a failure, and completes every request with a response or an error.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -16,7 +19,7 @@ from tinykraft_wire.protocol.types import Buffer
 
 
 class FakeTransport:
-    """Keeps what is written; the test plays the other side."""
+    """Records what is written; the test acts as the peer."""
 
     def __init__(self, protocol: asyncio.BufferedProtocol) -> None:
         self.protocol = protocol
@@ -37,7 +40,7 @@ class FakeTransport:
         return read_requests(written)
 
     def deliver(self, data: bytes, piece: int = 1 << 20) -> None:
-        """In pieces no larger than the protocol's buffer."""
+        """Feed `data` to the protocol in pieces no larger than `piece` or its buffer."""
         while data:
             buffer = self.protocol.get_buffer(len(data))
             part = data[: min(len(buffer), piece)]
@@ -47,7 +50,7 @@ class FakeTransport:
 
 
 class FakeNetwork:
-    """Connections that the test opens or refuses when it likes."""
+    """Keeps connection attempts pending until the test opens or refuses them."""
 
     connections_max = 10_000
 
@@ -85,7 +88,7 @@ class FakeNetwork:
 
 
 class World:
-    """A connection with all that is around it."""
+    """The connection under test with its fake network and clock, and the outcomes of its requests."""
 
     def __init__(self) -> None:
         self.network, self.clock = FakeNetwork(), SimulatedClock()
@@ -98,7 +101,7 @@ class World:
         self.connection.submit(request, timeout_ms, lambda outcome: self.outcomes.append((name, outcome)))
 
     def open(self) -> FakeTransport:
-        """A connection whose handshake is done."""
+        """Open the pending connection and complete the ApiVersions handshake."""
         transport = self.network.open()
         (hello,) = transport.take()
         assert isinstance(hello.request, ApiVersionsRequest)
@@ -110,8 +113,8 @@ class World:
 
     @property
     def results(self) -> list[tuple[str, Any]]:
-        """An error code, or the words of a failure."""
-        return [(name, str(one) if isinstance(one, Exception) else one.error_code) for name, one in self.outcomes]  # type: ignore[attr-defined]
+        """The name of each completed request with its error code, or with the message of its exception."""
+        return [(name, str(outcome) if isinstance(outcome, Exception) else outcome.error_code) for name, outcome in self.outcomes]  # type: ignore[attr-defined]
 
 
 @pytest.fixture
@@ -120,10 +123,11 @@ def world() -> World:
 
 
 def beat(received: Received, code: int = 0) -> bytes:
+    """Encode a Heartbeat response to a received request."""
     return answer(received, HeartbeatResponse(error_code=code))
 
 
-def test_it_opens_on_the_first_request(world: World) -> None:
+def test_first_request_opens_the_connection(world: World) -> None:
     assert world.network.addresses == []
     world.ask("a")
     world.ask("b")
@@ -136,7 +140,7 @@ def test_it_opens_on_the_first_request(world: World) -> None:
     assert world.results == [("a", 3), ("b", 4)]
 
 
-def test_answers_in_the_smallest_pieces(world: World) -> None:
+def test_response_may_arrive_byte_by_byte(world: World) -> None:
     world.ask("a")
     transport = world.open()
     (received,) = transport.take()
@@ -145,7 +149,7 @@ def test_answers_in_the_smallest_pieces(world: World) -> None:
 
 
 @pytest.mark.parametrize("at_once", [True, False])
-def test_a_refused_connection_fails_what_waits_and_is_tried_again(world: World, at_once: bool) -> None:
+def test_refused_connection_fails_waiting_requests_and_next_request_reconnects(world: World, at_once: bool) -> None:
     world.network.refuse_at_once = at_once
     world.ask("a")
     if not at_once:
@@ -159,7 +163,7 @@ def test_a_refused_connection_fails_what_waits_and_is_tried_again(world: World, 
     assert world.results[-1] == ("b", 0)
 
 
-def test_a_connection_that_never_opens_is_given_up_with_its_last_request(world: World) -> None:
+def test_connection_attempt_is_abandoned_when_its_last_request_times_out(world: World) -> None:
     world.ask("hasty", 100)
     world.ask("patient", 300)
     world.run_for(100)
@@ -177,8 +181,8 @@ def test_a_connection_that_never_opens_is_given_up_with_its_last_request(world: 
     assert world.results[-1] == ("next", 0)
 
 
-def test_a_connection_attempt_does_not_last_for_ever(world: World) -> None:
-    """However many requests wait for it, and come meanwhile: what blocked it may be gone, and nobody would notice."""
+def test_connection_attempt_times_out_even_while_new_requests_arrive(world: World) -> None:
+    """Otherwise a stuck attempt would hide that the peer has become reachable again."""
     for number in range(21):
         world.ask(f"{number}", 5000)
         world.run_for(500)
@@ -188,7 +192,7 @@ def test_a_connection_attempt_does_not_last_for_ever(world: World) -> None:
 
 
 @pytest.mark.parametrize("error", [None, OSError("reset")])
-def test_a_lost_connection_fails_what_is_open_and_opens_again(world: World, error: OSError | None) -> None:
+def test_lost_connection_fails_pending_requests_and_next_request_reconnects(world: World, error: OSError | None) -> None:
     world.ask("a")
     transport = world.open()
     transport.protocol.connection_lost(error)
@@ -203,7 +207,7 @@ def test_a_lost_connection_fails_what_is_open_and_opens_again(world: World, erro
     assert len(world.lost) == 1
 
 
-def test_a_response_that_does_not_come_ends_the_connection(world: World) -> None:
+def test_response_timeout_closes_the_connection(world: World) -> None:
     world.ask("a", 500)
     transport = world.open()
     world.run_for(499)
@@ -212,12 +216,12 @@ def test_a_response_that_does_not_come_ends_the_connection(world: World) -> None
     assert world.results == [("a", "no response in time")]
     assert transport.closed
     assert world.lost == ["no response in time"]
-    # What its transport says later is nobody's business.
+    # A later callback of the closed transport is ignored.
     transport.protocol.connection_lost(None)
     assert len(world.lost) == 1
 
 
-def test_deadlines_move_with_the_requests(world: World) -> None:
+def test_each_request_has_its_own_deadline(world: World) -> None:
     world.ask("a", 500)
     transport = world.open()
     (first,) = transport.take()
@@ -233,7 +237,7 @@ def test_deadlines_move_with_the_requests(world: World) -> None:
 
 
 @pytest.mark.parametrize("timeout_ms", [100, 5000])
-def test_the_timer_of_a_responseed_request_does_not_change_the_next_deadline(world: World, timeout_ms: int) -> None:
+def test_timer_of_an_answered_request_does_not_change_the_next_deadline(world: World, timeout_ms: int) -> None:
     world.ask("a", 500)
     transport = world.open()
     (first,) = transport.take()
@@ -245,7 +249,7 @@ def test_the_timer_of_a_responseed_request_does_not_change_the_next_deadline(wor
     assert world.results == [("a", 0), ("b", "no response in time")]
 
 
-def test_garbage_ends_the_connection(world: World) -> None:
+def test_malformed_response_closes_the_connection(world: World) -> None:
     world.ask("a")
     transport = world.open()
     transport.deliver(b"HTTP/1.1 400 Bad Request\r\n\r\n")
@@ -254,7 +258,7 @@ def test_garbage_ends_the_connection(world: World) -> None:
     assert [type(outcome) for _, outcome in world.outcomes] == [ConnectionFailed]
 
 
-def test_a_callback_may_ask_again_after_a_loss(world: World) -> None:
+def test_callback_of_a_failed_request_may_submit_another(world: World) -> None:
     request = HeartbeatRequest(group_id="g", generation_id=1, member_id="m")
     world.connection.submit(request, 1000, lambda outcome: world.ask("again"))
     world.network.refuse()
@@ -264,7 +268,7 @@ def test_a_callback_may_ask_again_after_a_loss(world: World) -> None:
     assert world.results == [("again", 0)]
 
 
-def test_closing_fails_what_is_open_and_takes_nothing_more(world: World) -> None:
+def test_close_fails_pending_requests_and_rejects_new_ones(world: World) -> None:
     world.ask("a")
     transport = world.open()
     world.connection.close()
@@ -275,7 +279,7 @@ def test_closing_fails_what_is_open_and_takes_nothing_more(world: World) -> None
         world.ask("late")
 
 
-def test_closing_before_it_is_open(world: World) -> None:
+def test_close_while_connecting_fails_requests_and_closes_the_late_connection(world: World) -> None:
     world.ask("a")
     world.connection.close()
     assert [name for name, _ in world.results] == ["a"]

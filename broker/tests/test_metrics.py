@@ -1,4 +1,4 @@
-"""Counters, quantiles, and the text for Prometheus."""
+"""Tests of the broker's metric types: counters, approximate quantiles, and the Prometheus text format."""
 
 import math
 import random
@@ -20,19 +20,19 @@ def summary(*values: int) -> Summary:
 def test_a_quantile_is_at_most_an_eighth_too_large(value: int) -> None:
     found = summary(value).quantiles()
     assert list(found) == list(QUANTILES)
-    assert {value <= one <= value * 9 / 8 for one in found.values()} == {True}
+    assert {value <= estimate <= value * 9 / 8 for estimate in found.values()} == {True}
 
 
-def test_quantiles_of_many_values() -> None:
+def test_quantiles_of_many_values_are_close_to_the_exact_ones() -> None:
     chance = random.Random(1)
     values = [int(chance.lognormvariate(4, 2)) for _ in range(5000)]
     found = summary(*values).quantiles()
-    for quantile, one in found.items():
+    for quantile, estimate in found.items():
         exact = sorted(values)[math.ceil(float(quantile) * len(values)) - 1]
-        assert exact <= one <= exact * 9 / 8
+        assert exact <= estimate <= exact * 9 / 8
 
 
-def test_quantiles_forget_and_counts_do_not() -> None:
+def test_quantiles_expire_after_two_rotations_but_count_and_sum_remain() -> None:
     made = summary(100, 100, 100)
     made.rotate()
     made.observe(3)
@@ -54,7 +54,7 @@ def test_requests_are_counted_by_api() -> None:
     assert requests["Fetch"].bytes == 10
 
 
-def test_the_text_is_read_back() -> None:
+def test_metrics_page_is_parsed_by_the_prometheus_client() -> None:
     page = Page()
     page.counter("requests_total", "Requests.", {"Produce": 3, "Fetch": 0}, "request")
     page.gauge("lag", "Lag.", 2.5)

@@ -1,4 +1,4 @@
-"""The scenario runner: commands, traces, differences, and files written anew."""
+"""Tests of the runner of scenario files (`scenarios.py`): parsing commands, comparing output, and `--rewrite`."""
 
 from pathlib import Path
 
@@ -28,7 +28,7 @@ break: UNKNOWN_SERVER_ERROR: broken
 
 
 class Counter:
-    """A stage."""
+    """A minimal stage: each `do_*` method implements one scenario command."""
 
     def __init__(self) -> None:
         self.value = 0
@@ -59,21 +59,21 @@ def test_a_command_has_words_and_options() -> None:
     assert (command.word(1), command.word(2, "x")) == ("now", "x")
 
 
-def test_durations() -> None:
+def test_durations_are_parsed_and_malformed_ones_rejected() -> None:
     assert [milliseconds(text) for text in ("5ms", "10s", "2h30m", "1d")] == [5, 10_000, 9_000_000, 86_400_000]
     for text in ("", "10", "s", "1s 2s", "1.5s", "-1s"):
         with pytest.raises(ValueError, match="is no duration"):
             milliseconds(text)
 
 
-def test_a_story_that_happens_as_it_is_written(tmp_path: Path) -> None:
+def test_scenario_with_the_expected_output_passes(tmp_path: Path) -> None:
     path = tmp_path / "story.txt"
     path.write_text(STORY)
     assert play(parse(STORY), Counter()) == STORY
     run_scenario(path, Counter())
 
 
-def test_another_trace_is_shown_as_a_difference(tmp_path: Path) -> None:
+def test_unexpected_output_fails_with_a_diff(tmp_path: Path) -> None:
     path = tmp_path / "story.txt"
     path.write_text(STORY.replace("8\n", "9\n"))
     with pytest.raises(AssertionError, match=r"story\.txt leaves another trace[\s\S]*-9\n\+8"):
@@ -81,7 +81,7 @@ def test_another_trace_is_shown_as_a_difference(tmp_path: Path) -> None:
     assert "9\n" in path.read_text()
 
 
-def test_rewriting_makes_the_file_say_what_happens(tmp_path: Path) -> None:
+def test_rewrite_updates_the_file_with_the_actual_output(tmp_path: Path) -> None:
     path = tmp_path / "story.txt"
     path.write_text("# New.\nadd 1\nshow\n\n# More.\n\nadd 2\nshow")
     run_scenario(path, Counter(), rewrite=True)
@@ -89,14 +89,14 @@ def test_rewriting_makes_the_file_say_what_happens(tmp_path: Path) -> None:
     run_scenario(path, Counter())
 
 
-def test_commands_without_an_expectation_are_a_difference(tmp_path: Path) -> None:
+def test_command_without_expected_output_fails(tmp_path: Path) -> None:
     path = tmp_path / "story.txt"
     path.write_text("show\n")
     with pytest.raises(AssertionError, match="it is 0"):
         run_scenario(path, Counter())
 
 
-def test_what_cannot_be_played() -> None:
+def test_unknown_command_or_blank_output_line_raises_scenario_error() -> None:
     with pytest.raises(ScenarioError, match="subtract is no command; there are add, break, reset, show, tear-up"):
         play(parse("subtract 1\n"), Counter())
     with pytest.raises(ScenarioError, match="tear-up left 1 blank lines"):

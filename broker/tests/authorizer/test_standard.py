@@ -1,4 +1,4 @@
-"""The authorizer by itself: its rules, against a plain reading of Kafka's as well; its memory; its log."""
+"""Tests of the ACL authorizer in isolation: its decisions (compared with a naive model of Kafka's rules), cache and log."""
 
 import random
 import uuid
@@ -22,12 +22,14 @@ WRITE = Acl(ResourceType.TOPIC, "t", LITERAL, "User:alice", "*", AclOperation.WR
 
 @dataclass
 class Who:
+    """The caller of a request."""
+
     principal: Principal
     client_host: str = "10.0.0.1"
     client_id: str | None = "app"
 
 
-ALICE = Who(Principal("alice"))
+ALICE = Caller(Principal("alice"))
 
 
 class Authorizer(standard.StandardAuthorizer):
@@ -42,7 +44,8 @@ class Authorizer(standard.StandardAuthorizer):
         self.follow(image, image)
 
 
-def plainly(acls: list[Acl], who: Who, operation: AclOperation, name: str, *, default: bool) -> bool:
+def reference_decision(acls: list[Acl], who: Caller, operation: AclOperation, name: str, *, default: bool) -> bool:
+    """Reference model: decide by Kafka's rules directly, without indexes or a cache."""
     named = [
         acl
         for acl in acls
@@ -59,7 +62,7 @@ def plainly(acls: list[Acl], who: Who, operation: AclOperation, name: str, *, de
 
 @pytest.mark.full
 @pytest.mark.parametrize("default", [False, True])
-def test_it_agrees_with_a_plain_reading_while_acls_come_and_go(default: bool) -> None:
+def test_decisions_match_the_reference_model_while_acls_change(default: bool) -> None:
     chance = random.Random(1)
     names, operations = ["a", "ab", "abc", "b", "*"], OPERATIONS[ResourceType.TOPIC]
     choices = (
@@ -75,25 +78,28 @@ def test_it_agrees_with_a_plain_reading_while_acls_come_and_go(default: bool) ->
     acls: list[Acl] = []
     seen = set()
     for _ in range(300):
-        acls = [*chance.sample(acls, min(len(acls), chance.randrange(3, 12))), Acl(*(chance.choice(one) for one in choices))]
+        acls = [
+            *chance.sample(acls, min(len(acls), chance.randrange(3, 12))),
+            Acl(*(chance.choice(values) for values in choices)),
+        ]
         authorizer.load(*acls)
         for name in names:
             for operation in operations:
                 response = authorizer.allows(ALICE, Permission(operation, ResourceType.TOPIC), name, quiet=True)
-                assert response == plainly(acls, ALICE, operation, name, default=default), (acls, operation, name)
+                assert response == reference_decision(acls, ALICE, operation, name, default=default), (acls, operation, name)
                 seen.add(response)
     assert seen == {False, True}
 
 
 def test_until_the_metadata_is_loaded_only_super_users_are_allowed(caplog: pytest.LogCaptureFixture) -> None:
     authorizer = Authorizer(settings={"super.users": " User:CN=b,O=x ; User:root;", "allow.everyone.if.no.acl.found": "true"})
-    assert authorizer.allows(Who(Principal("CN=b,O=x")), CLUSTER_ACTION)
+    assert authorizer.allows(Caller(Principal("CN=b,O=x")), CLUSTER_ACTION)
     assert not authorizer.allows(ALICE, CLUSTER_ACTION)
     assert not authorizer.allows_some(ALICE, WRITE_TOPIC)
     assert "name every node of the cluster" in caplog.text
     authorizer.load(WRITE._replace(principal="User:root", permission_type=DENY))
     assert authorizer.allows(ALICE, CLUSTER_ACTION)
-    assert authorizer.allows(Who(Principal("root")), WRITE_TOPIC, "t")
+    assert authorizer.allows(Caller(Principal("root")), WRITE_TOPIC, "t")
 
 
 @pytest.mark.parametrize(
@@ -104,7 +110,7 @@ def test_until_the_metadata_is_loaded_only_super_users_are_allowed(caplog: pytes
         ("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer"),
     ],
 )
-def test_a_setting_that_would_not_do_what_was_meant(name: str, text: str) -> None:
+def test_misleading_authorizer_setting_is_rejected(name: str, text: str) -> None:
     with pytest.raises(ConfigError, match=f"^{name}={text} is not .*: it takes"):
         BrokerConfig(SHIPPED | {name: text})
 
@@ -112,7 +118,7 @@ def test_a_setting_that_would_not_do_what_was_meant(name: str, text: str) -> Non
 @pytest.mark.parametrize(
     ("peer", "host"), [("::1", "0:0:0:0:0:0:0:1"), ("::ffff:10.0.0.9", "10.0.0.9"), ("10.0.0.9", "10.0.0.9")]
 )
-def test_hosts_are_spelled_as_in_java(peer: str, host: str) -> None:
+def test_hosts_in_acls_use_javas_address_notation(peer: str, host: str) -> None:
     authorizer = Authorizer(WRITE._replace(host=host))
     assert authorizer.allows(replace(ALICE, client_host=peer), WRITE_TOPIC, "t")
     assert not authorizer.allows(ALICE, WRITE_TOPIC, "t")
@@ -130,14 +136,16 @@ def test_hosts_are_spelled_as_in_java(peer: str, host: str) -> None:
         (("*", LITERAL), ("a", PREFIXED), True),
     ],
 )
-def test_whether_any_topic_may_be_written(allowed: tuple[str, int], denied: tuple[str, int], expected: bool) -> None:
+def test_allows_some_is_true_unless_a_denial_covers_every_allowed_topic(
+    allowed: tuple[str, int], denied: tuple[str, int], expected: bool
+) -> None:
     denial = Acl(ResourceType.TOPIC, *denied, "User:*", "*", AclOperation.ALL, DENY)
     authorizer = Authorizer(Acl(ResourceType.TOPIC, *allowed, *WRITE[3:]), denial)
     assert authorizer.allows_some(ALICE, WRITE_TOPIC) == expected
-    assert not authorizer.allows_some(Who(Principal("bob")), WRITE_TOPIC)
+    assert not authorizer.allows_some(Caller(Principal("bob")), WRITE_TOPIC)
 
 
-def test_a_response_is_found_once_and_not_all_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_decisions_are_cached_within_a_size_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[str] = []
     monkeypatch.setattr(Rules, "operations", lambda self, principal, host, kind, name: asked.append(name))
     monkeypatch.setattr(standard, "CACHED_MAX", 2)
@@ -147,7 +155,7 @@ def test_a_response_is_found_once_and_not_all_are_remembered(monkeypatch: pytest
     assert asked == ["a", long, long, "b", "c", "a"]
 
 
-def test_denials_are_counted_and_do_not_fill_the_log(caplog: pytest.LogCaptureFixture) -> None:
+def test_denials_are_counted_and_their_logging_is_rate_limited(caplog: pytest.LogCaptureFixture) -> None:
     authorizer = Authorizer(WRITE)
     authorizer.allows(ALICE, DESCRIBE_TOPIC, "listed", quiet=True)
     for _ in range(5):

@@ -1,10 +1,10 @@
-"""Randomness repeats from a seed, and makes no uuid that a command line would take for an option."""
+"""Tests of `Randomness`: a seed makes it repeatable, and no UUID starts with a dash, which would look like an option."""
 
 from tinykraft.clock.randomness import Randomness
 from tinykraft_wire.protocol.types import uuid_to_base64
 
 
-def test_a_seed_repeats() -> None:
+def test_same_seed_gives_the_same_values() -> None:
     def draws(seed: int | str) -> list[object]:
         source = Randomness(seed)
         return [source.uuid4(), source.randint(0, 10**9), source.uuid4()]
@@ -14,7 +14,7 @@ def test_a_seed_repeats() -> None:
     assert draws(7) != draws(8)
 
 
-def test_the_real_one_does_not() -> None:
+def test_unseeded_sources_give_different_values() -> None:
     assert Randomness().uuid4() != Randomness().uuid4()
 
 
@@ -28,6 +28,6 @@ def test_uuids_are_of_version_4_and_do_not_begin_with_a_dash() -> None:
     assert len(firsts) == 63
 
 
-def test_both_ends_are_included() -> None:
+def test_randint_includes_both_bounds() -> None:
     source = Randomness(1)
     assert {source.randint(3, 5) for _ in range(200)} == {3, 4, 5}

@@ -1,4 +1,4 @@
-"""The real clock on a real loop: callbacks come, in order, not before their time."""
+"""Tests of `RealClock` on a real asyncio event loop."""
 
 import asyncio
 import time
@@ -6,7 +6,7 @@ import time
 from tinykraft.clock.real import RealClock
 
 
-def test_callbacks_come_in_their_order_and_not_early() -> None:
+def test_callbacks_run_in_order_and_not_early() -> None:
     async def run() -> list[tuple[str, bool]]:
         clock = RealClock(asyncio.get_running_loop())
         ran: list[tuple[str, bool]] = []
@@ -30,7 +30,7 @@ def test_callbacks_come_in_their_order_and_not_early() -> None:
     assert asyncio.run(run())[2:] == [("sooner", True), ("later", True)]
 
 
-def test_both_times_are_milliseconds_of_this_machine() -> None:
+def test_wall_and_monotonic_time_are_in_milliseconds() -> None:
     async def run() -> None:
         clock = RealClock(asyncio.get_running_loop())
         before = time.time_ns() // 1_000_000

@@ -1,11 +1,11 @@
-"""Virtual time: order of callbacks, ties, cancelling, and time that moves only when it is told to."""
+"""Tests of the simulated clock and its per-node views: order of callbacks, cancellation, and crashed or paused nodes."""
 
 import random
 
 from tinykraft.clock.simulated import WALL_START_MS, NodeClock, SimulatedClock
 
 
-def test_callbacks_run_by_time_then_by_the_order_of_asking() -> None:
+def test_callbacks_run_by_time_then_in_scheduling_order() -> None:
     clock, ran = SimulatedClock(), []
     for name, when in (("c", 30), ("a", 10), ("b1", 20), ("b2", 20), ("a2", 10)):
         clock.call_at(when, lambda name=name: ran.append((name, clock.monotonic_ms())))
@@ -16,7 +16,7 @@ def test_callbacks_run_by_time_then_by_the_order_of_asking() -> None:
     assert ran[-1] == ("c", 30)
 
 
-def test_soon_is_after_what_is_due_now() -> None:
+def test_call_soon_runs_after_callbacks_that_are_already_due() -> None:
     clock, ran = SimulatedClock(), []
     clock.call_at(5, lambda: (ran.append("first"), clock.call_soon(lambda: ran.append("soon"))))
     clock.call_at(5, lambda: ran.append("second"))
@@ -25,7 +25,7 @@ def test_soon_is_after_what_is_due_now() -> None:
     assert ran == ["first", "second", "soon", "later"]
 
 
-def test_a_deadline_in_the_past_is_now() -> None:
+def test_callback_scheduled_in_the_past_runs_at_the_current_time() -> None:
     clock, ran = SimulatedClock(), []
     clock.run_until(100)
     clock.call_at(50, lambda: ran.append(clock.monotonic_ms()))
@@ -53,8 +53,8 @@ def test_a_callback_may_cancel_another_that_is_due() -> None:
     assert ran == []
 
 
-def test_running_until_a_time_never_goes_beyond_it() -> None:
-    """Also when what is due in time was cancelled and the next callback lies behind."""
+def test_run_until_does_not_advance_past_the_given_time() -> None:
+    """Not even when the only due callback was cancelled and the next one is later."""
     clock, ran = SimulatedClock(), []
     clock.call_at(1, lambda: ran.append("cancelled")).cancel()
     clock.call_at(100, lambda: ran.append(clock.monotonic_ms()))
@@ -65,7 +65,7 @@ def test_running_until_a_time_never_goes_beyond_it() -> None:
     assert ran == [100]
 
 
-def test_steps() -> None:
+def test_step_runs_one_callback_and_skips_cancelled_ones() -> None:
     clock, ran = SimulatedClock(), []
     clock.call_at(1, lambda: ran.append(1)).cancel()
     assert not clock.step()
@@ -92,14 +92,14 @@ def test_time_never_goes_back() -> None:
     assert clock.monotonic_ms() == 100_000
 
 
-def test_wall_time_moves_with_it() -> None:
+def test_wall_time_advances_with_monotonic_time() -> None:
     clock = SimulatedClock()
     assert clock.wall_ms() == WALL_START_MS
     clock.run_until(1234)
     assert clock.wall_ms() == WALL_START_MS + 1234
 
 
-def test_the_next_callback_is_known_and_cancelled_ones_do_not_count() -> None:
+def test_next_ms_ignores_cancelled_callbacks() -> None:
     clock = SimulatedClock()
     assert clock.next_ms() is None
     clock.call_at(5, lambda: None).cancel()
@@ -108,7 +108,7 @@ def test_the_next_callback_is_known_and_cancelled_ones_do_not_count() -> None:
     assert clock.next_ms() == 7
 
 
-def test_nodes_share_the_time_and_have_a_wall_clock_each() -> None:
+def test_nodes_share_monotonic_time_but_have_their_own_wall_clocks() -> None:
     clock = SimulatedClock()
     first, second = NodeClock(clock), NodeClock(clock, wall_offset_ms=-500)
     clock.run_until(1000)
@@ -119,7 +119,7 @@ def test_nodes_share_the_time_and_have_a_wall_clock_each() -> None:
     assert second.wall_ms() == clock.wall_ms() + 60_000
 
 
-def test_what_a_dead_node_asked_for_is_never_called() -> None:
+def test_callbacks_of_a_crashed_node_never_run() -> None:
     clock, ran = SimulatedClock(), []
     dies, lives = NodeClock(clock), NodeClock(clock)
     for name, node in (("dies", dies), ("lives", lives)):
@@ -133,7 +133,7 @@ def test_what_a_dead_node_asked_for_is_never_called() -> None:
     assert ran == [("dies", 0), ("lives", 0), ("lives", 10), ("the next incarnation", 20)]
 
 
-def test_a_paused_node_goes_on_with_what_was_due_meanwhile() -> None:
+def test_resumed_node_runs_the_callbacks_that_became_due_while_paused() -> None:
     clock, ran = SimulatedClock(), []
     node, other = NodeClock(clock), NodeClock(clock)
     node.call_at(10, lambda: ran.append(("node", clock.now_ms)))
@@ -150,7 +150,7 @@ def test_a_paused_node_goes_on_with_what_was_due_meanwhile() -> None:
     assert ran == [("other", 12), ("node", 50)]
 
 
-def test_a_node_that_dies_while_it_is_paused_does_nothing_more() -> None:
+def test_node_that_crashes_while_paused_drops_its_overdue_callbacks() -> None:
     clock, ran = SimulatedClock(), []
     node = NodeClock(clock)
     node.call_at(10, lambda: ran.append("a former incarnation"))

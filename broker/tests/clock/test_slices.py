@@ -1,4 +1,7 @@
-"""Background work shares one budget: by time where time passes, by steps where it does not."""
+"""Tests of `Slices`, which gives all background jobs one shared budget per iteration (turn) of the event loop.
+
+The budget is a time limit, plus a limit on steps for the simulation, where work takes no time.
+"""
 
 from collections.abc import Iterator
 
@@ -7,7 +10,7 @@ from tinykraft.clock.slices import BUDGET_MS, STEPS_PER_TURN, Slices
 
 
 class World:
-    """Works that write down their steps; each step takes `step_ms`."""
+    """Creates background jobs that record each of their steps; a step takes `step_ms`."""
 
     def __init__(self, step_ms: int = 0) -> None:
         self.clock = SimulatedClock()
@@ -22,13 +25,13 @@ class World:
             yield
 
     def turn(self) -> str:
-        """What one turn of the loop does."""
+        """Run one turn of the event loop, and return the names of the jobs in the order of their steps."""
         self.done.clear()
         self.clock.step()
         return "".join(self.done)
 
 
-def test_works_take_turns_and_share_the_time() -> None:
+def test_jobs_alternate_and_share_the_time_budget() -> None:
     world = World(step_ms=BUDGET_MS // 5)
     for name, steps in (("a", 6), ("b", 2), ("c", 1)):
         world.slices.add(world.work(name, steps))
@@ -39,14 +42,14 @@ def test_works_take_turns_and_share_the_time() -> None:
     assert not world.clock.step(), "nothing is left to do"
 
 
-def test_where_no_time_passes_steps_are_counted() -> None:
+def test_steps_per_turn_are_limited_when_no_time_passes() -> None:
     world = World()
     world.slices.add(world.work("a", STEPS_PER_TURN + 4))
     assert world.turn() == "a" * STEPS_PER_TURN
     assert world.turn() == "aaa"
 
 
-def test_what_is_done_at_once_counts_as_well() -> None:
+def test_steps_taken_directly_count_against_the_budget() -> None:
     world = World()
     taken = [world.slices.take_step() for _ in range(STEPS_PER_TURN + 1)]
     assert taken == [True] * STEPS_PER_TURN + [False]

@@ -1,4 +1,4 @@
-"""Typed settings of a node and of a topic, and what a node refuses to start with."""
+"""Tests of `BrokerConfig` and `TopicConfig`: typed values, precedence, and the invalid settings that prevent a start."""
 
 import re
 
@@ -13,49 +13,49 @@ def config(**settings: str) -> BrokerConfig:
     return BrokerConfig(SHIPPED | {name.replace("_", "."): text for name, text in settings.items()})
 
 
-def test_attributes_and_values() -> None:
-    made = config(num_partitions="6", auto_create_topics_enable="false")
-    assert (made.num_partitions, made.auto_create_topics_enable, made.node_id) == (6, False, 1)
-    assert made.value("num.partitions") == 6
-    assert made.value("log.segment.bytes") == 2**30
-    assert made.given["num.partitions"] == 6
-    assert "log.segment.bytes" not in made.given
+def test_settings_are_available_as_attributes_and_by_name() -> None:
+    broker_config = config(num_partitions="6", auto_create_topics_enable="false")
+    assert (broker_config.num_partitions, broker_config.auto_create_topics_enable, broker_config.node_id) == (6, False, 1)
+    assert broker_config.value("num.partitions") == 6
+    assert broker_config.value("log.segment.bytes") == 2**30
+    assert broker_config.given["num.partitions"] == 6
+    assert "log.segment.bytes" not in broker_config.given
 
 
 def test_every_declared_attribute_is_set() -> None:
-    made = config()
+    broker_config = config()
     for name in BrokerConfig.__annotations__:
-        assert getattr(made, name) == made.value(name.replace("_", "."))
+        assert getattr(broker_config, name) == broker_config.value(name.replace("_", "."))
         assert name.replace("_", ".") in BY_NAME
-    topic = TopicConfig.from_overrides(made, {})
+    topic = TopicConfig.from_overrides(broker_config, {})
     for name in TopicConfig.__annotations__:
         assert hasattr(topic, name)
         assert name.replace("_", ".") in TOPIC_SETTINGS
 
 
-def test_listeners() -> None:
-    made = config(
+def test_listeners_and_advertised_listeners_are_parsed() -> None:
+    broker_config = config(
         listeners="plaintext://:9092,INSIDE://10.0.0.1:9095,CONTROLLER://[::1]:9093",
         advertised_listeners="PLAINTEXT://example.org:19092",
     )
-    assert made.listeners == [
+    assert broker_config.listeners == [
         Endpoint("PLAINTEXT", "", 9092),
         Endpoint("INSIDE", "10.0.0.1", 9095),
         Endpoint("CONTROLLER", "::1", 9093),
     ]
-    assert [endpoint.name for endpoint in made.broker_listeners] == ["PLAINTEXT", "INSIDE"]
-    assert made.advertised == {
+    assert [endpoint.name for endpoint in broker_config.broker_listeners] == ["PLAINTEXT", "INSIDE"]
+    assert broker_config.advertised == {
         "PLAINTEXT": Endpoint("PLAINTEXT", "example.org", 19092),
         "INSIDE": Endpoint("INSIDE", "10.0.0.1", 9095),
         "CONTROLLER": Endpoint("CONTROLLER", "::1", 9093),
     }
 
 
-def test_voters() -> None:
+def test_quorum_voters_are_parsed() -> None:
     assert config(controller_quorum_voters="1@a.example:9093").voters == [Voter(1, "a.example", 9093)]
 
 
-def test_the_data_directory() -> None:
+def test_log_dirs_takes_precedence_over_log_dir() -> None:
     assert config(log_dirs="/a").log_directory == "/a"
     assert config(log_dir="/b").log_directory == "/b"
     assert config(log_dirs="/a", log_dir="/b").log_directory == "/a"
@@ -72,13 +72,13 @@ def test_the_data_directory() -> None:
         ({"log.retention.hours": "1", "log.retention.minutes": "5", "log.retention.ms": "7"}, 7),
     ],
 )
-def test_the_smallest_unit_of_a_time_wins(given: dict[str, str], expected: int) -> None:
+def test_retention_setting_with_the_smallest_unit_wins(given: dict[str, str], expected: int) -> None:
     broker = BrokerConfig(SHIPPED | given)
     assert broker.value("log.retention.ms") == TopicConfig.from_overrides(broker, {}).retention_ms == expected
 
 
 @pytest.mark.parametrize(("given", "expected"), [({"log.roll.hours": "2"}, 7_200_000), ({"log.roll.ms": "3"}, 3)])
-def test_a_segment_rolls_after_hours(given: dict[str, str], expected: int) -> None:
+def test_segment_ms_comes_from_log_roll_hours_or_ms(given: dict[str, str], expected: int) -> None:
     assert TopicConfig.from_overrides(BrokerConfig(SHIPPED | given), {}).segment_ms == expected
 
 
@@ -130,24 +130,24 @@ def test_a_segment_rolls_after_hours(given: dict[str, str], expected: int) -> No
         ({"advertised_listeners": "PLAINTEXT://0.0.0.0:1"}, r"^advertised\.listeners=PLAINTEXT://0\.0\.0\.0:1 is not allowed"),
     ],
 )
-def test_what_a_node_does_not_start_with(settings: dict[str, str], said: str) -> None:
-    """In the constructor, so that nothing is half started."""
-    with pytest.raises(ConfigError, match=said):
+def test_invalid_node_settings_are_rejected(settings: dict[str, str], message: str) -> None:
+    """The constructor raises, so that a node is never half started."""
+    with pytest.raises(ConfigError, match=message):
         config(**settings)
 
 
-def test_protocols_of_listeners_that_there_are_not_do_not_matter() -> None:
+def test_protocol_map_may_name_listeners_that_do_not_exist() -> None:
     """Kafka's shipped file maps every protocol it knows."""
     text = "controller:plaintext,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL"
     assert config(listener_security_protocol_map=text).broker_listeners == [Endpoint("PLAINTEXT", "", 9092)]
 
 
-def test_a_node_needs_its_id() -> None:
+def test_node_id_is_required() -> None:
     with pytest.raises(ConfigError, match=r"^node\.id is not set"):
         BrokerConfig({})
 
 
-def test_a_topic_takes_the_brokers_values_and_then_its_own() -> None:
+def test_topic_inherits_broker_settings_unless_it_overrides_them() -> None:
     broker = config(log_retention_ms="1000", log_segment_bytes="2000000", log_cleanup_policy="compact,delete")
     plain = TopicConfig.from_overrides(broker, {})
     assert (plain.retention_ms, plain.segment_bytes, plain.cleanup_policy) == (1000, 2_000_000, "compact,delete")
@@ -155,7 +155,7 @@ def test_a_topic_takes_the_brokers_values_and_then_its_own() -> None:
     assert (own.retention_ms, own.segment_bytes, own.cleanup_policy) == (-1, 2_000_000, "delete")
 
 
-def test_values_of_run_time_stand_between_the_two() -> None:
+def test_dynamic_settings_override_static_ones_but_not_the_topics() -> None:
     broker = config(log_retention_ms="1000")
     dynamic = {"log.retention.ms": "2000", "message.max.bytes": "77"}
     assert TopicConfig.from_overrides(broker, {}, dynamic).retention_ms == 2000
@@ -168,49 +168,49 @@ def test_a_bad_topic_value_is_refused_when_it_is_set() -> None:
         parse_topic("retention.ms", "soon")
 
 
-def test_what_was_set_and_changes_nothing_is_told() -> None:
+def test_setting_without_effect_is_reported() -> None:
     assert config().without_effect() == [], "the shipped file says it as well"
-    made = config(num_io_threads="16", num_network_threads="3", transaction_state_log_min_isr="2", num_partitions="7")
-    assert made.without_effect() == ["num.io.threads=16 has no effect: one event loop does the work"]
+    broker_config = config(num_io_threads="16", num_network_threads="3", transaction_state_log_min_isr="2", num_partitions="7")
+    assert broker_config.without_effect() == ["num.io.threads=16 has no effect: one event loop does the work"]
 
 
-def test_what_tunes_only_apache_kafka_is_accepted_and_told() -> None:
-    """A node of Kafka's starts here with its own file."""
-    made = config(num_replica_fetchers="4", log_cleaner_threads="2", security_inter_broker_protocol="PLAINTEXT")
-    assert made.without_effect() == [
+def test_tuning_settings_of_apache_kafka_are_accepted_and_reported() -> None:
+    """This lets a node start with the unchanged properties file of an Apache Kafka node."""
+    broker_config = config(num_replica_fetchers="4", log_cleaner_threads="2", security_inter_broker_protocol="PLAINTEXT")
+    assert broker_config.without_effect() == [
         "these settings have no effect, as only Apache Kafka has their features: log.cleaner.threads, num.replica.fetchers"
     ]
 
 
 @pytest.mark.parametrize("name", ["client.quota.callback.class", "ssl.engine.factory.class", "create.topic.policy.class.name"])
-def test_what_somebody_relies_on_is_refused(name: str) -> None:
+def test_unsupported_plugin_class_is_rejected(name: str) -> None:
     with pytest.raises(ConfigError, match=rf"^{re.escape(name)} is a setting of Apache Kafka that .*; leave it out"):
         BrokerConfig(SHIPPED | {name: "1"})
 
 
-def test_the_metadata_log_is_where_all_data_is() -> None:
+def test_metadata_log_dir_must_equal_the_data_directory() -> None:
     assert config(log_dirs="/data", metadata_log_dir="/data/").log_directory == "/data"
     with pytest.raises(ConfigError, match=r"^metadata\.log\.dir=/m is .*: move /m/__cluster_metadata-0 into /data, and leave"):
         config(log_dirs="/data", metadata_log_dir="/m")
 
 
 @pytest.mark.parametrize("servers", ["", "localhost:9093"])
-def test_a_node_without_voters_is_the_quorum(servers: str) -> None:
-    """Kafka's shipped file names this node alone as where the quorum is found."""
-    made = config(controller_quorum_voters="", controller_quorum_bootstrap_servers=servers)
-    assert (made.voters, made.is_alone) == ([], True)
+def test_node_without_voters_forms_a_quorum_alone(servers: str) -> None:
+    """Kafka's shipped file lists only the node itself in controller.quorum.bootstrap.servers."""
+    broker_config = config(controller_quorum_voters="", controller_quorum_bootstrap_servers=servers)
+    assert (broker_config.voters, broker_config.is_alone) == ([], True)
 
 
 @pytest.mark.parametrize("servers", ["c1:9093,c2:9093", "c1:9999"])
-def test_a_node_that_names_others_is_no_quorum_of_its_own(servers: str) -> None:
+def test_node_with_other_bootstrap_servers_does_not_form_a_quorum_alone(servers: str) -> None:
     assert not config(controller_quorum_voters="", controller_quorum_bootstrap_servers=servers).is_alone
     assert len(config(controller_quorum_bootstrap_servers=servers).voters) == 1
 
 
-def test_a_value_that_only_apache_kafka_has_is_the_brokers_own(caplog: pytest.LogCaptureFixture) -> None:
-    """Its controller may have set it; a partition must not go without a log for that."""
+def test_unsupported_topic_override_is_ignored_with_one_warning(caplog: pytest.LogCaptureFixture) -> None:
+    """An Apache Kafka controller may have stored it, and the partition's log must still open."""
     broker = BrokerConfig(SHIPPED)
     for _ in range(2):
         assert TopicConfig.from_overrides(broker, {"remote.storage.enable": "true", "retention.ms": "7"}).retention_ms == 7
-    (said,) = caplog.messages
-    assert "remote.storage.enable=true" in said
+    (message,) = caplog.messages
+    assert "remote.storage.enable=true" in message

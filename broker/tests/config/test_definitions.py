@@ -1,4 +1,4 @@
-"""Settings as data: defaults are Kafka 4.3's, bad values name key, value and what is allowed, unknown names the nearest."""
+"""Tests of the table of settings: defaults equal Kafka 4.3's, and errors name the key, the value and what is allowed."""
 
 import re
 from pathlib import Path
@@ -18,7 +18,7 @@ from tinykraft.config.definitions import (
 from tinykraft.config.group_definitions import BOUNDED, bound_names
 from tinykraft.config.setting import ConfigError
 
-# Built-in defaults of Apache Kafka 4.3 (KafkaConfig and what it is made of), as they are written.
+# Built-in defaults of Apache Kafka 4.3 (KafkaConfig and the classes it includes), as text.
 KAFKA_DEFAULTS = {
     "num.partitions": "1",
     "default.replication.factor": "1",
@@ -91,23 +91,23 @@ TOPIC_NAMES = {
 
 
 @pytest.mark.parametrize("name", KAFKA_DEFAULTS)
-def test_defaults_are_kafkas(name: str) -> None:
+def test_defaults_match_apache_kafka(name: str) -> None:
     assert BY_NAME[name].render(BY_NAME[name].default) == KAFKA_DEFAULTS[name]
 
 
 @pytest.mark.parametrize("name", ["log.roll.ms", "log.retention.ms", "log.retention.minutes"])
-def test_what_kafka_says_in_a_larger_unit_is_null(name: str) -> None:
+def test_setting_whose_default_is_given_in_a_larger_unit_is_null(name: str) -> None:
     assert BY_NAME[name].default is None
 
 
-def test_topic_names_are_kafkas() -> None:
+def test_topic_settings_map_to_the_same_broker_settings_as_in_kafka() -> None:
     assert {name: TOPIC_SETTINGS[name].name for name in TOPIC_NAMES} == TOPIC_NAMES
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("setting", BROKER_SETTINGS, ids=lambda setting: setting.name)
-def test_every_setting_is_sound(setting: object) -> None:
-    """Its default is allowed, comes back from its text, and somebody wrote what it means."""
+def test_every_setting_has_a_valid_name_type_default_and_doc(setting: object) -> None:
+    """The default must also survive being rendered and parsed again."""
     from tinykraft.config.setting import Setting
 
     assert isinstance(setting, Setting)
@@ -168,11 +168,11 @@ def test_a_bad_value_names_key_value_and_what_is_allowed(name: str, text: str, a
         ("broker.rack", " r1 ", "r1"),
     ],
 )
-def test_good_values(name: str, text: str, value: object) -> None:
+def test_valid_values_are_parsed(name: str, text: str, value: object) -> None:
     assert find(name).parse(text) == value
 
 
-def test_an_unknown_name_is_refused_with_the_nearest() -> None:
+def test_unknown_name_is_rejected_with_a_suggestion() -> None:
     with pytest.raises(ConfigError, match=r"log\.retention\.msec is not a .*; did you mean log\.retention\.ms\?"):
         find("log.retention.msec")
     with pytest.raises(ConfigError, match=r"Unknown topic config name: retention\.m; did you mean retention\.ms\?"):
@@ -195,7 +195,7 @@ def test_a_bad_topic_value_names_the_topics_key() -> None:
         ("remote.storage.enable", "false", "true"),
     ],
 )
-def test_a_value_that_cannot_be_honoured_is_refused_by_name(name: str, default: str, text: str) -> None:
+def test_unsupported_topic_value_is_rejected_by_name(name: str, default: str, text: str) -> None:
     assert len(TOPIC_SETTINGS) == 33, "Kafka 4.3 describes so many"
     assert parse_topic(name, default) == find_topic(name).default
     with pytest.raises(ConfigError, match=rf"^{re.escape(f'{name}={text}')} is not supported yet: "):
@@ -206,8 +206,8 @@ SOURCES = Path(config.__file__).parents[1]
 
 
 @pytest.mark.full
-def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
-    """A setting that is taken has an effect, or a reason in the one place that lists those without."""
+def test_every_setting_is_used_or_listed_in_the_readme_as_without_effect() -> None:
+    """Searches the source for each name: a setting that is never read must have a reason in the README's table."""
     tables = [
         SOURCES / "config" / name for name in ("definitions.py", "group_definitions.py", "groups.py", "later.py", "security.py")
     ]
@@ -217,7 +217,7 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
     tables.append(SOURCES / "cli/throttles.py")  # it sets them, also on Apache Kafka
     elsewhere = [path for root in (SOURCES, wire / "tls", wire / "client") for path in root.rglob("*.py") if path not in tables]
     text = "\n".join(path.read_text(encoding="utf-8") for path in elsewhere)
-    # What Kafka's shipped file says is not read by being written down.
+    # Appearing in the shipped defaults does not count as being read.
     text = _without_annotations(re.sub(r"SHIPPED = \{.*?\n\}", "", text, flags=re.DOTALL))
     readme = (SOURCES.parents[1] / "README.md").read_text(encoding="utf-8")
     table = readme.partition("### Settings without effect")[2].partition("###")[0]
@@ -229,7 +229,7 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
             names |= {setting.name.removeprefix("group."), setting.name.split(".", 2)[2]}
         # A pattern that begins with the name is found many times faster than one that begins with a choice of characters.
         is_read = any(re.search(rf"{name}\b(?<=[\"._]{name})", text) for name in map(re.escape, names))
-        is_read |= any(one.coarser == setting.name for one in BROKER_SETTINGS)
+        is_read |= any(other.coarser == setting.name for other in BROKER_SETTINGS)
         is_read |= any(setting.name in bound_names(name) for name in BOUNDED)
         # Their choices are the classes that are built in.
         is_read |= setting.name.endswith(".callback.handler.class")
@@ -237,7 +237,7 @@ def test_what_nothing_reads_says_why_and_stands_in_the_readme() -> None:
 
 
 def _without_annotations(text: str) -> str:
-    """Declared attributes are not read by that."""
+    """Remove attribute declarations, which do not count as reading a setting."""
     return re.sub(r"^    \w+: .*$", "", text, flags=re.MULTILINE)
 
 

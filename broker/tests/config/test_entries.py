@@ -1,4 +1,4 @@
-"""Settings as DescribeConfigs shows them: value, source, and the chain of what would hold otherwise."""
+"""Tests of the entries that DescribeConfigs returns: value, source, and synonyms (the values that would apply otherwise)."""
 
 import pytest
 from tinykraft.config import BrokerConfig
@@ -22,7 +22,7 @@ def find(entries: list[ConfigEntry], name: str) -> ConfigEntry:
     return found
 
 
-def test_a_topic_without_settings_shows_the_brokers() -> None:
+def test_topic_without_overrides_shows_the_brokers_value() -> None:
     entry = find(topic_entries(BROKER, {}, NONE), "max.message.bytes")
     assert (entry.value, entry.source, entry.read_only) == ("1000", ConfigSource.STATIC_BROKER, False)
     assert entry.synonyms == [
@@ -31,7 +31,7 @@ def test_a_topic_without_settings_shows_the_brokers() -> None:
     ]
 
 
-def test_the_chain_from_the_strongest_to_the_weakest() -> None:
+def test_synonyms_are_ordered_by_precedence() -> None:
     dynamic = DynamicSettings(own={"message.max.bytes": "3"}, cluster={"message.max.bytes": "4"})
     entry = find(topic_entries(BROKER, {"max.message.bytes": "2"}, dynamic), "max.message.bytes")
     assert [(synonym.value, synonym.source) for synonym in entry.synonyms] == [
@@ -46,8 +46,8 @@ def test_the_chain_from_the_strongest_to_the_weakest() -> None:
 
 
 @pytest.mark.parametrize(("given", "expected"), [({}, "604800000"), ({"log.retention.hours": "1"}, "3600000")])
-def test_what_larger_units_say_is_a_default(given: dict[str, str], expected: str) -> None:
-    """As Kafka 4.3.1 shows it: the value counts for topics, the broker's own setting is null, and nobody lists the hours."""
+def test_value_derived_from_a_larger_unit_is_reported_as_default(given: dict[str, str], expected: str) -> None:
+    """As in Kafka 4.3.1: topics show the value, the broker's own setting is null, and the hours are not a synonym."""
     broker = BrokerConfig(SHIPPED | given)
     of_a_topic, of_the_broker = (
         find(topic_entries(broker, {}, NONE), "retention.ms"),
@@ -57,7 +57,7 @@ def test_what_larger_units_say_is_a_default(given: dict[str, str], expected: str
     assert (of_the_broker.value, of_the_broker.source, of_the_broker.synonyms) == (None, ConfigSource.DEFAULT, [])
 
 
-def test_larger_units_stand_behind_one_that_is_set() -> None:
+def test_settings_in_larger_units_follow_as_synonyms() -> None:
     broker = BrokerConfig(SHIPPED | {"log.retention.hours": "1", "log.retention.minutes": "5"})
     minutes = find(broker_entries(broker, NONE), "log.retention.minutes")
     assert (minutes.value, minutes.source) == ("5", ConfigSource.STATIC_BROKER)
@@ -87,7 +87,7 @@ def test_types_are_kafkas_numbers() -> None:
     assert [find(entries, name).type for name in names] == [1, 2, 3, 5, 7]
 
 
-def test_only_what_can_change_is_writable() -> None:
+def test_only_dynamic_settings_are_writable() -> None:
     entries = broker_entries(BROKER, NONE)
     assert find(entries, "node.id").read_only
     assert not find(entries, "log.retention.ms").read_only
@@ -95,7 +95,7 @@ def test_only_what_can_change_is_writable() -> None:
     assert find(entries, "num.partitions").source is ConfigSource.DEFAULT
 
 
-def test_what_was_set_for_all_brokers() -> None:
+def test_cluster_entries_list_only_cluster_wide_dynamic_settings() -> None:
     assert cluster_entries(BROKER, NONE) == []
     (entry,) = cluster_entries(BROKER, DynamicSettings(own={"message.max.bytes": "5"}, cluster={"log.retention.ms": "9"}))
     assert (entry.name, entry.value, entry.source) == ("log.retention.ms", "9", ConfigSource.DYNAMIC_DEFAULT_BROKER)

@@ -1,4 +1,4 @@
-"""The settings that people bring: those of testcontainers, of the usual compose files, and Kafka's defaults written out."""
+"""Tests that existing Kafka configurations are accepted: those of testcontainers, Confluent and Bitnami, and all defaults."""
 
 from pathlib import Path
 
@@ -49,10 +49,12 @@ def variables(text: str) -> dict[str, str]:
     ],
     ids=["testcontainers", "confluent", "bitnami", "bitnami-cluster", "bitnami-4"],
 )
-def test_environments(text: str, node_id: int, voters: list[int], listeners: int, cluster: str) -> None:
+def test_environments_of_common_kafka_images_are_accepted(
+    text: str, node_id: int, voters: list[int], listeners: int, cluster: str
+) -> None:
     environment = variables(text)
     config = BrokerConfig(combine(None, environment, []))
-    assert (config.node_id, [one.node_id for one in config.voters], len(config.listeners)) == (node_id, voters, listeners)
+    assert (config.node_id, [voter.node_id for voter in config.voters], len(config.listeners)) == (node_id, voters, listeners)
     assert (cluster_id(environment), foreign(environment)) == (cluster, [])
 
 
@@ -65,7 +67,7 @@ def test_a_node_of_a_dynamic_quorum_does_not_become_a_cluster_of_its_own() -> No
 def test_a_node_of_one_role_has_only_its_listener(role: str, node_id: int, listener: str) -> None:
     shared = "KAFKA_CONTROLLER_QUORUM_VOTERS=1@c1:9093 KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT"
     config = BrokerConfig(combine(None, variables(f"{shared} KAFKA_PROCESS_ROLES={role} KAFKA_NODE_ID={node_id}"), []))
-    assert ([one.name for one in config.listeners], config.is_alone) == ([listener], role == "controller")
+    assert ([endpoint.name for endpoint in config.listeners], config.is_alone) == ([listener], role == "controller")
 
 
 def test_a_controller_keeps_its_data_in_the_metadata_directory() -> None:
@@ -73,7 +75,7 @@ def test_a_controller_keeps_its_data_in_the_metadata_directory() -> None:
     assert BrokerConfig(combine(None, environment, [])).log_directory == "/metadata"
 
 
-def test_bitnamis_variables_stand_between_the_others_and_overrides() -> None:
+def test_bitnami_variables_beat_other_variables_but_not_overrides() -> None:
     environment = variables("KAFKA_CFG_NUM_PARTITIONS=3 KAFKA_NUM_PARTITIONS=2 KAFKA_BROKER_RACK=a KAFKA_CFG_BROKER_RACK=b")
     assert combine("num.partitions=1", environment, []) == {"num.partitions": "3", "broker.rack": "b"}
     assert combine("", environment, ["num.partitions=4"])["num.partitions"] == "4"
@@ -92,7 +94,7 @@ def test_every_setting_may_be_given_at_kafkas_default() -> None:
         assert (config.node_id, config.max_connections, config.queued_max_request_bytes) == (1, 2**31 - 1, 256 * 2**20)
 
 
-def test_what_kafka_4_ignores_in_an_older_file_is_ignored_and_named() -> None:
+def test_settings_removed_in_kafka_4_are_ignored_and_reported() -> None:
     old = {"zookeeper.connect": "zk:2181", "inter.broker.protocol.version": "3.4"}
     (line,) = BrokerConfig(SHIPPED | old).without_effect()
     assert line.endswith("as by Apache Kafka 4: inter.broker.protocol.version, zookeeper.connect")
@@ -117,14 +119,14 @@ def test_a_listener_named_after_a_protocol_has_that_protocol() -> None:
         ("/x # data", "the comment"),
     ],
 )
-def test_a_path_that_was_written_for_a_shell_is_named(name: str, path: str, hint: str) -> None:
+def test_path_with_shell_syntax_gives_a_warning(name: str, path: str, hint: str) -> None:
     (line,) = BrokerConfig(SHIPPED | {name: path}).doubtful_paths()
     assert line.startswith(f"{name}={path}: {hint}")
     assert BrokerConfig(SHIPPED | {name: "/내 자료/a~1"}).doubtful_paths() == []
 
 
 @pytest.mark.parametrize("path", [r"C:\kafka\logs", r"c:\\kafka\\logs", "D:/kafka-logs", r".\tmp", r".\\data"])
-def test_a_path_of_windows_is_named(path: str) -> None:
+def test_windows_path_gives_a_warning(path: str) -> None:
     (line,) = BrokerConfig(combine(f"node.id=1\nlog.dirs={path}", {}, [])).doubtful_paths()
     assert "this is a path of Windows" in line
 
@@ -147,12 +149,12 @@ def test_a_limit_is_turned_off_as_in_kafka(given: str, name: str, value: int) ->
 
 
 @pytest.mark.parametrize("name", ["max.request.size", "max.partition.fetch.bytes", "group.share.enable", "advertised.host.name"])
-def test_what_files_have_by_habit_is_ignored_and_named(name: str) -> None:
+def test_common_non_broker_settings_are_ignored_and_reported(name: str) -> None:
     assert BrokerConfig(SHIPPED | {name: "1"}).without_effect() == [f"these settings are ignored, as by Apache Kafka 4: {name}"]
 
 
 @pytest.mark.parametrize("name", ["a.ssl.keymanager.algorithm", "a.gssapi.sasl.kerberos.service.name"])
-def test_tuning_is_accepted_for_one_listener_as_for_all(name: str) -> None:
+def test_unsupported_tuning_setting_is_also_accepted_for_a_single_listener(name: str) -> None:
     environment = {f"KAFKA_LISTENER_NAME_{name.upper().replace('.', '_')}": "x"}
     (line,) = BrokerConfig(combine(None, environment, [])).without_effect()
     assert line.endswith(f"only Apache Kafka has their features: listener.name.{name}")
@@ -161,6 +163,6 @@ def test_tuning_is_accepted_for_one_listener_as_for_all(name: str) -> None:
 @pytest.mark.parametrize(
     "given", ["listeners=", "listeners=,", "listeners=A://h:²", "controller.quorum.voters=²@h:1", "log.dir="]
 )
-def test_an_empty_or_odd_address_is_refused_by_name(given: str) -> None:
+def test_empty_or_malformed_address_is_rejected_by_name(given: str) -> None:
     with pytest.raises(ConfigError, match=f"^{given.partition('=')[0]}"):
         BrokerConfig(combine(None, {}, [given]))

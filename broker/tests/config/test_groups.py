@@ -1,4 +1,4 @@
-"""The settings of groups: a group's own over the broker's, within the broker's bounds."""
+"""Tests of the settings of groups: a group's own values override the broker's, within bounds that the broker sets."""
 
 import pytest
 from tinykraft.config import BrokerConfig, ConfigError
@@ -28,12 +28,12 @@ def broker(**settings: str) -> BrokerConfig:
         (RESET, "by_duration:P" + "9" * 400 + "D", "earliest, latest or by_duration"),
     ],
 )
-def test_a_refusal_says_what_is_allowed(name: str, text: str, said: str) -> None:
-    with pytest.raises(ConfigError, match=said):
+def test_invalid_group_setting_is_rejected_with_the_allowed_values(name: str, text: str, message: str) -> None:
+    with pytest.raises(ConfigError, match=message):
         check_group(broker(), {name: text})
 
 
-def test_a_group_may_go_as_far_as_its_broker_allows() -> None:
+def test_group_may_use_values_up_to_the_brokers_bounds() -> None:
     own = {"share.delivery.count.limit": "25", RESET: "by_duration:P1DT0.5S"}
     generous = broker(group_share_max_delivery_count_limit="25")
     check_group(generous, own)
@@ -41,37 +41,37 @@ def test_a_group_may_go_as_far_as_its_broker_allows() -> None:
     assert GroupConfig(generous, own).reset_duration_ms == 86_400_500
 
 
-def test_what_another_controller_allowed_moves_to_the_nearest_bound() -> None:
+def test_stored_value_outside_the_bounds_is_clamped() -> None:
     config = GroupConfig(broker(), {LOCK: "1000", "share.delivery.count.limit": "25", RESET: "sideways", "of.a.later.kafka": "1"})
     assert [config.value(name) for name in (LOCK, "share.delivery.count.limit", RESET)] == [15_000, 10, "latest"]
 
 
-def test_a_session_outlasts_a_heartbeat() -> None:
+def test_session_timeout_must_exceed_the_heartbeat_interval() -> None:
     with pytest.raises(ConfigError, match=r"group\.share\.session\.timeout\.ms must be greater than"):
         broker(group_share_session_timeout_ms="5000")
     with pytest.raises(ConfigError, match=r"^consumer\.session\.timeout\.ms must be greater than"):
         check_group(broker(group_consumer_min_session_timeout_ms="1000"), {"consumer.session.timeout.ms": "5000"})
 
 
-def test_assignors_are_known_by_name_and_by_class_and_others_are_named() -> None:
+def test_assignors_are_accepted_by_name_or_class_and_unknown_ones_are_reported() -> None:
     config = broker(group_consumer_assignors="org.example.Own, org.apache.kafka.coordinator.group.assignor.RangeAssignor,uniform")
     assert config.value("group.consumer.assignors") == ("range", "uniform")
     assert "is taken as range,uniform" in config.without_effect()[0]
 
 
-def test_the_state_of_share_groups_is_kept_as_safely_as_offsets() -> None:
+def test_share_state_topic_is_replicated_like_the_offsets_topic() -> None:
     names = ("share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr")
     assert [*map(broker().value, names)] == [3, 2]
     assert [*map(broker(offsets_topic_replication_factor="1").value, names)] == [1, 1]
 
 
 @pytest.mark.parametrize(("given", "used"), [(1, 2**20), (2**21, 2**21)])
-def test_the_state_topic_gets_segments_that_a_topic_may_have(given: int, used: int) -> None:
+def test_segment_size_of_the_share_state_topic_is_raised_to_the_minimum(given: int, used: int) -> None:
     topic = share_state_topic(broker(share_coordinator_state_topic_segment_bytes=str(given)))
     assert topic.settings["segment.bytes"] == str(used)
 
 
-def test_changes_at_run_time_reach_a_group() -> None:
+def test_dynamic_changes_apply_to_groups() -> None:
     configs, image = GroupConfigs(broker()), MetadataImage()
     assert configs.of(image, "a") is configs.of(image, "b")
     changes = [

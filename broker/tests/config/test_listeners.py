@@ -1,4 +1,4 @@
-"""The protocols of listeners, settings for single ones, and passwords."""
+"""Tests of listener settings: security protocols, per-listener overrides, and that passwords are never shown."""
 
 import pytest
 from tinykraft.config import BrokerConfig, ConfigError
@@ -15,13 +15,16 @@ def config(settings: dict[str, str]) -> BrokerConfig:
     return BrokerConfig(SHIPPED | LISTENERS | settings)
 
 
-def test_a_listener_has_its_own_value_or_that_of_all() -> None:
-    made = config({"ssl.client.auth": "Requested", "listener.name.OUTER.ssl.client.auth": "REQUIRED"})
-    assert [made.listener_value(name, "ssl.client.auth") for name in ("OUTER", "CONTROLLER")] == ["required", "requested"]
-    assert (made.tls_listener_names, made.without_effect()) == (["OUTER", "CONTROLLER"], [])
+def test_per_listener_value_overrides_the_general_one() -> None:
+    broker_config = config({"ssl.client.auth": "Requested", "listener.name.OUTER.ssl.client.auth": "REQUIRED"})
+    assert [broker_config.listener_value(name, "ssl.client.auth") for name in ("OUTER", "CONTROLLER")] == [
+        "required",
+        "requested",
+    ]
+    assert (broker_config.tls_listener_names, broker_config.without_effect()) == (["OUTER", "CONTROLLER"], [])
 
 
-def test_a_setting_for_a_listener_that_there_is_not_is_told() -> None:
+def test_setting_for_an_unknown_listener_is_reported() -> None:
     assert config({"listener.name.outr.ssl.client.auth": "required"}).without_effect() == [
         "listener.name.outr.ssl.client.auth has no effect: the listeners are outer, in_side, controller"
     ]
@@ -36,7 +39,7 @@ def test_a_setting_for_a_listener_that_there_is_not_is_told() -> None:
         ({"security.inter.broker.protocol": "SSL", "inter.broker.listener.name": "OUTER"}, "OUTER"),
     ],
 )
-def test_the_listener_between_brokers(settings: dict[str, str], name: str) -> None:
+def test_inter_broker_listener_is_chosen_by_name_or_protocol(settings: dict[str, str], name: str) -> None:
     assert config(settings).inter_broker_listener_name == name
 
 
@@ -50,22 +53,25 @@ def test_the_listener_between_brokers(settings: dict[str, str], name: str) -> No
         ({"listener.name.outer.ssl.provider": "own"}, "is not supported yet"),
     ],
 )
-def test_what_is_refused(settings: dict[str, str], said: str) -> None:
-    with pytest.raises(ConfigError, match=said):
+def test_invalid_listener_settings_are_rejected(settings: dict[str, str], message: str) -> None:
+    with pytest.raises(ConfigError, match=message):
         config(settings)
 
 
-def test_variables_of_the_images() -> None:
+def test_ssl_variables_of_the_kafka_images_are_understood() -> None:
     environment = {
         "KAFKA_SSL_KEYSTORE_FILENAME": "broker.p12",
         "KAFKA_SSL_KEYSTORE_CREDENTIALS": "credentials",
         "KAFKA_SSL_CLIENT_AUTH": "",
         "KAFKA_LISTENER_NAME_IN__SIDE_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM": "",
     }
-    made = config(combine("", with_secrets(environment, {"/etc/kafka/secrets/credentials": "s3cret\n"}.get), []))
-    assert made.value("ssl.keystore.location") == "/etc/kafka/secrets/broker.p12"
-    assert made.value("ssl.keystore.password").value == "s3cret"
-    assert [made.listener_value(name, "ssl.endpoint.identification.algorithm") for name in ("IN_SIDE", "OUTER")] == ["", "https"]
+    broker_config = config(combine("", with_secrets(environment, {"/etc/kafka/secrets/credentials": "s3cret\n"}.get), []))
+    assert broker_config.value("ssl.keystore.location") == "/etc/kafka/secrets/broker.p12"
+    assert broker_config.value("ssl.keystore.password").value == "s3cret"
+    assert [broker_config.listener_value(name, "ssl.endpoint.identification.algorithm") for name in ("IN_SIDE", "OUTER")] == [
+        "",
+        "https",
+    ]
     assert foreign(environment) == []
     with pytest.raises(ConfigError, match=r"^KAFKA_SSL_KEY_CREDENTIALS must name a file") as raised:
         with_secrets({"KAFKA_SSL_KEY_CREDENTIALS": "s3cret"}, lambda path: None)
@@ -74,13 +80,16 @@ def test_variables_of_the_images() -> None:
 
 def test_a_password_is_shown_nowhere() -> None:
     names = ["listener.name.nobody.ssl.keystore.key", "listener.name.outer.ssl.key.password", "ssl.keystore.password"]
-    made = config(dict.fromkeys(names, "s3cret"))
-    entries = broker_entries(made, DynamicSettings(own={"listener.name.outer.ssl.key.password": "s3cret too"}))
-    assert [(one.value, one.sensitive) for one in entries if one.name in names] == [(None, True)] * 3
-    assert "s3cret" not in f"{entries} {vars(made)} {made.without_effect()} {made.value('ssl.keystore.password')}"
+    broker_config = config(dict.fromkeys(names, "s3cret"))
+    entries = broker_entries(broker_config, DynamicSettings(own={"listener.name.outer.ssl.key.password": "s3cret too"}))
+    assert [(entry.value, entry.sensitive) for entry in entries if entry.name in names] == [(None, True)] * 3
+    assert (
+        "s3cret"
+        not in f"{entries} {vars(broker_config)} {broker_config.without_effect()} {broker_config.value('ssl.keystore.password')}"
+    )
 
 
-def test_a_secret_whose_lines_are_not_continued_is_not_shown() -> None:
+def test_multi_line_secret_without_backslashes_is_not_shown_in_the_error() -> None:
     text = "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\ns3cret\n-----END PRIVATE KEY-----"
     with pytest.raises(ConfigError) as raised:
         config(combine(text, {}, []))

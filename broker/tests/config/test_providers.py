@@ -1,4 +1,4 @@
-"""Values that name a config provider, as the files of Strimzi have them."""
+"""Tests of config providers: values such as `${env:NAME}` or `${file:PATH:KEY}`, as Strimzi's properties files use them."""
 
 from pathlib import Path
 
@@ -41,7 +41,7 @@ def test_each_provider_fills_in_its_values(tmp_path: Path) -> None:
     assert (config.value("broker.rack"), config.num_partitions, config.without_effect()) == ("north-r1-${nobody:x}", 3, [])
 
 
-def test_variables_name_providers_too(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_providers_can_be_configured_by_environment_variables(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KAFKA_CONFIG_PROVIDERS", "env")
     monkeypatch.setenv("KAFKA_CONFIG_PROVIDERS_ENV_CLASS", "org.apache.kafka.common.config.provider.EnvVarConfigProvider")
     assert load_config(None, ["broker.rack=${env:OTHER_ZONE}"]).value("broker.rack") == "south"
@@ -72,7 +72,7 @@ def test_a_secret_for_a_mistyped_name_is_not_shown(tmp_path: Path, prefix: str) 
     assert ("ssl.key.pass is ignored" in line, "north" in line) == (True, False)
 
 
-def test_what_is_derived_from_a_setting_sees_the_provided_value(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_derived_settings_use_the_provided_value(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OWN_ID", "1")
     monkeypatch.setenv("OWN_LISTENERS", "PLAINTEXT://127.0.0.1:19092,CONTROLLER://127.0.0.1:19093")
     assert load(tmp_path, "broker.id=${env:OWN_ID}").node_id == 1

@@ -1,4 +1,4 @@
-"""Where settings come from: files, variables as in the apache/kafka image, overrides, and which of them wins."""
+"""Tests of the sources of settings and their precedence: properties files, `KAFKA_*` variables and `--override`."""
 
 import pytest
 from tinykraft.config.broker import BrokerConfig
@@ -32,7 +32,7 @@ url=http://host:1/?a=b
 """
 
 
-def test_a_properties_file() -> None:
+def test_properties_file_is_parsed() -> None:
     assert parse_properties(FILE) == {
         "node.id": "1",
         "listeners": "PLAINTEXT://:9092 , CONTROLLER://:9093",
@@ -73,7 +73,7 @@ def test_a_continuation_at_the_end_of_the_file_is_not_lost() -> None:
         ("a=1\rb=2", {"a": "1", "b": "2"}),
     ],
 )
-def test_the_fine_print_of_java_properties(text: str, expected: dict[str, str]) -> None:
+def test_escapes_and_continuations_follow_java_properties(text: str, expected: dict[str, str]) -> None:
     assert parse_properties(text) == expected
 
 
@@ -106,7 +106,7 @@ log.retention.check.interval.ms=300000
 """
 
 
-def test_the_file_that_kafka_ships_is_taken() -> None:
+def test_server_properties_shipped_with_kafka_is_accepted() -> None:
     config = BrokerConfig(combine(SHIPPED_BY_KAFKA, {}, []))
     assert config.advertised["PLAINTEXT"].host == "localhost"
     assert config.value("log.retention.ms") == 168 * 3_600_000
@@ -131,18 +131,18 @@ def test_variables_are_named_as_in_kafkas_image(variable: str, name: str) -> Non
     assert from_environment({variable: "x"}) == {name: "x"}
 
 
-def test_other_variables_are_left_alone() -> None:
+def test_unrelated_variables_are_ignored() -> None:
     assert from_environment({"PATH": "/bin", "kafka_node_id": "3", "NOT_KAFKA_NODE_ID": "3", "CLUSTER_ID": "x"}) == {}
     assert from_environment(dict.fromkeys(NOT_SETTINGS, "x")) == {}
     assert "KAFKA_LOG4J_ROOT_LOGLEVEL" in NOT_SETTINGS and "KAFKA_HEAP_OPTS" in NOT_SETTINGS
 
 
-def test_values_are_taken_as_they_are() -> None:
+def test_values_of_variables_are_not_trimmed_or_parsed() -> None:
     """The image writes them into a file; a backslash is the only thing that this changes there."""
     assert from_environment({"KAFKA_BROKER_RACK": " a=b:c#d "}) == {"broker.rack": " a=b:c#d "}
 
 
-def test_overrides() -> None:
+def test_override_must_have_the_form_key_equals_value() -> None:
     assert parse_override("log.dirs=/a=b") == ("log.dirs", "/a=b")
     assert parse_override(" node.id = 3 ") == ("node.id", "3")
     assert parse_override("broker.rack=") == ("broker.rack", "")
@@ -151,14 +151,14 @@ def test_overrides() -> None:
             parse_override(text)
 
 
-def test_later_sources_win() -> None:
+def test_overrides_beat_variables_which_beat_the_file() -> None:
     file_text = "node.id=1\nnum.partitions=2\nbroker.rack=file\nlog.dirs=/file"
     environment = {"KAFKA_NUM_PARTITIONS": "3", "KAFKA_BROKER_RACK": "environment"}
     found = combine(file_text, environment, ["broker.rack=override"])
     assert found == {"node.id": "1", "num.partitions": "3", "broker.rack": "override", "log.dirs": "/file"}
 
 
-def test_without_a_file_the_shipped_values_hold() -> None:
+def test_without_a_file_the_shipped_values_apply() -> None:
     """Kafka's server.properties: a broker that can be started at once, with replication factors of one."""
     assert combine(None, {}, []) == SHIPPED
     config = BrokerConfig(combine(None, {}, []))
@@ -170,19 +170,19 @@ def test_without_a_file_the_shipped_values_hold() -> None:
     ("controller", "voter"),
     [("127.0.0.1:18701", "127.0.0.1:18701"), (":18701", "localhost:18701"), ("127.0.0.1:0", "localhost:9093")],
 )
-def test_without_a_file_the_voter_is_where_its_listener_is(controller: str, voter: str) -> None:
+def test_without_a_file_the_voter_address_comes_from_the_controller_listener(controller: str, voter: str) -> None:
     overrides = [f"listeners=PLAINTEXT://127.0.0.1:18700,CONTROLLER://{controller}"]
     assert combine(None, {}, overrides)["controller.quorum.voters"] == f"1@{voter}"
     named = combine(None, {}, [*overrides, "controller.quorum.voters=1@here:1"])
     assert named["controller.quorum.voters"] == "1@here:1"
 
 
-def test_with_a_file_kafkas_built_in_defaults_hold() -> None:
+def test_with_a_file_kafkas_built_in_defaults_apply() -> None:
     config = BrokerConfig(combine("node.id=4\ncontroller.quorum.voters=4@localhost:9093", {}, []))
     assert config.offsets_topic_replication_factor == 3
 
 
-def test_the_old_name_of_the_node_id() -> None:
+def test_broker_id_is_an_alias_of_node_id() -> None:
     assert combine("broker.id=7", {}, []) == {"node.id": "7"}
     assert combine("broker.id=7\nnode.id=7", {}, []) == {"node.id": "7"}
     assert combine(None, {"KAFKA_BROKER_ID": "7"}, [])["node.id"] == "7", "the shipped value is nobody's wish"
@@ -191,8 +191,8 @@ def test_the_old_name_of_the_node_id() -> None:
 
 
 def test_order_of_variables_does_not_matter() -> None:
-    one = {"KAFKA_B": "1", "KAFKA_A": "2"}
-    assert list(from_environment(one)) == list(from_environment(dict(reversed(one.items()))))
+    environment = {"KAFKA_B": "1", "KAFKA_A": "2"}
+    assert list(from_environment(environment)) == list(from_environment(dict(reversed(environment.items()))))
 
 
 def test_a_variable_of_another_program_is_ignored_and_named() -> None:
@@ -215,7 +215,7 @@ def test_a_variable_of_another_program_is_ignored_and_named() -> None:
         ("KAFKA_LISTENER_NAME_INTERNAL_SSL_PROVIDER", "listener.name.internal.ssl.provider"),
     ],
 )
-def test_a_variable_that_kafka_has_and_this_broker_has_not_is_refused_with_the_way_out(variable: str, name: str) -> None:
+def test_variable_for_an_unsupported_setting_is_rejected_with_advice_to_unset_it(variable: str, name: str) -> None:
     with pytest.raises(ConfigError) as raised:
         combine(None, {variable: "required password='s3cret';"}, [])
     text = str(raised.value)
@@ -234,7 +234,7 @@ def test_no_password_of_a_file_or_an_override_is_shown(name: str) -> None:
         combine(None, {}, [f"{name} {value}"])
 
 
-def test_no_setting_is_both_there_and_to_come() -> None:
+def test_every_kafka_setting_is_either_supported_or_listed_as_unsupported() -> None:
     assert not LATER & BY_NAME.keys()
     # Two are ours, and two are read by Kafka's authorizer, not by its broker.
     others = {"unclean.recovery.timeout.ms", "sasl.scram.strict.enable", "super.users", "allow.everyone.if.no.acl.found"}
@@ -246,7 +246,7 @@ def test_a_line_of_jaas_that_has_lost_its_backslash_is_not_shown() -> None:
     assert (line.startswith("username is ignored"), "s3cret" in line) == (True, False)
 
 
-def test_time_outs_of_sasl_and_leftovers_of_kerberos_are_named_and_stop_nothing() -> None:
+def test_sasl_timeouts_and_kerberos_settings_are_reported_but_accepted() -> None:
     environment = {"KAFKA_SASL_KERBEROS_SERVICE_NAME": "kafka", "KAFKA_SASL_LOGIN_CONNECT_TIMEOUT_MS": "15000"}
     (line,) = BrokerConfig(combine(None, environment, [])).without_effect()
     assert line.endswith("sasl.kerberos.service.name, sasl.login.connect.timeout.ms")

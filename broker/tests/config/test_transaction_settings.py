@@ -1,4 +1,4 @@
-"""Unless they are given, the replicas of `__transaction_state` follow those of `__consumer_offsets`."""
+"""Tests that the replication settings of `__transaction_state` default to values derived from `__consumer_offsets`."""
 
 import pytest
 from tinykraft.config import BrokerConfig
@@ -21,6 +21,6 @@ OFFSETS, REPLICAS, MIN_ISR = (
         ({OFFSETS: "3", MIN_ISR: "3"}, (3, 3)),
     ],
 )
-def test_replicas_and_minimum(given: dict[str, str], expected: tuple[int, int]) -> None:
+def test_replication_factor_and_min_isr_default_from_the_offsets_topic(given: dict[str, str], expected: tuple[int, int]) -> None:
     config = BrokerConfig(SHIPPED | given)
     assert (config.transaction_state_log_replication_factor, config.transaction_state_log_min_isr) == expected

@@ -1,4 +1,4 @@
-"""A name that Kafka ignores gives a warning, unless it is a misspelt setting that would have protected the broker."""
+"""Tests of unknown setting names: they give a warning, but a misspelt security setting stops the broker from starting."""
 
 import warnings
 
@@ -52,7 +52,7 @@ def test_an_unknown_name_gives_a_warning_without_its_value(source: str, name: st
         ("oauth.jwks.uri", "sasl.oauthbearer.jwks.endpoint.url"),
     ],
 )
-def test_a_misspelt_protection_stops_the_start_unless_it_is_a_variable(source: str, name: str, meant: str) -> None:
+def test_misspelt_security_setting_stops_the_start_unless_it_is_a_variable(source: str, name: str, meant: str) -> None:
     with pytest.raises(ConfigError, match=f"^{name} .*did you mean {meant}") as refusal:
         start(source, name, "SSL-s3cret")
     assert "s3cret" not in str(refusal.value)
@@ -61,14 +61,14 @@ def test_a_misspelt_protection_stops_the_start_unless_it_is_a_variable(source: s
 
 
 @pytest.mark.parametrize("source", ["file", "variable", "override"])
-def test_a_misspelt_protection_of_one_listener_always_stops_the_start(source: str) -> None:
+def test_misspelt_security_setting_of_one_listener_always_stops_the_start(source: str) -> None:
     with pytest.raises(ConfigError, match=r"^listener\.name\.plaintext.*did you mean ssl\.client\.auth") as refusal:
         start(source, "listener.name.plaintext.ssl.client.aut", "SSL-s3cret")
     assert "s3cret" not in str(refusal.value)
 
 
 @pytest.mark.parametrize("name", ["ssl.truststore.locaton", "sasl.oauthbearer.method", "listener"])
-def test_a_misspelling_that_opens_nothing_gives_a_warning(name: str) -> None:
+def test_misspelling_that_weakens_no_security_only_warns(name: str) -> None:
     assert name in start("file", name, "x", SHIPPED)[0]
 
 
@@ -90,17 +90,19 @@ def test_a_misspelling_that_opens_nothing_gives_a_warning(name: str) -> None:
         "ssl.truststore.filename",
     ],
 )
-def test_a_setting_of_another_program_is_no_misspelling(name: str) -> None:
+def test_setting_of_another_program_is_not_taken_for_a_misspelling(name: str) -> None:
     assert name in start("file", name, "SASL_SSL")[0]
 
 
 @pytest.mark.parametrize(("count", "suggestions"), [(2, 2), (20, 0)])
-def test_suggestions_on_the_event_loop_are_few(caplog: pytest.LogCaptureFixture, count: int, suggestions: int) -> None:
+def test_suggestions_are_skipped_when_many_dynamic_settings_are_unknown(
+    caplog: pytest.LogCaptureFixture, count: int, suggestions: int
+) -> None:
     BrokerConfig(SHIPPED).changed_by({f"log.retention.{count}.{number}": "1" for number in range(count)})
     assert (caplog.text.count("is not a setting"), caplog.text.count("did you mean")) == (count, suggestions)
 
 
-def test_a_stray_line_of_a_key_is_not_shown() -> None:
+def test_stray_line_of_a_private_key_is_not_shown() -> None:
     (line,) = start("file", "MIIEvQIBADANBgkqhkiG9w0BAQ", "=")
     assert "MIIE" not in line
 
@@ -108,4 +110,4 @@ def test_a_stray_line_of_a_key_is_not_shown() -> None:
 def test_a_python_warning_is_shown_even_where_warnings_are_errors() -> None:
     with warnings.catch_warnings(record=True, action="error") as shown:
         show_ignored(["num.partition", "num.partitions", "broker.id"])
-    assert [str(one.message).rpartition("; ")[2] for one in shown] == ["did you mean num.partitions?"]
+    assert [str(warning.message).rpartition("; ")[2] for warning in shown] == ["did you mean num.partitions?"]

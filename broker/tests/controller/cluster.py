@@ -1,4 +1,4 @@
-"""What the tests of the controller share: a picture of a cluster, requests, and deciding with replay at once."""
+"""Helpers for testing the controller's decision functions without Raft: an in-memory cluster, and request builders."""
 
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -26,7 +26,7 @@ Assignments = Sequence[tuple[int, Sequence[int]]]
 
 
 class Cluster:
-    """The state decisions see. `brokers` are registered, `fenced` of them are not usable as leaders."""
+    """The state that a decision function sees. All `brokers` are registered; those in `fenced` cannot lead."""
 
     def __init__(self, brokers: Sequence[int] = (1,), fenced: Sequence[int] = (), **settings: str) -> None:
         self.image = MetadataImage()
@@ -50,7 +50,7 @@ class Cluster:
             self.image = self.image.apply(records, self.image.offset + len(records))
 
     def decide(self, decide: Callable[[Any, DecisionContext], Result[Record, Any]], request: object) -> Any:
-        """The response; what was decided is replayed, and deciding itself changes nothing."""
+        """Run a decision function, check that it left the image unchanged, replay its records and return its response."""
         before = self.image
         result = decide(request, self.context)
         assert self.image is before
@@ -78,8 +78,8 @@ def create(*topics: CreatableTopic, validate_only: bool = False) -> CreateTopics
 
 
 def codes(results: Sequence[Any], name: str = "name") -> list[tuple[str, str]]:
-    """(name, code) of every result, by name."""
-    return sorted((str(getattr(one, name)), ErrorCode(one.error_code).name) for one in results)
+    """Return (name, error code name) for every result, sorted by name."""
+    return sorted((str(getattr(result, name)), ErrorCode(result.error_code).name) for result in results)
 
 
 def outcomes(results: Sequence[Any]) -> list[tuple[str, str | None]]:

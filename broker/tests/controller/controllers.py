@@ -1,4 +1,4 @@
-"""Controllers on voters of a simulated quorum, one or several, and the brokers that they hear."""
+"""Test harness that runs one or several controllers on a simulated Raft quorum, and sends them the requests of brokers."""
 
 from typing import Any
 
@@ -21,14 +21,14 @@ SESSION_MS = 9000
 
 
 class Controller(Voter):
-    """A voter with a controller and the published image. Every incarnation has its own; the disk stays."""
+    """A voter with a controller and the published metadata image. A restart replaces both, and keeps the disk."""
 
     def __init__(self, quorum: Quorum | None = None, node_id: int = 1, **settings: str) -> None:
         self.settings = {name.replace("_", "."): value for name, value in settings.items()}
         super().__init__(quorum, node_id)
 
     def config(self) -> BrokerConfig:
-        voters = ",".join(f"{one}@node-{one}:{PORT}" for one in self.voters)
+        voters = ",".join(f"{voter_id}@node-{voter_id}:{PORT}" for voter_id in self.voters)
         return BrokerConfig(
             {
                 "node.id": str(self.node_id),
@@ -57,7 +57,7 @@ class Controller(Voter):
         self.manager.submit(request, 0, self.responses.append)
 
     def ask(self, request: Request) -> Any:
-        """The response to a request of its own."""
+        """Submit a request, let the quorum settle, and return the response."""
         found: list[Any] = []
         self.manager.submit(request, 0, found.append)
         self.settle()
@@ -65,13 +65,14 @@ class Controller(Voter):
         return response
 
     def enter(self, broker_id: int = 1, incarnation: int = 1) -> None:
-        """A broker registers, and serves."""
+        """Register a broker and unfence it."""
         response = self.ask(registration(broker_id, incarnation))
         assert response.error_code == ErrorCode.NONE
         self.hear(broker_id)
         assert not self.metadata.image.brokers[broker_id].fenced
 
     def hear(self, broker_id: int = 1) -> None:
+        """Send one heartbeat of a broker."""
         assert self.ask(self.heartbeat(broker_id)).error_code == ErrorCode.NONE
 
     def heartbeat(self, broker_id: int = 1) -> BrokerHeartbeatRequest:
@@ -80,13 +81,13 @@ class Controller(Voter):
         return BrokerHeartbeatRequest(broker_id=broker_id, broker_epoch=epoch, current_metadata_offset=image.offset)
 
     def begin(self, *broker_ids: int) -> None:
-        """Lead, with these brokers registered and unfenced."""
+        """Become the leader, then register and unfence these brokers."""
         self.lead()
         for broker_id in broker_ids or (1,):
             self.enter(broker_id)
 
     def live(self, milliseconds: int, *broker_ids: int) -> None:
-        """Time goes by, in which these brokers show themselves once a second."""
+        """Let time pass while these brokers send a heartbeat every second."""
         end = self.quorum.clock.now_ms + milliseconds
         while self.quorum.clock.now_ms < end:
             for broker_id in broker_ids:
@@ -94,6 +95,7 @@ class Controller(Voter):
             self.settle(min(1000, end - self.quorum.clock.now_ms))
 
     def make(self, name: str, *replicas: int) -> None:
+        """Create a topic with one partition on these replicas."""
         assert codes(self.ask(create(topic(name, -1, -1, [(0, replicas)]))).topics) == [(name, "NONE")]
 
     def partition(self, name: str) -> PartitionImage:
@@ -104,20 +106,22 @@ class Controller(Voter):
 
 
 class Controllers(Quorum):
-    """Several of them, on one set of wires."""
+    """Several controllers on one simulated network."""
 
     def __init__(self, size: int = 3, seed: int = 0) -> None:
         super().__init__(0, seed)
         self.ids = tuple(range(1, size + 1))
-        self.controllers = {one: Controller(self, one) for one in self.ids}
+        self.controllers = {node_id: Controller(self, node_id) for node_id in self.ids}
         self.nodes.update(self.controllers)
 
     @property
     def active(self) -> Controller:
-        """The only one that decides; waits for it."""
+        """Wait for the active controller, check that there is only one, and return it."""
         node_id = self.leader.node_id
         self.settle()
-        assert [one.node_id for one in self.controllers.values() if one.up and one.manager.active] == [node_id]
+        assert [
+            controller.node_id for controller in self.controllers.values() if controller.up and controller.manager.active
+        ] == [node_id]
         return self.controllers[node_id]
 
     def cut_off(self, controller: Controller) -> None:

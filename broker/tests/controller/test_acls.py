@@ -1,4 +1,4 @@
-"""CreateAcls and DeleteAcls, and what the ACLs allow a caller to do with topics."""
+"""Tests of the controller's CreateAcls and DeleteAcls, and of how ACLs restrict creating, deleting and growing topics."""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -153,13 +153,13 @@ def test_a_deletion_by_id_shows_the_name_only_to_a_caller_who_may_know_it(rule: 
     assert ("orders" in cluster.image.topics) == (outcome == DENIED)
 
 
-def test_a_refused_deletion_does_not_tell_whether_the_topic_exists() -> None:
+def test_denied_deletion_does_not_reveal_whether_the_topic_exists() -> None:
     request = DeleteTopicsRequest(topic_names=["orders", "missing"])
     assert outcomes(Secured().as_alice(OTHER).decide(topics.delete_topics, request).responses) == [DENIED] * 2
 
 
 @pytest.mark.parametrize(("rule", "outcome", "count"), [(READ, DENIED, 1), (allowed(AclOperation.ALTER), ACCEPTED, 2)])
-def test_more_partitions_need_the_permission_to_alter(rule: Acl, outcome: tuple, count: int) -> None:
+def test_adding_partitions_needs_the_alter_permission(rule: Acl, outcome: tuple, count: int) -> None:
     cluster = Secured().as_alice(rule)
     request = CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="orders", count=2, assignments=None)])
     assert outcomes(cluster.decide(topics.create_partitions, request).results) == [outcome]

@@ -1,4 +1,7 @@
-"""Brokers: registering, coming out of the fence and being fenced, leaving in order, being forgotten, and what they are given."""
+"""Tests of how the controller handles brokers: registration, heartbeats, fencing, controlled shutdown and producer ids.
+
+Each test calls a decision function on an in-memory `Cluster`. An incarnation is one run of a broker's process.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -41,6 +44,7 @@ from .cluster import CLUSTER_ID, Cluster, codes, create, topic
 
 
 def able(name: str, lowest: int, highest: int) -> Feature:
+    """A feature with the range of levels that a broker supports."""
     return Feature(name=name, min_supported_version=lowest, max_supported_version=highest)
 
 
@@ -64,6 +68,7 @@ def registration(broker_id: int = 1, incarnation: int = 5, **changes: Any) -> Br
 
 
 def enter(cluster: Cluster, broker_id: int = 1, incarnation: int = 5, **changes: Any) -> BrokerRegistrationResponse:
+    """Register a broker and return the response."""
     response: BrokerRegistrationResponse = cluster.decide(register, registration(broker_id, incarnation, **changes))
     return response
 
@@ -81,14 +86,14 @@ def beat(
 
 
 def hear(cluster: Cluster, broker_id: int = 1, **wishes: bool) -> BrokerHeartbeatResponse:
-    """A heartbeat of the broker as it is registered, which knows everything."""
+    """Send a heartbeat of a registered broker that has caught up with the metadata."""
     known = cluster.image.brokers[broker_id]
     response: BrokerHeartbeatResponse = cluster.decide(heartbeat, beat(known.epoch, cluster.image.offset, broker_id, **wishes))
     return response
 
 
 def serve(*broker_ids: int, **settings: str) -> Cluster:
-    """A cluster in which these brokers have registered and serve."""
+    """Return a cluster in which these brokers are registered and unfenced."""
     cluster = Cluster((), **settings)
     for broker_id in broker_ids:
         enter(cluster, broker_id)
@@ -97,8 +102,8 @@ def serve(*broker_ids: int, **settings: str) -> Cluster:
 
 
 def make(cluster: Cluster, *replicas: Sequence[int]) -> None:
-    """A topic of one partition for each list."""
-    topics = [topic(f"t{number}", -1, -1, [(0, one)]) for number, one in enumerate(replicas)]
+    """Create topics t0, t1, … with one partition each, on the given replicas."""
+    topics = [topic(f"t{number}", -1, -1, [(0, brokers)]) for number, brokers in enumerate(replicas)]
     assert {code for _, code in codes(cluster.decide(create_topics, create(*topics)).topics)} == {"NONE"}
 
 
@@ -106,7 +111,7 @@ def partition(cluster: Cluster, number: int = 0) -> PartitionImage:
     return cluster.image.topics[f"t{number}"].partitions[0]
 
 
-def test_an_empty_log_begins_with_the_features_and_one_minimum_for_all() -> None:
+def test_activation_on_an_empty_log_writes_features_and_min_insync_replicas() -> None:
     cluster = Cluster((), min_insync_replicas="2")
     cluster.replay(activation_records(cluster.image, cluster.config))
     assert cluster.image.features == {
@@ -120,7 +125,7 @@ def test_an_empty_log_begins_with_the_features_and_one_minimum_for_all() -> None
     assert activation_records(cluster.image, Cluster((), min_insync_replicas="3").config) == [], "whatever another file says"
 
 
-def test_a_transaction_of_a_controller_that_was_cut_off_is_aborted() -> None:
+def test_activation_aborts_an_unfinished_metadata_transaction() -> None:
     config = Cluster(()).config
     begun = MetadataImage().apply([BeginTransactionRecord(), FeatureLevelRecord(name="metadata.version", feature_level=30)], 1)
     first, *others = activation_records(begun, config)
@@ -128,7 +133,7 @@ def test_a_transaction_of_a_controller_that_was_cut_off_is_aborted() -> None:
     assert others == activation_records(MetadataImage(), config)
 
 
-def test_a_log_without_the_minimum_gets_it_unless_nobody_is_eligible() -> None:
+def test_activation_adds_a_missing_min_insync_replicas_only_with_elr() -> None:
     cluster = Cluster(())
     cluster.replay([FeatureLevelRecord(name="metadata.version", feature_level=METADATA_VERSION)])
     assert activation_records(cluster.image, cluster.config) == []
@@ -162,8 +167,8 @@ def test_a_new_incarnation_has_a_new_epoch() -> None:
     assert cluster.decide(heartbeat, beat(first, 100)).error_code == ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_the_same_incarnation_keeps_its_epoch_and_its_place() -> None:
-    """It asks again when it has not heard the response: nothing is taken from it."""
+def test_repeated_registration_of_the_same_incarnation_keeps_epoch_and_partitions() -> None:
+    """A broker registers again when the response was lost."""
     cluster = serve(1)
     make(cluster, [1])
     before, epoch = partition(cluster), cluster.image.brokers[1].epoch
@@ -174,7 +179,7 @@ def test_the_same_incarnation_keeps_its_epoch_and_its_place() -> None:
     assert partition(cluster) == before
 
 
-def test_an_id_belongs_to_who_has_it_until_its_session_ends() -> None:
+def test_duplicate_broker_id_is_rejected_until_the_session_expires() -> None:
     cluster = serve(1)
     timeout_ms = cluster.config.broker_session_timeout_ms
     cluster.now_ms += timeout_ms - 1
@@ -186,15 +191,15 @@ def test_an_id_belongs_to_who_has_it_until_its_session_ends() -> None:
     assert enter(cluster, incarnation=6).error_code == ErrorCode.NONE
 
 
-def test_a_controller_that_has_heard_nobody_lets_the_next_incarnation_in() -> None:
-    """It knows of the former incarnation from the log alone."""
+def test_new_controller_accepts_a_new_incarnation_before_any_heartbeat() -> None:
+    """The controller knows the previous incarnation only from the log."""
     cluster = Cluster((1,))
     cluster.sessions.begin(cluster.image.brokers.values(), cluster.now_ms)
     assert enter(cluster).error_code == ErrorCode.NONE
 
 
 @pytest.mark.parametrize("cluster_id", ["", "MkU3OEVBNTcwNTJENDM2Qg"])
-def test_a_broker_of_another_cluster(cluster_id: str) -> None:
+def test_broker_of_another_cluster_is_rejected(cluster_id: str) -> None:
     cluster = Cluster(())
     assert enter(cluster, cluster_id=cluster_id).error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
     assert (cluster.records, cluster.image.brokers) == ([], {})
@@ -212,9 +217,9 @@ def test_a_broker_of_another_cluster(cluster_id: str) -> None:
     ],
     ids=["none", "reserved", "twice", "another broker's", "its own again", "new ones"],
 )
-def test_directories_belong_to_one_broker(directories: list[int], code: ErrorCode) -> None:
+def test_registration_needs_valid_directories_that_no_other_broker_has(directories: list[int], code: ErrorCode) -> None:
     cluster = Cluster((1, 2))
-    response = enter(cluster, log_dirs=[UUID(int=one) for one in directories])
+    response = enter(cluster, log_dirs=[UUID(int=number) for number in directories])
     assert response.error_code == code
     assert bool(cluster.records) == (code is ErrorCode.NONE)
 
@@ -232,7 +237,7 @@ def test_directories_belong_to_one_broker(directories: list[int], code: ErrorCod
     ],
     ids=["none", "no metadata.version", "no ELR", "ELR too old", "too new", "too old", "right"],
 )
-def test_a_broker_has_to_be_able_to_do_what_was_agreed_on(features: list[Feature], code: ErrorCode) -> None:
+def test_broker_must_support_the_finalized_feature_levels(features: list[Feature], code: ErrorCode) -> None:
     cluster = Cluster(())
     cluster.replay(activation_records(cluster.image, cluster.config))
     assert enter(cluster, features=features).error_code == code
@@ -242,7 +247,7 @@ def test_a_broker_has_to_be_able_to_do_what_was_agreed_on(features: list[Feature
 # Heartbeats and the fence.
 
 
-def test_the_first_heartbeat_that_has_caught_up_ends_the_fencing() -> None:
+def test_first_heartbeat_that_has_caught_up_unfences_the_broker() -> None:
     cluster = Cluster(())
     epoch = enter(cluster).broker_epoch
     late = cluster.decide(heartbeat, beat(epoch, epoch - 1))
@@ -254,8 +259,8 @@ def test_the_first_heartbeat_that_has_caught_up_ends_the_fencing() -> None:
     assert (again.is_fenced, cluster.records) == (False, [])
 
 
-def test_a_heartbeat_has_to_know_the_registration_itself() -> None:
-    """Other records may stand between the epoch and it."""
+def test_broker_stays_fenced_until_it_has_replayed_its_registration_record() -> None:
+    """The registration record can have a higher offset than the broker epoch."""
     cluster = serve(1)
     make(cluster, [1], [1])
     cluster.now_ms += cluster.config.broker_session_timeout_ms
@@ -266,14 +271,14 @@ def test_a_heartbeat_has_to_know_the_registration_itself() -> None:
     assert not cluster.decide(heartbeat, beat(epoch, registered_at)).is_fenced
 
 
-def test_a_broker_that_wants_its_fence_keeps_it() -> None:
+def test_fenced_broker_stays_fenced_while_it_asks_for_it() -> None:
     cluster = Cluster(())
     enter(cluster)
     assert hear(cluster, want_fence=True).is_fenced
     assert cluster.records == []
 
 
-def test_a_broker_that_wants_a_fence_gets_one() -> None:
+def test_broker_that_asks_to_be_fenced_is_fenced() -> None:
     cluster = serve(1, 2)
     make(cluster, [1, 2])
     assert hear(cluster, want_fence=True).is_fenced
@@ -283,14 +288,14 @@ def test_a_broker_that_wants_a_fence_gets_one() -> None:
 
 
 @pytest.mark.parametrize(("broker_id", "epoch"), [(1, 99), (7, 0)])
-def test_a_heartbeat_of_another_incarnation(broker_id: int, epoch: int) -> None:
+def test_heartbeat_with_a_stale_epoch_is_rejected(broker_id: int, epoch: int) -> None:
     cluster = Cluster((1,))
     response = cluster.decide(heartbeat, beat(epoch, 100, broker_id))
     assert (response.error_code, cluster.records) == (ErrorCode.STALE_BROKER_EPOCH, [])
     assert not cluster.sessions.is_valid(broker_id, epoch, cluster.now_ms)
 
 
-def test_who_is_fenced_leads_nothing_and_comes_back_by_its_next_heartbeat() -> None:
+def test_fenced_broker_loses_leadership_and_is_unfenced_by_its_next_heartbeat() -> None:
     cluster = serve(1, 2, 3)
     make(cluster, [1, 2, 3], [2, 1, 3], [1])
     cluster.replay(fence(cluster.image.brokers[1], cluster.context))
@@ -313,8 +318,8 @@ def test_who_is_fenced_leads_nothing_and_comes_back_by_its_next_heartbeat() -> N
 # Another incarnation.
 
 
-def test_a_broker_that_came_back_leads_again_in_a_new_epoch() -> None:
-    """So that whoever knew its log from before it restarted notices."""
+def test_restarted_broker_leads_again_in_a_new_leader_epoch() -> None:
+    """The new epoch tells clients and followers that its log may have changed."""
     cluster = serve(1, 2)
     make(cluster, [1], [2], [2, 1])
     before = [partition(cluster, number) for number in range(3)]
@@ -323,17 +328,15 @@ def test_a_broker_that_came_back_leads_again_in_a_new_epoch() -> None:
     assert partition(cluster, 0).leader == NO_LEADER
     hear(cluster)
     after = [partition(cluster, number) for number in range(3)]
-    assert [one.leader for one in after] == [1, 2, 2]
+    assert [state.leader for state in after] == [1, 2, 2]
     assert after[0].leader_epoch > before[0].leader_epoch
-    assert [one.leader_epoch for one in after[1:]] == [one.leader_epoch for one in before[1:]]
+    assert [state.leader_epoch for state in after[1:]] == [state.leader_epoch for state in before[1:]]
     assert after[2].isr == (2,), "it has to catch up before it is in the ISR again"
 
 
 @pytest.mark.parametrize(("clean", "elr", "recovers"), [(True, (1,), False), (False, (), True)], ids=["clean", "unclean"])
-def test_whoever_did_not_stop_cleanly_may_have_lost_the_end_of_its_logs(
-    clean: bool, elr: tuple[int, ...], recovers: bool
-) -> None:
-    """It is eligible no more; when it led last and nobody else is, it leads all the same and is known to be recovering."""
+def test_broker_that_stopped_uncleanly_leaves_the_elr(clean: bool, elr: tuple[int, ...], recovers: bool) -> None:
+    """It may have lost the end of its log. If it led last and no replica is eligible, it still leads, as RECOVERING."""
     cluster = serve(1)
     make(cluster, [1])
     cluster.now_ms += cluster.config.broker_session_timeout_ms
@@ -345,7 +348,7 @@ def test_whoever_did_not_stop_cleanly_may_have_lost_the_end_of_its_logs(
     assert (back.leader, back.isr, bool(back.leader_recovery_state)) == (1, (1,), recovers)
 
 
-def test_an_unclean_end_is_noticed_behind_the_fence_as_well() -> None:
+def test_unclean_shutdown_is_also_detected_for_a_fenced_broker() -> None:
     cluster = serve(1, 2)
     make(cluster, [1, 2])
     for broker_id in (2, 1):
@@ -356,7 +359,7 @@ def test_an_unclean_end_is_noticed_behind_the_fence_as_well() -> None:
     assert partition(cluster).elr == ()
 
 
-# Leaving in order.
+# Controlled shutdown.
 
 
 def test_leaders_move_away_before_a_broker_stops() -> None:
@@ -367,7 +370,7 @@ def test_leaders_move_away_before_a_broker_stops() -> None:
     assert cluster.image.brokers[1].in_controlled_shutdown
     moved = cluster.image.offset
     assert [(partition(cluster, number).leader, partition(cluster, number).isr) for number in (0, 1)] == [(2, (2,))] * 2
-    # Not before everybody who serves knows it.
+    # It may stop only after all active brokers have replayed the move.
     second = cluster.image.brokers[2]
     for offset in (moved - 1, moved):
         cluster.decide(heartbeat, beat(second.epoch, offset, 2))
@@ -378,8 +381,8 @@ def test_leaders_move_away_before_a_broker_stops() -> None:
     assert cluster.context.usable_brokers == [2]
 
 
-def test_leaders_that_could_not_be_moved_yet_are_waited_for_where_they_were_moved() -> None:
-    """The first decision found the disk full: what is written in the meantime stands before it."""
+def test_shutdown_waits_for_the_offset_at_which_leaders_were_really_moved() -> None:
+    """The first decision is not written, as on a full disk, so other records come before the move."""
     cluster = serve(1, 2)
     make(cluster, [1, 2])
     first, second = cluster.image.brokers[1], cluster.image.brokers[2]
@@ -399,19 +402,19 @@ def test_a_broker_that_leads_nothing_stops_at_once() -> None:
     response = hear(cluster, want_shut_down=True)
     assert (response.is_fenced, response.should_shut_down) == (True, True)
     assert (partition(cluster).leader, partition(cluster).isr) == (2, (2,))
-    # It goes by its own wish, and may be back soon in another incarnation.
+    # It stopped voluntarily, so a new incarnation may register at once.
     assert enter(cluster, incarnation=6).error_code == ErrorCode.NONE
     assert not cluster.image.brokers[1].in_controlled_shutdown
 
 
-def test_a_broker_behind_the_fence_may_go_at_once() -> None:
+def test_fenced_broker_may_shut_down_at_once() -> None:
     cluster = Cluster(())
     enter(cluster)
     response = hear(cluster, want_shut_down=True)
     assert (response.is_fenced, response.should_shut_down, cluster.records) == (True, True, [])
 
 
-def test_the_last_broker_stops_although_nobody_takes_its_leaders() -> None:
+def test_last_broker_may_shut_down_although_its_partitions_lose_their_leader() -> None:
     cluster = serve(1)
     make(cluster, [1])
     assert not hear(cluster, want_shut_down=True).should_shut_down
@@ -422,7 +425,7 @@ def test_the_last_broker_stops_although_nobody_takes_its_leaders() -> None:
     assert (partition(cluster).leader, partition(cluster).leader_recovery_state) == (1, 0)
 
 
-def test_who_wants_to_stop_is_given_no_leaders() -> None:
+def test_broker_in_controlled_shutdown_is_not_elected() -> None:
     cluster = serve(1, 2)
     make(cluster, [1, 2])
     hear(cluster, want_shut_down=True)
@@ -432,10 +435,10 @@ def test_who_wants_to_stop_is_given_no_leaders() -> None:
     assert cluster.image.brokers[1].in_controlled_shutdown, "a heartbeat that was under way does not take it back"
 
 
-# Being forgotten.
+# Unregistering.
 
 
-def test_a_broker_that_is_forgotten_leaves_its_partitions() -> None:
+def test_unregistered_broker_is_removed_from_isr_and_elr() -> None:
     cluster = serve(1, 2)
     make(cluster, [1, 2], [1])
     epoch = cluster.image.brokers[1].epoch
@@ -450,37 +453,37 @@ def test_a_broker_that_is_forgotten_leaves_its_partitions() -> None:
     assert cluster.image.brokers[1].epoch > epoch
 
 
-def test_a_broker_nobody_knows_cannot_be_forgotten() -> None:
+def test_unregistering_an_unknown_broker_fails() -> None:
     cluster = Cluster((1,))
     response = cluster.decide(unregister, UnregisterBrokerRequest(broker_id=9))
     assert (response.error_code, cluster.records) == (ErrorCode.BROKER_ID_NOT_REGISTERED, [])
     assert response.error_message == "Broker ID 9 is not currently registered"
 
 
-# What else is written.
+# Producer ids and other records.
 
 
 def test_every_block_of_producer_ids_is_given_once() -> None:
     cluster = serve(1, 2)
     epochs = {broker_id: known.epoch for broker_id, known in cluster.image.brokers.items()}
     starts = [
-        cluster.decide(allocate_producer_ids, AllocateProducerIdsRequest(broker_id=one, broker_epoch=epochs[one]))
-        for one in (1, 2, 1)
+        cluster.decide(allocate_producer_ids, AllocateProducerIdsRequest(broker_id=broker_id, broker_epoch=epochs[broker_id]))
+        for broker_id in (1, 2, 1)
     ]
-    assert [(one.producer_id_start, one.producer_id_len) for one in starts] == [
+    assert [(response.producer_id_start, response.producer_id_len) for response in starts] == [
         (number * PRODUCER_ID_BLOCK, PRODUCER_ID_BLOCK) for number in range(3)
     ]
 
 
 @pytest.mark.parametrize(("broker_id", "epoch"), [(1, 99), (7, 0)])
-def test_a_former_incarnation_gets_no_producer_ids(broker_id: int, epoch: int) -> None:
+def test_broker_with_a_stale_epoch_gets_no_producer_ids(broker_id: int, epoch: int) -> None:
     cluster = Cluster((1,))
     response = cluster.decide(allocate_producer_ids, AllocateProducerIdsRequest(broker_id=broker_id, broker_epoch=epoch))
     assert (response.error_code, cluster.records) == (ErrorCode.STALE_BROKER_EPOCH, [])
     assert cluster.image.next_producer_id == 0
 
 
-def test_the_records_of_a_fence_say_whose_it_is() -> None:
+def test_fence_record_names_the_broker_and_its_epoch() -> None:
     cluster = serve(1)
     known = cluster.image.brokers[1]
     assert fence(known, cluster.context) == [BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=known.epoch, fenced=1)]

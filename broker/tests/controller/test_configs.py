@@ -1,4 +1,7 @@
-"""Changing settings. The expected codes and words are those of Apache Kafka 4.3.1, but where it would ignore a setting."""
+"""Tests of the controller's IncrementalAlterConfigs.
+
+The expected error codes and messages are those of Apache Kafka 4.3.1, except where Kafka would ignore a setting.
+"""
 
 import pytest
 from tinykraft.controller.brokers import fence
@@ -48,14 +51,14 @@ def settings(cluster: Cluster, name: str = "t", kind: int = TOPIC_RESOURCE) -> d
     return dict(cluster.image.config(kind, name))
 
 
-def test_setting_and_removing(cluster: Cluster) -> None:
+def test_topic_settings_are_set_and_deleted(cluster: Cluster) -> None:
     assert alter(cluster, ("retention.ms", SET, " 5 "), ("segment.bytes", SET, "2000000")) == ("NONE", None)
     assert settings(cluster) == {"retention.ms": "5", "segment.bytes": "2000000"}
     assert alter(cluster, ("retention.ms", DELETE, None)) == ("NONE", None)
     assert settings(cluster) == {"segment.bytes": "2000000"}
 
 
-def test_what_is_as_it_was_leaves_no_record(cluster: Cluster) -> None:
+def test_change_without_effect_writes_no_record(cluster: Cluster) -> None:
     alter(cluster, ("retention.ms", SET, "5"))
     for change in (("retention.ms", SET, "5"), ("segment.ms", DELETE, None), ("no.such", DELETE, None)):
         assert alter(cluster, change) == ("NONE", None)
@@ -63,8 +66,8 @@ def test_what_is_as_it_was_leaves_no_record(cluster: Cluster) -> None:
     assert alter(cluster) == ("NONE", None)
 
 
-def test_lists(cluster: Cluster) -> None:
-    """From the broker's value on when the topic has none."""
+def test_append_and_subtract_change_a_list_setting(cluster: Cluster) -> None:
+    """If the topic has no value of its own, they start from the broker's."""
     alter(cluster, ("cleanup.policy", APPEND, "compact"))
     assert settings(cluster) == {"cleanup.policy": "delete,compact"}
     alter(cluster, ("cleanup.policy", APPEND, "compact,delete"))
@@ -100,14 +103,14 @@ def test_lists(cluster: Cluster) -> None:
         ),
     ],
 )
-def test_what_is_refused(cluster: Cluster, changes: list[Change], code: str, message: str) -> None:
+def test_invalid_topic_change_is_rejected(cluster: Cluster, changes: list[Change], code: str, message: str) -> None:
     found = alter(cluster, *changes)
     assert found[0] == code
     assert message in (found[1] or "")
     assert settings(cluster) == {}
 
 
-def test_one_bad_change_refuses_all_of_its_resource(cluster: Cluster) -> None:
+def test_one_invalid_change_rejects_all_changes_of_its_resource(cluster: Cluster) -> None:
     request = request_of(
         resource("t", ("retention.ms", SET, "5"), ("segment.ms", SET, "x")), resource("u", ("retention.ms", SET, "6"))
     )
@@ -116,7 +119,7 @@ def test_one_bad_change_refuses_all_of_its_resource(cluster: Cluster) -> None:
     assert (settings(cluster), settings(cluster, "u")) == ({}, {"retention.ms": "6"})
 
 
-def test_validating_changes_nothing(cluster: Cluster) -> None:
+def test_validate_only_changes_nothing(cluster: Cluster) -> None:
     request = request_of(
         resource("t", ("retention.ms", SET, "5")), resource("no", ("retention.ms", SET, "5")), validate_only=True
     )
@@ -125,10 +128,10 @@ def test_validating_changes_nothing(cluster: Cluster) -> None:
     assert settings(cluster) == {}
 
 
-def test_a_resource_that_is_named_twice(cluster: Cluster) -> None:
+def test_duplicate_resource_is_rejected(cluster: Cluster) -> None:
     request = request_of(*[resource("t", ("retention.ms", SET, value)) for value in ("5", "6")])
     responses = cluster.decide(alter_configs, request).responses
-    assert [(ErrorCode(one.error_code).name, one.error_message) for one in responses] == [
+    assert [(ErrorCode(response.error_code).name, response.error_message) for response in responses] == [
         ("INVALID_REQUEST", "Each resource must appear at most once.")
     ] * 2
     assert settings(cluster) == {}
@@ -146,13 +149,13 @@ def test_a_resource_that_is_named_twice(cluster: Cluster) -> None:
         (8, "t", "INVALID_REQUEST", "resource type 8"),
     ],
 )
-def test_resources_that_there_are_not(cluster: Cluster, kind: int, name: str, code: str, message: str) -> None:
+def test_unknown_resource_is_rejected(cluster: Cluster, kind: int, name: str, code: str, message: str) -> None:
     found = alter(cluster, ("log.retention.ms", SET, "5"), name=name, kind=kind)
     assert found[0] == code
     assert message in (found[1] or "")
 
 
-def test_settings_of_one_broker_and_of_all(cluster: Cluster) -> None:
+def test_per_broker_and_cluster_wide_settings_are_stored_separately(cluster: Cluster) -> None:
     assert alter(cluster, ("log.retention.ms", SET, "5"), name="1", kind=BROKER_RESOURCE) == ("NONE", None)
     assert alter(cluster, ("log.retention.ms", SET, "6"), name="", kind=BROKER_RESOURCE) == ("NONE", None)
     assert settings(cluster, "1", BROKER_RESOURCE) == {"log.retention.ms": "5"}
@@ -171,7 +174,7 @@ def test_settings_of_one_broker_and_of_all(cluster: Cluster) -> None:
         (("leader.replication.throttled.rate", SET, "-5"), "INVALID_REQUEST", "it takes a whole number from 0"),
     ],
 )
-def test_settings_of_brokers_that_are_refused(cluster: Cluster, change: Change, code: str, message: str) -> None:
+def test_invalid_broker_change_is_rejected(cluster: Cluster, change: Change, code: str, message: str) -> None:
     found = alter(cluster, change, name="1", kind=BROKER_RESOURCE)
     assert found[0] == code
     assert message in (found[1] or "")
@@ -189,17 +192,17 @@ def test_the_number_of_stored_names_is_bounded(cluster: Cluster) -> None:
     assert alter(cluster, ("one.more", SET, "1"), name="1", kind=BROKER_RESOURCE)[0] == "INVALID_CONFIG"
 
 
-def test_who_may_lead_can_be_loosened_for_one_topic_and_for_all(cluster: Cluster) -> None:
+def test_unclean_election_can_be_enabled_per_topic_and_cluster_wide(cluster: Cluster) -> None:
     assert alter(cluster, ("unclean.leader.election.enable", SET, "true")) == ("NONE", None)
     assert alter(cluster, ("unclean.leader.election.enable", SET, "true"), name="", kind=BROKER_RESOURCE) == ("NONE", None)
     assert settings(cluster) == settings(cluster, "", BROKER_RESOURCE) == {"unclean.leader.election.enable": "true"}
 
 
-# The minimum of in-sync replicas says who is eligible (KIP-966).
+# min.insync.replicas determines the eligible leader replicas (ELR, KIP-966).
 
 
 def without_leaders() -> Cluster:
-    """Topics t and u, which brokers have left one after the other: there are eligible and last known leaders."""
+    """Return a cluster whose topics t and u have lost all brokers, so that they have an ELR and a last known ELR."""
     cluster = Cluster((1, 2))
     cluster.decide(create_topics, create(topic("t", -1, -1, [(0, [1, 2])]), topic("u", -1, -1, [(0, [1, 2])])))
     for broker_id in (1, 2):
@@ -210,7 +213,10 @@ def without_leaders() -> Cluster:
 
 def eligible(cluster: Cluster) -> dict[str, tuple[tuple[int, ...], tuple[int, ...]]]:
     """(ELR, last known ELR) of each topic's only partition."""
-    return {name: (one.partitions[0].elr, one.partitions[0].last_known_elr) for name, one in sorted(cluster.image.topics.items())}
+    return {
+        name: (image.partitions[0].elr, image.partitions[0].last_known_elr)
+        for name, image in sorted(cluster.image.topics.items())
+    }
 
 
 @pytest.mark.parametrize(
@@ -218,7 +224,7 @@ def eligible(cluster: Cluster) -> dict[str, tuple[tuple[int, ...], tuple[int, ..
     [(TOPIC_RESOURCE, "t", ["t"]), (BROKER_RESOURCE, "", ["t", "u"])],
     ids=["one topic", "all topics"],
 )
-def test_another_minimum_forgets_who_was_eligible_under_the_former(kind: int, name: str, gone: list[str]) -> None:
+def test_changing_min_insync_replicas_clears_the_elr(kind: int, name: str, gone: list[str]) -> None:
     cluster = without_leaders()
     before = eligible(cluster)
     assert alter(cluster, ("min.insync.replicas", SET, "2"), name=name, kind=kind) == ("NONE", None)
@@ -228,7 +234,7 @@ def test_another_minimum_forgets_who_was_eligible_under_the_former(kind: int, na
     assert cluster.records == [], "it is the same minimum"
 
 
-def test_a_minimum_that_is_not_taken_forgets_nobody() -> None:
+def test_elr_is_kept_unless_min_insync_replicas_really_changes() -> None:
     cluster = without_leaders()
     before = eligible(cluster)
     change = ("min.insync.replicas", SET, "2")
@@ -245,7 +251,7 @@ def test_a_minimum_that_is_not_taken_forgets_nobody() -> None:
         ("", (DELETE, None), "Cluster-level min.insync.replicas cannot be removed while ELR is enabled."),
     ],
 )
-def test_the_whole_cluster_has_one_minimum(
+def test_min_insync_replicas_cannot_be_set_per_broker_or_removed_with_elr(
     cluster: Cluster, name: str, change: tuple[Operation, str | None], message: str
 ) -> None:
     alter(cluster, ("min.insync.replicas", SET, "1"), name="", kind=BROKER_RESOURCE)
@@ -258,7 +264,7 @@ def test_the_whole_cluster_has_one_minimum(
     assert settings(cluster, "1", BROKER_RESOURCE) == {}
 
 
-def test_when_nothing_can_be_appended() -> None:
+def test_storage_error_is_reported_for_every_resource() -> None:
     error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "full")
     responses = refuse_alter(request_of(resource("t"), resource("u")), error).responses
     assert codes(responses, "resource_name") == [("t", "KAFKA_STORAGE_ERROR"), ("u", "KAFKA_STORAGE_ERROR")]

@@ -1,4 +1,4 @@
-"""What decisions may look at."""
+"""Tests of `DecisionContext`, the read-only view of the cluster that the controller's decision functions get."""
 
 from tinykraft.metadata.image import BROKER_RESOURCE
 from tinykraft_wire.protocol.messages.metadata_records import BrokerRegistrationChangeRecord, ConfigRecord
@@ -6,15 +6,15 @@ from tinykraft_wire.protocol.messages.metadata_records import BrokerRegistration
 from .cluster import CLUSTER_ID, Cluster
 
 
-def test_brokers_that_may_hold_replicas() -> None:
-    """Fenced ones may, those that are about to go may not."""
+def test_usable_brokers_include_fenced_ones_but_not_those_shutting_down() -> None:
+    """Usable brokers are those that may get new replicas."""
     cluster = Cluster((3, 1, 2), fenced=(1,))
     assert cluster.context.usable_brokers == [1, 2, 3]
     cluster.replay([BrokerRegistrationChangeRecord(broker_id=2, broker_epoch=2, in_controlled_shutdown=1)])
     assert cluster.context.usable_brokers == [1, 3]
 
 
-def test_settings_of_all_brokers() -> None:
+def test_dynamic_settings_contain_only_cluster_wide_values() -> None:
     cluster = Cluster()
     assert cluster.context.dynamic == {}
     for name, value in (("", "1"), ("1", "2")):
@@ -22,14 +22,14 @@ def test_settings_of_all_brokers() -> None:
     assert cluster.context.dynamic == {"log.retention.ms": "1"}
 
 
-def test_where_the_next_record_will_stand() -> None:
+def test_next_offset_follows_the_replayed_records() -> None:
     cluster = Cluster(())
     assert cluster.context.next_offset == 0
     cluster.replay([ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name="a", value="b")] * 3)
     assert cluster.context.next_offset == 3
 
 
-def test_who_is_alive_at_which_time() -> None:
+def test_session_is_valid_until_its_timeout() -> None:
     cluster = Cluster((1,))
     cluster.sessions.touch(1, 1, 5, 0)
     cluster.now_ms = cluster.config.broker_session_timeout_ms - 1

@@ -1,4 +1,4 @@
-"""Controllers: who may register, and what is known of them then."""
+"""Tests of ControllerRegistration: which controllers may register, and what the metadata then records about them."""
 
 from tinykraft.controller.brokers import register_controller
 from tinykraft.metadata.image import EndpointImage, FeatureRange
@@ -14,16 +14,16 @@ from .cluster import Cluster
 VOTERS = "1@a:9093,2@b:9093,3@c:9093"
 
 
-def test_a_controller_that_nobody_votes_for_is_told_so() -> None:
+def test_controller_that_is_not_a_voter_is_rejected_with_advice() -> None:
     cluster = Cluster((), controller_quorum_voters=VOTERS)
     response = cluster.decide(register_controller, ControllerRegistrationRequest(controller_id=4))
     assert (response.error_code, cluster.records) == (ErrorCode.INCONSISTENT_VOTER_SET, [])
-    said = "node 4 is not among the voters 1, 2, 3 of node 1; make controller.quorum.voters the same on all nodes"
-    said += ", or raise kraft.version to 1 to add controllers"
-    assert response.error_message == said
+    message = "node 4 is not among the voters 1, 2, 3 of node 1; make controller.quorum.voters the same on all nodes"
+    message += ", or raise kraft.version to 1 to add controllers"
+    assert response.error_message == message
 
 
-def test_a_controller_makes_its_endpoints_known() -> None:
+def test_registration_records_the_controllers_endpoints_and_features() -> None:
     cluster = Cluster((), controller_quorum_voters=VOTERS)
     request = ControllerRegistrationRequest(
         controller_id=3,
@@ -35,8 +35,8 @@ def test_a_controller_makes_its_endpoints_known() -> None:
     (record,) = cluster.records
     assert isinstance(record, RegisterControllerRecord)
     assert (record.controller_id, record.incarnation_id) == (3, UUID(int=4))
-    assert [(one.name, one.host, one.port) for one in record.end_points] == [("CONTROLLER", "h", 9093)]
-    assert [(one.name, one.min_supported_version, one.max_supported_version) for one in record.features] == [
+    assert [(endpoint.name, endpoint.host, endpoint.port) for endpoint in record.end_points] == [("CONTROLLER", "h", 9093)]
+    assert [(feature.name, feature.min_supported_version, feature.max_supported_version) for feature in record.features] == [
         ("metadata.version", 7, 30)
     ]
     known = cluster.image.controllers[3]

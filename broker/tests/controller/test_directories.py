@@ -1,4 +1,4 @@
-"""A broker of Apache Kafka's tells in which of its directories a replica is."""
+"""Tests of AssignReplicasToDirs, with which an Apache Kafka broker reports the log directory of each replica."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ from tinykraft_wire.protocol.types import UUID
 from .cluster import Cluster
 
 TOPIC = UUID(int=7)
-# What `Cluster` registers for broker 1, and one that nobody has.
+# The directory that `Cluster` registers for broker 1, and one that no broker has.
 OWN, LOST = UUID(int=101), UUID(int=999)
 
 
@@ -36,9 +36,9 @@ def ask(cluster: Cluster, directory: UUID, *indexes: int, topic: UUID = TOPIC, e
     return cluster.decide(assign_replicas, AssignReplicasToDirsRequest(broker_id=1, broker_epoch=epoch, directories=directories))
 
 
-def test_the_directory_of_one_replica_is_noted(cluster: Cluster) -> None:
+def test_directory_of_a_replica_is_recorded(cluster: Cluster) -> None:
     response = ask(cluster, OWN, 0, 1, 2)
-    codes = {one.partition_index: ErrorCode(one.error_code).name for one in response.directories[0].topics[0].partitions}
+    codes = {result.partition_index: ErrorCode(result.error_code).name for result in response.directories[0].topics[0].partitions}
     assert codes == {0: "NONE", 1: "NOT_LEADER_OR_FOLLOWER", 2: "UNKNOWN_TOPIC_OR_PARTITION"}
     partition = cluster.image.topics["t"].partitions[0]
     assert partition.directories == (OWN, UUID(int=0))
@@ -55,6 +55,6 @@ def test_a_replica_in_a_lost_directory_leaves_the_isr(cluster: Cluster) -> None:
     assert (partition.leader, partition.isr, partition.directories[0]) == (2, (2,), LOST)
 
 
-def test_a_former_incarnation_assigns_nothing(cluster: Cluster) -> None:
+def test_request_with_a_stale_broker_epoch_is_rejected(cluster: Cluster) -> None:
     assert ask(cluster, OWN, 0, epoch=9).error_code == ErrorCode.STALE_BROKER_EPOCH
     assert not cluster.records

@@ -1,4 +1,4 @@
-"""Elections, ISR and ELR: what one change makes of a partition."""
+"""Tests of `PartitionChange`: how one change affects a partition's leader, in-sync replicas (ISR) and eligible replicas (ELR)."""
 
 import uuid
 from collections.abc import Iterable
@@ -33,7 +33,7 @@ def after(
     minimum: int = 2,
     state: int | None = None,
 ) -> PartitionImage:
-    """The partition behind the change, as everybody who replays the record has it."""
+    """Return the partition after the record of the change has been replayed."""
     living = set(alive)
     change = PartitionChange(
         before,
@@ -66,44 +66,44 @@ def after(
     return MetadataImage().apply(made, 2).topics["t"].partitions[0]
 
 
-def test_nothing_changes_when_nothing_is_to_be_changed() -> None:
+def test_healthy_partition_is_left_unchanged() -> None:
     before = partition((1, 2, 3))
     assert after(before, {1, 2, 3}) is before
 
 
-def test_the_next_in_the_isr_leads_in_a_new_epoch() -> None:
+def test_next_isr_member_is_elected_in_a_new_epoch() -> None:
     found = after(partition((1, 2, 3)), {2, 3}, isr=(2, 3))
     assert (found.leader, found.isr, found.leader_epoch, found.partition_epoch) == (2, (2, 3), 6, 9)
     assert found.elr == ()
 
 
-def test_a_shrunk_isr_changes_no_epoch_of_the_leader() -> None:
+def test_shrinking_the_isr_keeps_the_leader_epoch() -> None:
     found = after(partition((1, 2, 3)), {1, 2}, isr=(1, 2))
     assert (found.leader, found.leader_epoch, found.partition_epoch) == (1, 5, 9)
 
 
-def test_who_leaves_an_isr_under_the_minimum_is_eligible() -> None:
+def test_replica_leaving_an_isr_below_min_isr_joins_the_elr() -> None:
     found = after(partition((1, 2)), {1}, isr=(1,))
     assert (found.isr, found.elr) == ((1,), (2,))
     back = after(found, {1, 2}, isr=(1, 2))
     assert (back.isr, back.elr) == ((1, 2), ())
 
 
-def test_an_empty_isr_is_led_from_the_elr() -> None:
-    one = after(partition((1, 2)), {1}, isr=(1,))
-    nobody = after(one, set(), isr=())
+def test_leader_is_elected_from_the_elr_when_the_isr_is_empty() -> None:
+    shrunk = after(partition((1, 2)), {1}, isr=(1,))
+    nobody = after(shrunk, set(), isr=())
     assert (nobody.leader, nobody.isr, nobody.elr, nobody.last_known_elr) == (NO_LEADER, (), (2, 1), (1,))
     found = after(nobody, {2, 3})
     assert (found.leader, found.isr, found.elr, found.last_known_elr) == (2, (2,), (1,), ())
     assert found.leader_recovery_state == RECOVERED
 
 
-def test_while_somebody_is_in_the_isr_the_elr_does_not_lead() -> None:
+def test_elr_member_is_not_elected_while_the_isr_is_not_empty() -> None:
     found = after(partition((1,), elr=(2,)), {2, 3})
     assert (found.leader, found.isr, found.elr) == (NO_LEADER, (1,), (2,))
 
 
-def test_an_unclean_shutdown_leaves_isr_and_elr() -> None:
+def test_unclean_shutdown_removes_a_replica_from_isr_and_elr() -> None:
     before = partition((1,), elr=(2, 3))
     found = after(before, {1}, unclean=(2,))
     assert found.elr == (3,)
@@ -111,7 +111,7 @@ def test_an_unclean_shutdown_leaves_isr_and_elr() -> None:
     assert (found.leader, found.isr, found.elr) == (2, (2,), ())
 
 
-def test_when_nobody_is_eligible_the_last_known_leader_leads_and_has_to_recover() -> None:
+def test_last_known_leader_is_elected_as_recovering_when_no_replica_is_eligible() -> None:
     before = partition((), NO_LEADER, last=(3,))
     assert after(before, {1, 2}).leader == NO_LEADER
     found = after(before, {1, 2, 3})
@@ -119,7 +119,7 @@ def test_when_nobody_is_eligible_the_last_known_leader_leads_and_has_to_recover(
     assert found.leader_recovery_state == RECOVERING
 
 
-def test_an_unclean_election_takes_anybody_alive() -> None:
+def test_unclean_election_picks_any_live_replica() -> None:
     before = partition((1,))
     assert after(before, {2}).leader == NO_LEADER
     found = after(before, {2}, election=Election.UNCLEAN)
@@ -131,19 +131,19 @@ def test_an_unclean_election_is_clean_when_it_can_be() -> None:
     assert (found.leader, found.leader_recovery_state) == (3, RECOVERED)
 
 
-def test_the_preferred_leader_is_given_back() -> None:
+def test_preferred_election_restores_the_first_replica_if_it_is_alive() -> None:
     before = partition((1, 2, 3), 2)
     assert after(before, {1, 2, 3}).leader == 2
     assert after(before, {1, 2, 3}, election=Election.PREFERRED).leader == 1
     assert after(before, {2, 3}, election=Election.PREFERRED).leader == 2
 
 
-def test_the_leader_says_when_it_has_recovered() -> None:
+def test_leader_can_report_that_it_has_recovered() -> None:
     found = after(partition((3,), 3, state=RECOVERING), {2, 3}, isr=(3, 2), state=RECOVERED)
     assert (found.isr, found.leader_recovery_state) == ((3, 2), RECOVERED)
 
 
-def test_the_minimum_is_not_more_than_the_replicas() -> None:
+def test_min_isr_is_capped_at_the_number_of_replicas() -> None:
     found = after(partition((1,), replicas=(1,)), set(), isr=(), minimum=2)
     assert (found.leader, found.isr, found.elr) == (NO_LEADER, (), (1,))
     assert after(found, {1}).leader == 1

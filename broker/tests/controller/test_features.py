@@ -1,4 +1,4 @@
-"""Feature levels: which changes are taken, in whose words the others are refused, and what a level makes the controller write."""
+"""Tests of UpdateFeatures: which changes of feature levels are accepted, the errors for the others, and their side effects."""
 
 from collections.abc import Mapping
 
@@ -40,7 +40,7 @@ OLDER_LEVELS = {METADATA: 30, ELR: 1}
 
 
 def begun(levels: Mapping[str, int] = NEWEST_LEVELS) -> Cluster:
-    """Node 1 decides; nobody has registered."""
+    """Return a newly activated cluster with node 1 as the controller, in which no node has registered yet."""
     cluster = Cluster((), controller_quorum_voters="1@a:9093,2@b:9093,3@c:9093", min_insync_replicas="2")
     cluster.replay(activation_records(cluster.image, cluster.config, levels))
     return cluster
@@ -55,7 +55,7 @@ def running(levels: Mapping[str, int] = NEWEST_LEVELS, ranges: Ranges = SUPPORTE
 
 
 def start_broker(cluster: Cluster, node_id: int, ranges: Ranges = SUPPORTED_FEATURES) -> ErrorCode:
-    """A new incarnation of a broker, which serves unless it is refused."""
+    """Register and unfence a new incarnation of a broker; returns the error code of the registration."""
     cluster.sessions.close(node_id)
     request = BrokerRegistrationRequest(
         broker_id=node_id,
@@ -84,18 +84,18 @@ def start_controller(cluster: Cluster, node_id: int, ranges: Ranges = SUPPORTED_
 
 
 def change(cluster: Cluster, kind: int, levels: Mapping[str, int], *, validate_only: bool = False) -> str | None:
-    """Why it is refused; then nothing was written."""
+    """Send UpdateFeatures; returns None on success, else the error message, after checking that nothing was written."""
     updates = [FeatureUpdateKey(feature=name, max_version_level=level, upgrade_type=kind) for name, level in levels.items()]
     response = cluster.decide(update_features, UpdateFeaturesRequest(feature_updates=updates, validate_only=validate_only))
     if response.error_code == ErrorCode.NONE:
-        assert [(one.feature, one.error_code) for one in response.results] == [(name, 0) for name in levels]
+        assert [(result.feature, result.error_code) for result in response.results] == [(name, 0) for name in levels]
         return None
     assert (response.error_code, response.results, cluster.records) == (ErrorCode.INVALID_UPDATE_VERSION, [], [])
     assert response.error_message.startswith(ALL_FAILED)
     return str(response.error_message).removeprefix(ALL_FAILED)
 
 
-def test_a_level_rises_when_every_broker_and_every_voter_has_the_release() -> None:
+def test_level_can_be_raised_only_when_all_brokers_and_voters_support_it() -> None:
     cluster = running(OLDER_LEVELS, OLDER_RELEASE)
     refused = "Invalid update version 2 for feature transaction.version. {} does not support this feature."
     start_broker(cluster, 1)
@@ -115,7 +115,7 @@ def test_a_level_rises_when_every_broker_and_every_voter_has_the_release() -> No
     assert cluster.image.features == NEWEST_LEVELS
 
 
-def test_the_older_release_comes_back_only_after_a_downgrade() -> None:
+def test_broker_of_an_older_release_can_register_only_after_a_downgrade() -> None:
     cluster = running()
     assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
     cluster.decide(unregister, UnregisterBrokerRequest(broker_id=2))
@@ -127,7 +127,7 @@ def test_the_older_release_comes_back_only_after_a_downgrade() -> None:
     assert "broker 2 has no transactions" in str(why_no_transactions(cluster.image))
 
 
-def test_a_voter_that_was_never_seen_may_be_of_any_release() -> None:
+def test_unregistered_voter_blocks_an_upgrade() -> None:
     cluster = begun(OLDER_LEVELS)
     start_controller(cluster, 2)
     assert str(change(cluster, UP, {TRANSACTIONS: 1})).endswith(
@@ -135,7 +135,7 @@ def test_a_voter_that_was_never_seen_may_be_of_any_release() -> None:
     )
 
 
-def test_a_new_cluster_makes_room_for_a_voter_of_an_older_release() -> None:
+def test_new_cluster_lowers_its_levels_for_a_voter_of_an_older_release() -> None:
     cluster = begun()
     assert start_broker(cluster, 4, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION, "it is no voter"
     assert start_broker(cluster, 2, {METADATA: (7, 30)}) is ErrorCode.UNSUPPORTED_VERSION, "it lacks more"
@@ -144,14 +144,14 @@ def test_a_new_cluster_makes_room_for_a_voter_of_an_older_release() -> None:
     assert (cluster.image.features, cluster.image.brokers[2].fenced) == (OLDER_LEVELS, False)
 
 
-def test_only_what_the_older_voter_lacks_is_taken_back() -> None:
+def test_only_features_that_the_older_voter_lacks_are_lowered() -> None:
     cluster = begun()
     assert start_broker(cluster, 2, WITHOUT_GROUPS) is ErrorCode.NONE
     assert cluster.image.features == OLDER_LEVELS | {TRANSACTIONS: 2}
 
 
 @pytest.mark.parametrize("name", ["__transaction_state", "__consumer_offsets", "__share_group_state"])
-def test_a_cluster_that_may_have_used_a_feature_makes_no_room(name: str) -> None:
+def test_cluster_that_may_have_used_a_feature_does_not_lower_it(name: str) -> None:
     cluster = begun()
     cluster.replay([TopicRecord(name=name, topic_id=UUID(int=9))])
     assert start_broker(cluster, 2, OLDER_RELEASE) is ErrorCode.UNSUPPORTED_VERSION
@@ -177,14 +177,14 @@ def test_a_cluster_that_may_have_used_a_feature_makes_no_room(name: str) -> None
         (UP, ELR, 1, f"{ELR} could not be set to 1 because it depends on metadata.version level 23"),
     ],
 )
-def test_one_refusal_holds_for_all_features(kind: int, name: str, level: int, reason: str) -> None:
+def test_one_invalid_update_rejects_the_whole_request(kind: int, name: str, level: int, reason: str) -> None:
     cluster = running({METADATA: 22, TRANSACTIONS: 1})
     found = change(cluster, kind, {name: level, "share.version": 0})
     assert str(found).startswith(f"Invalid update version {level} for feature {name}. {reason}")
 
 
 @pytest.mark.parametrize("kind", UpgradeType)
-def test_the_present_levels_may_be_asked_for(kind: UpgradeType) -> None:
+def test_update_to_the_current_levels_is_accepted(kind: UpgradeType) -> None:
     cluster = running()
     assert change(cluster, kind, {**NEWEST_LEVELS, "kraft.version": 0, "streams.version": 0}) is None
     assert change(cluster, kind, {}) is None
@@ -207,7 +207,7 @@ def set_minimum(cluster: Cluster, broker: str, value: str) -> ErrorCode:
     return ErrorCode(cluster.decide(alter_configs, IncrementalAlterConfigsRequest(resources=[resource])).responses[0].error_code)
 
 
-def test_turning_the_elr_on_leaves_one_minimum_for_all() -> None:
+def test_enabling_elr_replaces_per_broker_min_isr_with_a_cluster_wide_one() -> None:
     cluster = running({METADATA: 22})
     assert cluster.image.configs == {}
     assert set_minimum(cluster, "2", "3") is ErrorCode.NONE
@@ -228,7 +228,7 @@ def lose_all(cluster: Cluster) -> PartitionImage:
     return cluster.image.topics["t"].partitions[0]
 
 
-def test_without_the_elr_the_last_replica_stays_in_the_isr_and_is_waited_for() -> None:
+def test_without_elr_the_last_replica_stays_in_the_isr_and_only_it_can_lead() -> None:
     cluster = running()
     assert change(cluster, DOWN, {ELR: 0}) is None
     lost = lose_all(cluster)
@@ -239,7 +239,7 @@ def test_without_the_elr_the_last_replica_stays_in_the_isr_and_is_waited_for() -
     assert cluster.image.topics["t"].partitions[0].leader == 3
 
 
-def test_a_partition_without_a_leader_keeps_its_elr_when_that_is_turned_off() -> None:
+def test_leaderless_partition_keeps_its_elr_when_elr_is_disabled() -> None:
     cluster = running()
     lost = lose_all(cluster)
     assert (lost.isr, lost.elr) == ((), (2, 3))
@@ -253,7 +253,7 @@ def test_a_partition_without_a_leader_keeps_its_elr_when_that_is_turned_off() ->
     assert cluster.image.topics["t"].partitions[0].leader == 2
 
 
-def test_an_early_metadata_version_knows_no_controllers_and_no_directories() -> None:
+def test_old_metadata_version_stores_no_controllers_or_directories() -> None:
     cluster = running({METADATA: 14})
     assert start_controller(cluster, 2) is ErrorCode.UNSUPPORTED_VERSION
     assert (cluster.image.controllers, cluster.image.brokers[1].directories, lose_all(cluster).directories) == ({}, (), ())

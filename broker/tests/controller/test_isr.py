@@ -1,4 +1,4 @@
-"""What leaders ask for: taken in the epochs they know and with members that may be in an ISR, each partition on its own."""
+"""Tests of AlterPartition, with which a leader asks the controller to change a partition's in-sync replicas (ISR)."""
 
 from typing import Any
 
@@ -18,19 +18,19 @@ TOPIC = UUID(int=7)
 
 def cluster(**partition: Any) -> Cluster:
     """Three brokers, each registered under its id as its epoch, and a partition that 1 leads in epoch 4, partition epoch 8."""
-    made = Cluster((1, 2, 3))
+    state = Cluster((1, 2, 3))
     settings: dict[str, Any] = {"replicas": [1, 2, 3], "isr": [1, 2], "leader": 1, "leader_epoch": 4, "partition_epoch": 8}
-    made.replay(
+    state.replay(
         [TopicRecord(name="t", topic_id=TOPIC), PartitionRecord(partition_id=0, topic_id=TOPIC, **(settings | partition))]
     )
-    return made
+    return state
 
 
 def members(*ids: int, epoch: int | None = None) -> list[BrokerState]:
-    return [BrokerState(broker_id=one, broker_epoch=one if epoch is None else epoch) for one in ids]
+    return [BrokerState(broker_id=broker_id, broker_epoch=broker_id if epoch is None else epoch) for broker_id in ids]
 
 
-def ask(made: Cluster, *, broker_epoch: int = 1, broker_id: int = 1, topic: UUID = TOPIC, **settings: Any) -> Any:
+def ask(state: Cluster, *, broker_epoch: int = 1, broker_id: int = 1, topic: UUID = TOPIC, **settings: Any) -> Any:
     defaults: dict[str, Any] = {
         "partition_index": 0,
         "leader_epoch": 4,
@@ -41,20 +41,20 @@ def ask(made: Cluster, *, broker_epoch: int = 1, broker_id: int = 1, topic: UUID
     request = AlterPartitionRequest(
         broker_id=broker_id, broker_epoch=broker_epoch, topics=[TopicData(topic_id=topic, partitions=[data])]
     )
-    return made.decide(alter_partition, request)
+    return state.decide(alter_partition, request)
 
 
 def code(response: Any) -> ErrorCode:
     return ErrorCode(response.topics[0].partitions[0].error_code)
 
 
-def partition(made: Cluster) -> PartitionImage:
-    return made.image.topics["t"].partitions[0]
+def partition(state: Cluster) -> PartitionImage:
+    return state.image.topics["t"].partitions[0]
 
 
 def test_an_isr_grows_and_shrinks() -> None:
-    made = cluster()
-    response = ask(made).topics[0].partitions[0]
+    state = cluster()
+    response = ask(state).topics[0].partitions[0]
     assert (response.error_code, response.leader_id, response.leader_epoch, response.isr, response.partition_epoch) == (
         0,
         1,
@@ -62,22 +62,22 @@ def test_an_isr_grows_and_shrinks() -> None:
         [1, 2, 3],
         9,
     )
-    assert partition(made).isr == (1, 2, 3)
-    response = ask(made, partition_epoch=9, new_isr_with_epochs=members(1)).topics[0].partitions[0]
+    assert partition(state).isr == (1, 2, 3)
+    response = ask(state, partition_epoch=9, new_isr_with_epochs=members(1)).topics[0].partitions[0]
     assert (response.isr, response.partition_epoch) == ([1], 10)
-    assert (partition(made).isr, partition(made).leader_epoch) == ((1,), 4), "nobody is elected because of that"
+    assert (partition(state).isr, partition(state).leader_epoch) == ((1,), 4), "nobody is elected because of that"
 
 
-def test_a_leader_that_leaves_itself_out_hands_over() -> None:
-    made = cluster()
-    assert code(ask(made, new_isr_with_epochs=members(2))) is ErrorCode.NEW_LEADER_ELECTED
-    assert (partition(made).leader, partition(made).isr, partition(made).leader_epoch) == (2, (2,), 5)
+def test_leader_that_removes_itself_from_the_isr_triggers_an_election() -> None:
+    state = cluster()
+    assert code(ask(state, new_isr_with_epochs=members(2))) is ErrorCode.NEW_LEADER_ELECTED
+    assert (partition(state).leader, partition(state).isr, partition(state).leader_epoch) == (2, (2,), 5)
 
 
-def test_what_is_so_already_is_confirmed() -> None:
-    made = cluster()
-    response = ask(made, new_isr_with_epochs=members(1, 2)).topics[0].partitions[0]
-    assert (response.error_code, response.isr, response.partition_epoch, made.records) == (0, [1, 2], 8, [])
+def test_unchanged_isr_is_confirmed_without_a_record() -> None:
+    state = cluster()
+    response = ask(state, new_isr_with_epochs=members(1, 2)).topics[0].partitions[0]
+    assert (response.error_code, response.isr, response.partition_epoch, state.records) == (0, [1, 2], 8, [])
 
 
 @pytest.mark.parametrize(
@@ -98,62 +98,62 @@ def test_what_is_so_already_is_confirmed() -> None:
         ({"new_isr_with_epochs": [*members(1, 2), *members(3, epoch=2)]}, "INELIGIBLE_REPLICA"),
     ],
 )
-def test_what_is_refused(settings: dict[str, Any], expected: str) -> None:
-    made = cluster()
-    assert code(ask(made, **settings)).name == expected
-    assert (made.records, partition(made).isr) == ([], (1, 2))
+def test_invalid_isr_change_is_rejected(settings: dict[str, Any], expected: str) -> None:
+    state = cluster()
+    assert code(ask(state, **settings)).name == expected
+    assert (state.records, partition(state).isr) == ([], (1, 2))
 
 
 @pytest.mark.parametrize(("broker_id", "epoch"), [(1, 0), (1, 99), (9, 9)])
-def test_a_leader_of_another_incarnation_is_refused_as_a_whole(broker_id: int, epoch: int) -> None:
-    made = cluster()
-    response = ask(made, broker_id=broker_id, broker_epoch=epoch)
-    assert (response.error_code, response.topics, made.records) == (ErrorCode.STALE_BROKER_EPOCH, [], [])
+def test_stale_broker_epoch_rejects_the_whole_request(broker_id: int, epoch: int) -> None:
+    state = cluster()
+    response = ask(state, broker_id=broker_id, broker_epoch=epoch)
+    assert (response.error_code, response.topics, state.records) == (ErrorCode.STALE_BROKER_EPOCH, [], [])
 
 
 @pytest.mark.parametrize("change", [{"fenced": 1}, {"in_controlled_shutdown": 1}])
-def test_who_is_fenced_or_about_to_stop_does_not_join(change: dict[str, int]) -> None:
-    made = cluster()
-    made.replay([BrokerRegistrationChangeRecord(broker_id=3, broker_epoch=3, **change)])
-    assert code(ask(made)) is ErrorCode.INELIGIBLE_REPLICA
+def test_fenced_or_stopping_broker_cannot_join_the_isr(change: dict[str, int]) -> None:
+    state = cluster()
+    state.replay([BrokerRegistrationChangeRecord(broker_id=3, broker_epoch=3, **change)])
+    assert code(ask(state)) is ErrorCode.INELIGIBLE_REPLICA
 
 
-def test_members_without_their_epochs() -> None:
-    """Version 2 has none to say."""
-    made = cluster()
-    assert code(ask(made, new_isr_with_epochs=[], new_isr=[1, 2, 3])) is ErrorCode.NONE
-    assert partition(made).isr == (1, 2, 3)
+def test_isr_without_broker_epochs_is_accepted() -> None:
+    """Version 2 of the request has no broker epochs."""
+    state = cluster()
+    assert code(ask(state, new_isr_with_epochs=[], new_isr=[1, 2, 3])) is ErrorCode.NONE
+    assert partition(state).isr == (1, 2, 3)
 
 
-def test_who_leaves_under_the_minimum_stays_eligible() -> None:
-    made = Cluster((1, 2, 3), min_insync_replicas="2")
+def test_replica_leaving_an_isr_below_min_isr_joins_the_elr() -> None:
+    state = Cluster((1, 2, 3), min_insync_replicas="2")
     record = PartitionRecord(
         partition_id=0, topic_id=TOPIC, replicas=[1, 2, 3], isr=[1, 2], leader=1, leader_epoch=4, partition_epoch=8
     )
-    made.replay([TopicRecord(name="t", topic_id=TOPIC), record])
-    ask(made, new_isr_with_epochs=members(1))
-    assert (partition(made).isr, partition(made).elr) == ((1,), (2,))
+    state.replay([TopicRecord(name="t", topic_id=TOPIC), record])
+    ask(state, new_isr_with_epochs=members(1))
+    assert (partition(state).isr, partition(state).elr) == ((1,), (2,))
 
 
-def test_a_leader_that_has_recovered_says_so() -> None:
-    made = cluster(isr=[1], leader_recovery_state=RECOVERING)
-    assert code(ask(made, new_isr_with_epochs=members(1, 2), leader_recovery_state=RECOVERING)) is ErrorCode.INVALID_REQUEST
-    response = ask(made, new_isr_with_epochs=members(1, 2)).topics[0].partitions[0]
+def test_leader_may_expand_the_isr_only_once_it_has_recovered() -> None:
+    state = cluster(isr=[1], leader_recovery_state=RECOVERING)
+    assert code(ask(state, new_isr_with_epochs=members(1, 2), leader_recovery_state=RECOVERING)) is ErrorCode.INVALID_REQUEST
+    response = ask(state, new_isr_with_epochs=members(1, 2)).topics[0].partitions[0]
     assert (response.error_code, response.leader_recovery_state) == (0, RECOVERED)
-    assert (partition(made).isr, partition(made).leader_recovery_state) == ((1, 2), RECOVERED)
+    assert (partition(state).isr, partition(state).leader_recovery_state) == ((1, 2), RECOVERED)
 
 
 def test_each_partition_is_decided_on_its_own() -> None:
-    made = cluster()
+    state = cluster()
     record = PartitionRecord(
         partition_id=1, topic_id=TOPIC, replicas=[1, 2], isr=[1], leader=1, leader_epoch=0, partition_epoch=0
     )
-    made.replay([record])
+    state.replay([record])
     asked = [
         PartitionData(partition_index=0, leader_epoch=3, partition_epoch=8, new_isr_with_epochs=members(1)),
         PartitionData(partition_index=1, leader_epoch=0, partition_epoch=0, new_isr_with_epochs=members(1, 2)),
     ]
     request = AlterPartitionRequest(broker_id=1, broker_epoch=1, topics=[TopicData(topic_id=TOPIC, partitions=asked)])
-    responses = made.decide(alter_partition, request).topics[0].partitions
-    assert [ErrorCode(one.error_code).name for one in responses] == ["FENCED_LEADER_EPOCH", "NONE"]
-    assert made.image.topics["t"].partitions[1].isr == (1, 2)
+    responses = state.decide(alter_partition, request).topics[0].partitions
+    assert [ErrorCode(response.error_code).name for response in responses] == ["FENCED_LEADER_EPOCH", "NONE"]
+    assert state.image.topics["t"].partitions[1].isr == (1, 2)

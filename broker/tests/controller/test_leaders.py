@@ -1,4 +1,4 @@
-"""Leaders that are asked for, or due: preferred ones, unclean ones, and those that are given back."""
+"""Tests of preferred and unclean leader elections, both requested (ElectLeaders) and automatic, and of their warnings."""
 
 from dataclasses import replace
 from typing import Any
@@ -30,8 +30,8 @@ PREFERRED, UNCLEAN = 0, 1
 
 def cluster(*partitions: tuple[int, list[int]], fenced: tuple[int, ...] = ()) -> Cluster:
     """Topic t, with the leader and the ISR of each partition; replicas are 1, 2, 3 in this order."""
-    made = Cluster((1, 2, 3), fenced)
-    made.replay([TopicRecord(name="t", topic_id=UUID(int=7))])
+    state = Cluster((1, 2, 3), fenced)
+    state.replay([TopicRecord(name="t", topic_id=UUID(int=7))])
     for index, (leader, isr) in enumerate(partitions):
         record = PartitionRecord(
             partition_id=index,
@@ -42,52 +42,54 @@ def cluster(*partitions: tuple[int, list[int]], fenced: tuple[int, ...] = ()) ->
             leader_epoch=4,
             partition_epoch=8,
         )
-        made.replay([record])
-    return made
+        state.replay([record])
+    return state
 
 
-def partition(made: Cluster, index: int = 0) -> PartitionImage:
-    return made.image.topics["t"].partitions[index]
+def partition(state: Cluster, index: int = 0) -> PartitionImage:
+    return state.image.topics["t"].partitions[index]
 
 
-def elect(made: Cluster, kind: int, *indexes: int, topic: str = "t") -> dict[int, str]:
-    """Partition -> code. Without partitions: all that need it."""
+def elect(state: Cluster, kind: int, *indexes: int, topic: str = "t") -> dict[int, str]:
+    """Send ElectLeaders and return the error code name by partition. Without `indexes` it covers all that need it."""
     named = [TopicPartitions(topic=topic, partitions=list(indexes))] if indexes else None
-    response = made.decide(elect_leaders, ElectLeadersRequest(election_type=kind, topic_partitions=named))
+    response = state.decide(elect_leaders, ElectLeadersRequest(election_type=kind, topic_partitions=named))
     assert response.error_code == 0
     results: list[Any] = response.replica_election_results
-    return {one.partition_id: ErrorCode(one.error_code).name for topic in results for one in topic.partition_result}
+    return {result.partition_id: ErrorCode(result.error_code).name for topic in results for result in topic.partition_result}
 
 
-def report(made: Cluster, ends: dict[int, tuple[int, int]]) -> None:
-    """By broker: the last epoch and the end offset of partition 0."""
+def report(state: Cluster, ends: dict[int, tuple[int, int]]) -> None:
+    """Let brokers report their logs of partition 0; `ends` maps a broker id to (last epoch, end offset)."""
     for broker_id, (epoch, offset) in ends.items():
         end = ReplicaLogEnd(topic_id=UUID(int=7), current_leader_epoch=4, last_epoch=epoch, end_offset=offset)
-        made.sessions.open(broker_id, broker_id, made.now_ms).report([end])
+        state.sessions.open(broker_id, broker_id, state.now_ms).report([end])
 
 
 @pytest.mark.parametrize(
     ("second", "third", "leader"),
     [((3, 10), (3, 11), 3), ((2, 90), (3, 11), 3), ((3, 11), (3, 11), 2), ((3, 11), (-1, 0), 2), ((3, 11), (-1, 12), 3)],
 )
-def test_an_operator_gets_the_most_complete_log(second: tuple[int, int], third: tuple[int, int], leader: int) -> None:
-    made = cluster((NO_LEADER, [1]), fenced=(1,))
-    report(made, {2: second, 3: third})
-    assert elect(made, UNCLEAN, 0) == {0: "NONE"}
-    assert partition(made).leader == leader
+def test_requested_unclean_election_picks_the_most_complete_log(
+    second: tuple[int, int], third: tuple[int, int], leader: int
+) -> None:
+    state = cluster((NO_LEADER, [1]), fenced=(1,))
+    report(state, {2: second, 3: third})
+    assert elect(state, UNCLEAN, 0) == {0: "NONE"}
+    assert partition(state).leader == leader
 
 
-def test_the_wait_for_a_report_is_bounded() -> None:
-    made = cluster((NO_LEADER, []), fenced=(3,))
-    made.replay([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), last_known_elr=[1])])
-    report(made, {1: (3, 10), 2: (3, 11)})
-    context = made.context
+def test_election_waits_for_missing_log_reports_only_until_a_timeout() -> None:
+    state = cluster((NO_LEADER, []), fenced=(3,))
+    state.replay([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), last_known_elr=[1])])
+    report(state, {1: (3, 10), 2: (3, 11)})
+    context = state.context
     assert changes_with(context, None) == []
     assert elect_awaited(replace(context, now_ms=29_999)) == []
     records = elect_awaited(replace(context, now_ms=30_000))
-    (said,) = unclean_elections(records, context)
-    assert said.startswith("broker 2 for t-0: broker 1 ends at offset 10")
-    assert said.endswith("broker 3 has not reported its log")
+    (warning,) = unclean_elections(records, context)
+    assert warning.startswith("broker 2 for t-0: broker 1 ends at offset 10")
+    assert warning.endswith("broker 3 has not reported its log")
 
 
 @pytest.mark.parametrize(
@@ -101,26 +103,28 @@ def test_the_wait_for_a_report_is_bounded() -> None:
         pytest.param({"replicas": [1], "last_known_elr": []}, {}, True, id="the last leader was dropped"),
     ],
 )
-def test_only_a_possible_loss_is_reported(change: dict[str, Any], ends: dict[int, tuple[int, int]], may_lose: bool) -> None:
-    made = cluster((NO_LEADER, []))
-    made.replay([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), **{"last_known_elr": [1]} | change)])
-    report(made, ends)
-    (line,) = election_warnings([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), leader=1, isr=[1])], made.context)
+def test_warning_mentions_data_loss_only_if_it_is_possible(
+    change: dict[str, Any], ends: dict[int, tuple[int, int]], may_lose: bool
+) -> None:
+    state = cluster((NO_LEADER, []))
+    state.replay([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), **{"last_known_elr": [1]} | change)])
+    report(state, ends)
+    (line,) = election_warnings([PartitionChangeRecord(partition_id=0, topic_id=UUID(int=7), leader=1, isr=[1])], state.context)
     assert "t-0" in line
     assert ("lost" in line) is may_lose
 
 
 def test_a_new_disk_is_remembered_while_the_election_waits() -> None:
-    made, place = cluster((NO_LEADER, [])), {"topic_id": UUID(int=7), "partition_id": 0}
-    made.replay([PartitionChangeRecord(**place, last_known_elr=[1], directories=[UUID(int=2**99), UUID(int=0), UUID(int=0)])])
-    report(made, {1: (-1, 0), 2: (3, 9)})
-    made.sessions.open(3, 3, made.now_ms).report([])
-    waiting = made.context
+    state, place = cluster((NO_LEADER, [])), {"topic_id": UUID(int=7), "partition_id": 0}
+    state.replay([PartitionChangeRecord(**place, last_known_elr=[1], directories=[UUID(int=2**99), UUID(int=0), UUID(int=0)])])
+    report(state, {1: (-1, 0), 2: (3, 9)})
+    state.sessions.open(3, 3, state.now_ms).report([])
+    waiting = state.context
     assert changes_with(waiting, None) == []
     # After AssignReplicasToDirs, the metadata no longer names the lost directory.
-    made.replay([PartitionChangeRecord(**place, directories=[UUID(int=0)] * 3)])
-    report(made, {3: (3, 9)})
-    context = replace(made.context, waits=waiting.waits)
+    state.replay([PartitionChangeRecord(**place, directories=[UUID(int=0)] * 3)])
+    report(state, {3: (3, 9)})
+    context = replace(state.context, waits=waiting.waits)
     (line,) = election_warnings(elect_awaited(context), context)
     assert line.endswith("records may be lost")
 
@@ -138,75 +142,75 @@ def test_a_killed_lone_broker_reports_no_loss() -> None:
     assert " lost" not in log
 
 
-def test_partitions_that_resume_share_one_line() -> None:
-    made = cluster(*[(NO_LEADER, [])] * 12)
+def test_resumed_partitions_share_one_log_line() -> None:
+    state = cluster(*[(NO_LEADER, [])] * 12)
     places = [{"topic_id": UUID(int=7), "partition_id": index} for index in range(12)]
-    made.replay([PartitionChangeRecord(**place, replicas=[1], last_known_elr=[1]) for place in places])
-    (line,) = election_warnings([PartitionChangeRecord(**place, leader=1, isr=[1]) for place in places], made.context)
+    state.replay([PartitionChangeRecord(**place, replicas=[1], last_known_elr=[1]) for place in places])
+    (line,) = election_warnings([PartitionChangeRecord(**place, leader=1, isr=[1]) for place in places], state.context)
     assert "t-9 and 2 more" in line
 
 
 def test_the_preferred_leader_leads_again() -> None:
-    made = cluster((2, [2, 1]), (2, [2]), (1, [1, 2]))
+    state = cluster((2, [2, 1]), (2, [2]), (1, [1, 2]))
     expected = {0: "NONE", 1: "PREFERRED_LEADER_NOT_AVAILABLE", 2: "ELECTION_NOT_NEEDED"}
-    assert elect(made, PREFERRED, 0, 1, 2) == expected
-    assert [partition(made, index).leader for index in range(3)] == [1, 2, 1]
-    assert (partition(made).leader_epoch, partition(made).isr) == (5, (2, 1))
+    assert elect(state, PREFERRED, 0, 1, 2) == expected
+    assert [partition(state, index).leader for index in range(3)] == [1, 2, 1]
+    assert (partition(state).leader_epoch, partition(state).isr) == (5, (2, 1))
 
 
-def test_of_all_partitions_only_those_are_told_that_needed_it() -> None:
-    made = cluster((2, [2, 1]), (2, [2]), (1, [1, 2]))
-    assert elect(made, PREFERRED) == {0: "NONE", 1: "PREFERRED_LEADER_NOT_AVAILABLE"}
+def test_election_of_all_partitions_reports_only_those_that_needed_one() -> None:
+    state = cluster((2, [2, 1]), (2, [2]), (1, [1, 2]))
+    assert elect(state, PREFERRED) == {0: "NONE", 1: "PREFERRED_LEADER_NOT_AVAILABLE"}
 
 
-def test_a_fenced_one_does_not_lead() -> None:
-    made = cluster((2, [2, 1]), fenced=(1,))
-    assert elect(made, PREFERRED, 0) == {0: "PREFERRED_LEADER_NOT_AVAILABLE"}
+def test_fenced_preferred_replica_is_not_elected() -> None:
+    state = cluster((2, [2, 1]), fenced=(1,))
+    assert elect(state, PREFERRED, 0) == {0: "PREFERRED_LEADER_NOT_AVAILABLE"}
 
 
 def test_an_unclean_election_is_for_partitions_without_a_leader() -> None:
-    made = cluster((NO_LEADER, [1]), (2, [2]), fenced=(1,))
-    assert elect(made, UNCLEAN, 0, 1) == {0: "NONE", 1: "ELECTION_NOT_NEEDED"}
-    found = partition(made)
+    state = cluster((NO_LEADER, [1]), (2, [2]), fenced=(1,))
+    assert elect(state, UNCLEAN, 0, 1) == {0: "NONE", 1: "ELECTION_NOT_NEEDED"}
+    found = partition(state)
     assert (found.leader, found.isr, found.leader_recovery_state) == (2, (2,), RECOVERING)
 
 
-def test_nobody_is_there() -> None:
-    made = cluster((NO_LEADER, [1]), fenced=(1, 2, 3))
-    assert elect(made, UNCLEAN, 0) == {0: "ELIGIBLE_LEADERS_NOT_AVAILABLE"}
+def test_unclean_election_fails_when_all_replicas_are_fenced() -> None:
+    state = cluster((NO_LEADER, [1]), fenced=(1, 2, 3))
+    assert elect(state, UNCLEAN, 0) == {0: "ELIGIBLE_LEADERS_NOT_AVAILABLE"}
 
 
 @pytest.mark.parametrize(("topic", "index"), [("no", 0), ("t", 9)])
-def test_what_does_not_exist(topic: str, index: int) -> None:
+def test_election_for_an_unknown_partition_fails(topic: str, index: int) -> None:
     assert elect(cluster((1, [1])), PREFERRED, index, topic=topic) == {index: "UNKNOWN_TOPIC_OR_PARTITION"}
 
 
-def test_a_kind_of_election_that_nobody_knows() -> None:
+def test_unknown_election_type_is_rejected() -> None:
     response = cluster((1, [1])).decide(elect_leaders, ElectLeadersRequest(election_type=7, topic_partitions=None))
     assert response.error_code == ErrorCode.INVALID_REQUEST
 
 
-def test_leaders_are_given_back_when_they_are_in_sync() -> None:
-    made = cluster((2, [2, 1]), (2, [2]), (1, [1, 2]), (NO_LEADER, [1]))
-    made.replay(balance(made.context))
-    assert [partition(made, index).leader for index in range(4)] == [1, 2, 1, 1]
-    assert balance(made.context) == []
+def test_balancing_restores_preferred_leaders_that_are_in_sync() -> None:
+    state = cluster((2, [2, 1]), (2, [2]), (1, [1, 2]), (NO_LEADER, [1]))
+    state.replay(balance(state.context))
+    assert [partition(state, index).leader for index in range(4)] == [1, 2, 1, 1]
+    assert balance(state.context) == []
 
 
-def test_leaders_are_not_given_back_to_the_fenced() -> None:
+def test_balancing_skips_fenced_preferred_replicas() -> None:
     assert balance(cluster((2, [2, 1]), fenced=(1,)).context) == []
 
 
 def test_unclean_elections_happen_where_the_topic_allows_them() -> None:
-    made = cluster((NO_LEADER, [1]), (2, [2, 1]), fenced=(1,))
-    assert elect_unclean(made.context) == []
+    state = cluster((NO_LEADER, [1]), (2, [2, 1]), fenced=(1,))
+    assert elect_unclean(state.context) == []
     setting = ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name="t", name="unclean.leader.election.enable", value="true")
-    made.replay([setting])
-    assert elect_unclean(made.context) == [], "2 and 3 have not reported their logs"
-    report(made, {2: (3, 10), 3: (3, 10)})
-    made.replay(elect_unclean(made.context))
-    assert [partition(made, index).leader for index in range(2)] == [2, 2]
-    assert elect_unclean(made.context) == []
+    state.replay([setting])
+    assert elect_unclean(state.context) == [], "2 and 3 have not reported their logs"
+    report(state, {2: (3, 10), 3: (3, 10)})
+    state.replay(elect_unclean(state.context))
+    assert [partition(state, index).leader for index in range(2)] == [2, 2]
+    assert elect_unclean(state.context) == []
 
 
 def test_each_refused_election_says_why() -> None:
@@ -223,7 +227,7 @@ def test_each_refused_election_says_why() -> None:
 
 def test_balancing_leaves_what_exceeds_its_limit_to_the_next_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(leaders, "BALANCED_MAX", 2)
-    made = cluster(*[(2, [2, 1])] * 3)
+    state = cluster(*[(2, [2, 1])] * 3)
     for expected in ([1, 1, 2], [1, 1, 1]):
-        made.replay(balance(made.context))
-        assert [partition(made, index).leader for index in range(3)] == expected
+        state.replay(balance(state.context))
+        assert [partition(state, index).leader for index in range(3)] == expected

@@ -1,4 +1,8 @@
-"""The controller's shell: decisions see each other at once, answers wait for the commit, another one goes on where it ended."""
+"""Tests of `ControllerManager` on a simulated Raft quorum.
+
+Each decision sees the earlier ones at once, responses wait for the commit, and after a failover the next controller continues
+from the committed state. Fencing, periodic elections and idle records are covered too.
+"""
 
 import errno
 
@@ -30,25 +34,25 @@ UNCLEAN = setting("unclean.leader.election.enable", "true", "t")
 
 @pytest.fixture
 def controller() -> Controller:
-    made = Controller()
-    made.begin()
-    return made
+    node = Controller()
+    node.begin()
+    return node
 
 
 def names(controller: Controller) -> list[str]:
     return sorted(controller.metadata.image.topics)
 
 
-def test_an_empty_log_gets_its_features_and_its_minimum_once() -> None:
-    made = Controller(min_insync_replicas="2")
-    made.lead()
-    assert (made.active, made.metadata.image.features) == (1, FEATURES)
-    assert made.metadata.image.config(BROKER_RESOURCE, "") == {"min.insync.replicas": "2"}
-    end = made.log.log_end_offset
-    made.crash()
-    made.lead()
-    assert made.active == 1
-    assert made.log.log_end_offset == end + 1, "only the leader change is new"
+def test_features_and_min_insync_replicas_are_written_only_once() -> None:
+    node = Controller(min_insync_replicas="2")
+    node.lead()
+    assert (node.active, node.metadata.image.features) == (1, FEATURES)
+    assert node.metadata.image.config(BROKER_RESOURCE, "") == {"min.insync.replicas": "2"}
+    end = node.log.log_end_offset
+    node.crash()
+    node.lead()
+    assert node.active == 1
+    assert node.log.log_end_offset == end + 1, "only the leader change is new"
 
 
 def test_a_response_waits_for_the_commit(controller: Controller) -> None:
@@ -59,15 +63,15 @@ def test_a_response_waits_for_the_commit(controller: Controller) -> None:
     assert names(controller) == ["t"]
 
 
-def test_two_requests_in_one_turn_cannot_contradict_each_other(controller: Controller) -> None:
+def test_second_request_sees_the_uncommitted_result_of_the_first(controller: Controller) -> None:
     controller.submit(create(topic("t")))
     controller.submit(create(topic("t")))
     controller.settle()
     assert [codes(response.topics) for response in controller.responses] == [[("t", "NONE")], [("t", "TOPIC_ALREADY_EXISTS")]]
 
 
-def test_a_response_without_records_waits_for_what_it_saw(controller: Controller) -> None:
-    """That a topic exists must not be said before it is durable."""
+def test_response_without_records_waits_for_the_commit_of_what_it_read(controller: Controller) -> None:
+    """TOPIC_ALREADY_EXISTS must not be sent before the topic is durable."""
     controller.storage.fsync_delay_ms = 50
     controller.submit(create(topic("t")))
     controller.submit(create(topic("t")))
@@ -77,13 +81,13 @@ def test_a_response_without_records_waits_for_what_it_saw(controller: Controller
     assert len(controller.responses) == 2
 
 
-def test_a_sign_of_life_does_not_queue_behind_the_disk(controller: Controller) -> None:
+def test_heartbeat_response_does_not_wait_for_the_disk(controller: Controller) -> None:
     controller.submit(create(topic("t")))
     controller.submit(controller.heartbeat())
     assert [response.is_fenced for response in controller.responses] == [False]
 
 
-def test_the_committed_image_equals_the_one_that_decides(controller: Controller) -> None:
+def test_committed_image_equals_the_image_used_for_decisions(controller: Controller) -> None:
     for name in ("a", "b"):
         controller.submit(create(topic(name, 2)))
     controller.settle()
@@ -92,28 +96,28 @@ def test_the_committed_image_equals_the_one_that_decides(controller: Controller)
 
 @pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
-def test_what_was_answered_is_there_after_a_crash(mode: str) -> None:
+def test_acknowledged_topics_survive_a_crash(mode: str) -> None:
     for seed in range(20):
-        made = Controller()
-        made.begin()
+        node = Controller()
+        node.begin()
         for number in range(6):
-            made.submit(create(topic(f"t{number}", 2)))
-            made.settle(number % 3)
-        responded = [one.name for response in made.responses for one in response.topics]
-        made.crash(seed, "torn" if mode == "torn" else "process")
-        made.lead()
-        found = names(made)
+            node.submit(create(topic(f"t{number}", 2)))
+            node.settle(number % 3)
+        responded = [result.name for response in node.responses for result in response.topics]
+        node.crash(seed, "torn" if mode == "torn" else "process")
+        node.lead()
+        found = names(node)
         assert set(responded) <= set(found), f"seed {seed}"
-        assert all(len(made.metadata.image.topics[name].partitions) == 2 for name in found), "no half of a topic"
+        assert all(len(node.metadata.image.topics[name].partitions) == 2 for name in found), "no half of a topic"
 
 
-def test_whoever_asks_too_early_is_refused() -> None:
-    made = Controller()
-    made.submit(create(topic("t")))
-    assert codes(made.responses[0].topics) == [("t", "NOT_CONTROLLER")]
+def test_request_before_activation_gets_not_controller() -> None:
+    node = Controller()
+    node.submit(create(topic("t")))
+    assert codes(node.responses[0].topics) == [("t", "NOT_CONTROLLER")]
 
 
-def test_a_full_disk_is_said_and_changes_nothing(controller: Controller) -> None:
+def test_full_disk_gives_a_storage_error_and_changes_nothing(controller: Controller) -> None:
     controller.storage.capacity_bytes = controller.storage.used_bytes
     controller.submit(create(topic("t")))
     assert codes(controller.responses[0].topics) == [("t", "KAFKA_STORAGE_ERROR")]
@@ -125,25 +129,25 @@ def test_a_full_disk_is_said_and_changes_nothing(controller: Controller) -> None
 
 @pytest.mark.full
 @pytest.mark.parametrize("left", range(0, 700, 50))
-def test_a_full_disk_at_the_very_start_leaves_a_controller_that_refuses(left: int) -> None:
-    """Until there is room for what a cluster begins with: nobody may register before it is agreed on."""
-    made = Controller()
-    made.storage.capacity_bytes = made.storage.used_bytes + left
-    made.driver.start()
-    made.settle(3000)
-    made.submit(registration())
-    if made.manager.active:
-        assert made.manager._image.features == FEATURES, "it is on its way"
+def test_controller_with_a_full_disk_rejects_requests_until_it_can_activate(left: int) -> None:
+    """No broker may register before the initial feature levels are written."""
+    node = Controller()
+    node.storage.capacity_bytes = node.storage.used_bytes + left
+    node.driver.start()
+    node.settle(3000)
+    node.submit(registration())
+    if node.manager.active:
+        assert node.manager._image.features == FEATURES, "it is on its way"
     else:
-        assert [response.error_code for response in made.responses] == [ErrorCode.NOT_CONTROLLER]
-    made.storage.capacity_bytes = None
-    made.settle(20_000)
-    assert (made.active, made.metadata.image.features) == (1, FEATURES)
-    made.enter()
+        assert [response.error_code for response in node.responses] == [ErrorCode.NOT_CONTROLLER]
+    node.storage.capacity_bytes = None
+    node.settle(20_000)
+    assert (node.active, node.metadata.image.features) == (1, FEATURES)
+    node.enter()
 
 
-def test_a_node_that_stops_promises_nothing_more(controller: Controller) -> None:
-    """Whether what waits gets committed is not known; whoever asked asks the next one."""
+def test_stopping_controller_answers_pending_and_new_requests_with_not_controller(controller: Controller) -> None:
+    """It cannot know whether pending records will be committed, so the client must ask the next controller."""
     controller.submit(create(topic("t")))
     controller.manager.stop()
     controller.stop()
@@ -153,7 +157,7 @@ def test_a_node_that_stops_promises_nothing_more(controller: Controller) -> None
     assert codes(controller.responses[-1].topics) == [("u", "NOT_CONTROLLER")]
 
 
-def test_a_failed_fsync_answers_nobody(controller: Controller) -> None:
+def test_failed_fsync_is_fatal_and_sends_no_response(controller: Controller) -> None:
     controller.storage.fail_fsync = True
     controller.submit(create(topic("t")))
     controller.settle()
@@ -161,20 +165,20 @@ def test_a_failed_fsync_answers_nobody(controller: Controller) -> None:
     assert [failure.errno for failure in controller.failures] == [errno.EIO]
 
 
-@pytest.mark.parametrize("request_type", DECISIONS, ids=lambda one: one.__name__)
-def test_every_request_has_its_decision_and_its_refusal(request_type: type[Request]) -> None:
-    made = Controller()
-    assert made.manager.decides(request_type)
-    made.submit(request_type())
-    assert len(made.responses) == 1
-    made.begin()
-    made.ask(request_type())
-    made.storage.capacity_bytes = made.storage.used_bytes
-    made.ask(request_type())
+@pytest.mark.parametrize("request_type", DECISIONS, ids=lambda request_type: request_type.__name__)
+def test_every_request_type_is_answered_when_inactive_active_or_out_of_space(request_type: type[Request]) -> None:
+    node = Controller()
+    assert node.manager.decides(request_type)
+    node.submit(request_type())
+    assert len(node.responses) == 1
+    node.begin()
+    node.ask(request_type())
+    node.storage.capacity_bytes = node.storage.used_bytes
+    node.ask(request_type())
 
 
-@pytest.mark.parametrize("request_type", DECISIONS, ids=lambda one: one.__name__)
-def test_every_refusal_can_be_said_in_every_version(request_type: type[Request]) -> None:
+@pytest.mark.parametrize("request_type", DECISIONS, ids=lambda request_type: request_type.__name__)
+def test_every_error_response_can_be_encoded_in_every_version(request_type: type[Request]) -> None:
     first, last = request_type.VERSIONS
     for version in range(first, last + 1):
         response = refuse(request_type(), ErrorCode.NOT_CONTROLLER)
@@ -185,30 +189,30 @@ def test_every_refusal_can_be_said_in_every_version(request_type: type[Request])
 
 
 def test_a_broker_that_was_silent_for_a_session_is_fenced() -> None:
-    made = Controller()
-    made.begin(1, 2)
-    made.make("t", 2, 1)
-    made.live(SESSION_MS - 1000, 1)
-    assert made.fenced() == []
-    made.live(3000, 1)
-    assert made.fenced() == [2]
-    assert (made.partition("t").leader, made.partition("t").isr) == (1, (1,))
-    made.hear(2)
-    assert made.fenced() == [], "it is back by its next heartbeat"
-    assert made.partition("t").leader == 1, "but it has to catch up before it leads"
-    made.live(2 * SESSION_MS, 1, 2)
-    assert made.fenced() == []
+    node = Controller()
+    node.begin(1, 2)
+    node.make("t", 2, 1)
+    node.live(SESSION_MS - 1000, 1)
+    assert node.fenced() == []
+    node.live(3000, 1)
+    assert node.fenced() == [2]
+    assert (node.partition("t").leader, node.partition("t").isr) == (1, (1,))
+    node.hear(2)
+    assert node.fenced() == [], "it is back by its next heartbeat"
+    assert node.partition("t").leader == 1, "but it has to catch up before it leads"
+    node.live(2 * SESSION_MS, 1, 2)
+    assert node.fenced() == []
 
 
-def test_a_heartbeat_in_our_own_loop_is_heard_before_its_session_is_judged(controller: Controller) -> None:
-    """When the process stood still, it was this node that was deaf."""
+def test_pending_heartbeat_is_handled_before_the_session_expires(controller: Controller) -> None:
+    """If the controller's own process was paused, the silence is not the broker's fault."""
     controller.settle(SESSION_MS - 200)
     controller.clock.call_at(controller.quorum.clock.now_ms + SESSION_CHECK_MS, lambda: controller.submit(controller.heartbeat()))
     controller.settle(2000)
     assert controller.fenced() == []
 
 
-def test_a_new_controller_gives_everybody_a_whole_session(controller: Controller) -> None:
+def test_new_controller_gives_every_broker_a_full_session(controller: Controller) -> None:
     controller.settle(SESSION_MS - 1000)
     controller.crash()
     controller.lead()
@@ -218,17 +222,17 @@ def test_a_new_controller_gives_everybody_a_whole_session(controller: Controller
     assert controller.fenced() == [1]
 
 
-def test_who_is_found_gone_is_fenced_at_once_and_once() -> None:
-    made = Controller()
-    made.begin(1, 2)
-    made.make("t", 2, 1)
-    made.manager.fence(2, "it refuses connections")
-    end = made.log.log_end_offset
-    made.manager.fence(2, "it refuses connections")
-    made.manager.fence(9, "nobody knows it")
-    assert made.log.log_end_offset == end
-    made.settle()
-    assert (made.fenced(), made.partition("t").leader) == ([2], 1)
+def test_broker_detected_as_down_is_fenced_immediately_and_only_once() -> None:
+    node = Controller()
+    node.begin(1, 2)
+    node.make("t", 2, 1)
+    node.manager.fence(2, "it refuses connections")
+    end = node.log.log_end_offset
+    node.manager.fence(2, "it refuses connections")
+    node.manager.fence(9, "nobody knows it")
+    assert node.log.log_end_offset == end
+    node.settle()
+    assert (node.fenced(), node.partition("t").leader) == ([2], 1)
 
 
 def test_only_the_active_controller_fences(controller: Controller) -> None:
@@ -239,119 +243,119 @@ def test_only_the_active_controller_fences(controller: Controller) -> None:
     assert controller.log.log_end_offset == end
 
 
-def test_a_fence_that_finds_the_disk_full_comes_again() -> None:
-    made = Controller()
-    made.begin(1, 2)
-    made.storage.capacity_bytes = made.storage.used_bytes
-    made.manager.fence(2, "it refuses connections")
-    made.settle()
-    assert made.fenced() == []
-    made.storage.capacity_bytes = None
-    made.live(SESSION_MS + 1000, 1)
-    assert made.fenced() == [2]
+def test_fencing_is_retried_after_a_full_disk() -> None:
+    node = Controller()
+    node.begin(1, 2)
+    node.storage.capacity_bytes = node.storage.used_bytes
+    node.manager.fence(2, "it refuses connections")
+    node.settle()
+    assert node.fenced() == []
+    node.storage.capacity_bytes = None
+    node.live(SESSION_MS + 1000, 1)
+    assert node.fenced() == [2]
 
 
 def test_a_failed_probe_does_not_fence_a_broker_that_still_sends_heartbeats() -> None:
-    made = Controller()
-    made.begin(1, 2)
-    made.manager.doubt(2)
-    made.hear(2)
-    made.manager.node_down(2)
-    made.settle()
-    assert made.fenced() == []
-    made.manager.doubt(2)
-    made.manager.node_down(2)
-    made.settle()
-    assert made.fenced() == [2]
+    node = Controller()
+    node.begin(1, 2)
+    node.manager.doubt(2)
+    node.hear(2)
+    node.manager.node_down(2)
+    node.settle()
+    assert node.fenced() == []
+    node.manager.doubt(2)
+    node.manager.node_down(2)
+    node.settle()
+    assert node.fenced() == [2]
 
 
-def test_who_did_not_come_by_itself_is_known() -> None:
-    made = Controller()
-    made.begin(1, 2, 3)
-    made.manager.fence(3, "it refuses connections")
-    made.crash()
-    made.lead()
-    since = made.clock.monotonic_ms()
-    assert made.manager.unheard_brokers(since) == [1, 2]
-    made.hear(2)
-    assert made.manager.unheard_brokers(since) == [1], "and whoever is fenced is not missed"
-    made.settle(10)
-    assert made.manager.unheard_brokers(made.clock.monotonic_ms()) == [1, 2]
+def test_unheard_brokers_lists_unfenced_brokers_without_a_recent_heartbeat() -> None:
+    node = Controller()
+    node.begin(1, 2, 3)
+    node.manager.fence(3, "it refuses connections")
+    node.crash()
+    node.lead()
+    since = node.clock.monotonic_ms()
+    assert node.manager.unheard_brokers(since) == [1, 2]
+    node.hear(2)
+    assert node.manager.unheard_brokers(since) == [1], "and whoever is fenced is not missed"
+    node.settle(10)
+    assert node.manager.unheard_brokers(node.clock.monotonic_ms()) == [1, 2]
 
 
 # Leaders.
 
 
-def without_leader(made: Controller) -> None:
+def without_leader(node: Controller) -> None:
     """Topic t has no leader: broker 2, its last in-sync replica, is gone; broker 1 is not in the ISR."""
-    made.begin(1, 2)
-    made.make("t", 2, 1)
-    made.manager.fence(1, "it is gone")
-    made.settle()
-    made.hear(1)
-    made.manager.fence(2, "it is gone")
-    made.settle()
-    assert (made.partition("t").leader, made.partition("t").elr) == (NO_LEADER, (2,))
+    node.begin(1, 2)
+    node.make("t", 2, 1)
+    node.manager.fence(1, "it is gone")
+    node.settle()
+    node.hear(1)
+    node.manager.fence(2, "it is gone")
+    node.settle()
+    assert (node.partition("t").leader, node.partition("t").elr) == (NO_LEADER, (2,))
 
 
-def balanced(made: Controller) -> None:
-    """Topic t is led by broker 2 although broker 1 is preferred, and in the ISR again; 6 seconds later."""
-    made.begin(1, 2)
-    made.make("t", 1, 2)
-    made.manager.fence(1, "it is gone")
-    made.settle()
-    made.hear(1)
-    image, found = made.metadata.image, made.partition("t")
-    members = [BrokerState(broker_id=one, broker_epoch=image.brokers[one].epoch) for one in (1, 2)]
+def balanced(node: Controller) -> None:
+    """Let broker 2 lead topic t while the preferred broker 1 is back in the ISR, and then wait 6 seconds."""
+    node.begin(1, 2)
+    node.make("t", 1, 2)
+    node.manager.fence(1, "it is gone")
+    node.settle()
+    node.hear(1)
+    image, found = node.metadata.image, node.partition("t")
+    members = [BrokerState(broker_id=broker_id, broker_epoch=image.brokers[broker_id].epoch) for broker_id in (1, 2)]
     wish = PartitionData(leader_epoch=found.leader_epoch, partition_epoch=found.partition_epoch, new_isr_with_epochs=members)
     wished = TopicData(topic_id=image.topics["t"].topic_id, partitions=[wish])
-    response = made.ask(AlterPartitionRequest(broker_id=2, broker_epoch=image.brokers[2].epoch, topics=[wished]))
-    assert [one.error_code for one in response.topics[0].partitions] == [ErrorCode.NONE]
-    assert (made.partition("t").leader, made.partition("t").isr) == (2, (1, 2))
-    made.live(6000, 1, 2)
+    response = node.ask(AlterPartitionRequest(broker_id=2, broker_epoch=image.brokers[2].epoch, topics=[wished]))
+    assert [result.error_code for result in response.topics[0].partitions] == [ErrorCode.NONE]
+    assert (node.partition("t").leader, node.partition("t").isr) == (2, (1, 2))
+    node.live(6000, 1, 2)
 
 
-def test_preferred_leaders_are_given_back() -> None:
-    made = Controller(leader_imbalance_check_interval_seconds="5")
-    balanced(made)
-    assert made.partition("t").leader == 1
+def test_preferred_leaders_are_restored_periodically() -> None:
+    node = Controller(leader_imbalance_check_interval_seconds="5")
+    balanced(node)
+    assert node.partition("t").leader == 1
 
 
-def test_unless_the_operator_does_not_want_that() -> None:
-    made = Controller(leader_imbalance_check_interval_seconds="5", auto_leader_rebalance_enable="false")
-    balanced(made)
-    assert made.partition("t").leader == 2
+def test_preferred_leaders_are_not_restored_if_auto_rebalance_is_disabled() -> None:
+    node = Controller(leader_imbalance_check_interval_seconds="5", auto_leader_rebalance_enable="false")
+    balanced(node)
+    assert node.partition("t").leader == 2
 
 
-def test_an_unclean_election_that_is_allowed_later_is_held_at_once() -> None:
-    made = Controller()
-    without_leader(made)
-    assert made.ask(UNCLEAN).responses[0].error_code == ErrorCode.NONE
-    assert (made.partition("t").leader, made.partition("t").isr, made.partition("t").leader_recovery_state) == (1, (1,), 1)
+def test_enabling_unclean_elections_elects_a_leader_at_once() -> None:
+    node = Controller()
+    without_leader(node)
+    assert node.ask(UNCLEAN).responses[0].error_code == ErrorCode.NONE
+    assert (node.partition("t").leader, node.partition("t").isr, node.partition("t").leader_recovery_state) == (1, (1,), 1)
 
 
 @pytest.mark.full
-def test_an_election_for_which_there_was_no_room_comes_again() -> None:
-    """What allows it was written, and then the disk was full."""
+def test_unclean_election_is_retried_after_a_full_disk() -> None:
+    """The setting that allows the election still fits on the disk, but the election's record does not."""
     waited = 0
     for left in range(80, 200, 10):
-        made = Controller(unclean_leader_election_interval_ms="60000")
-        without_leader(made)
-        made.storage.capacity_bytes = made.storage.used_bytes + left
-        code = made.ask(UNCLEAN).responses[0].error_code
-        made.storage.capacity_bytes = None
+        node = Controller(unclean_leader_election_interval_ms="60000")
+        without_leader(node)
+        node.storage.capacity_bytes = node.storage.used_bytes + left
+        code = node.ask(UNCLEAN).responses[0].error_code
+        node.storage.capacity_bytes = None
         assert code in (ErrorCode.NONE, ErrorCode.KAFKA_STORAGE_ERROR)
-        if code == ErrorCode.NONE and made.partition("t").leader == NO_LEADER:
+        if code == ErrorCode.NONE and node.partition("t").leader == NO_LEADER:
             waited += 1
-            made.live(61_000, 1)
-            assert made.partition("t").leader == 1
+            node.live(61_000, 1)
+            assert node.partition("t").leader == 1
     assert waited
 
 
-# Several.
+# Several controllers.
 
 
-def test_the_next_controller_goes_on_where_the_former_ended() -> None:
+def test_next_controller_continues_from_the_state_of_the_previous_one() -> None:
     quorum = Controllers()
     quorum.start()
     first = quorum.active
@@ -370,7 +374,7 @@ def test_the_next_controller_goes_on_where_the_former_ended() -> None:
 
 
 @pytest.mark.full
-def test_a_controller_that_lost_its_office_forgets_what_was_not_committed() -> None:
+def test_deposed_controller_discards_uncommitted_changes() -> None:
     for seed in range(5):
         quorum = Controllers(seed=seed)
         quorum.start()
@@ -380,7 +384,7 @@ def test_a_controller_that_lost_its_office_forgets_what_was_not_committed() -> N
         first.submit(create(topic("lost")))
         first.settle(50)
         assert first.responses == []
-        rest = {one: other for one, other in quorum.controllers.items() if other is not first}
+        rest = {node_id: other for node_id, other in quorum.controllers.items() if other is not first}
         for _ in range(200):
             quorum.settle(50)
             if any(other.manager.active for other in rest.values()):
@@ -396,8 +400,8 @@ def test_a_controller_that_lost_its_office_forgets_what_was_not_committed() -> N
 
 
 @pytest.mark.full
-def test_a_former_controller_judges_no_sessions() -> None:
-    """Only the active one has heard the brokers."""
+def test_former_controller_does_not_expire_sessions() -> None:
+    """Only the active controller receives heartbeats."""
     quorum = Controllers()
     quorum.start()
     first = quorum.active
@@ -412,7 +416,7 @@ def test_a_former_controller_judges_no_sessions() -> None:
 
 
 @pytest.mark.full
-def test_a_controller_that_leads_again_begins_with_what_is_committed() -> None:
+def test_reelected_controller_starts_from_the_committed_state() -> None:
     quorum = Controllers()
     quorum.start()
     first = quorum.active
@@ -430,51 +434,51 @@ def test_a_controller_that_leads_again_begins_with_what_is_committed() -> None:
     assert last.manager._image == last.metadata.image
 
 
-# Nothing.
+# No-op records of an idle controller.
 
 
-def test_an_idle_controller_shows_that_the_quorum_can_commit() -> None:
-    made = Controller(metadata_max_idle_interval_ms="700")
-    made.begin()
-    made.settle(700)
-    end, committed = made.log.log_end_offset, made.driver.high_watermark
-    made.live(7000)
-    assert made.log.log_end_offset - end == 10
-    assert made.driver.high_watermark - committed == 10
-    assert made.metadata.image.offset == made.log.log_end_offset - 1
-    made.make("t", 1)
-    assert names(made) == ["t"]
-    made.crash()
-    made.lead()
-    assert names(made) == ["t"], "a start goes on behind them"
+def test_idle_controller_commits_no_op_records_periodically() -> None:
+    node = Controller(metadata_max_idle_interval_ms="700")
+    node.begin()
+    node.settle(700)
+    end, committed = node.log.log_end_offset, node.driver.high_watermark
+    node.live(7000)
+    assert node.log.log_end_offset - end == 10
+    assert node.driver.high_watermark - committed == 10
+    assert node.metadata.image.offset == node.log.log_end_offset - 1
+    node.make("t", 1)
+    assert names(node) == ["t"]
+    node.crash()
+    node.lead()
+    assert names(node) == ["t"], "a start goes on behind them"
 
 
-def test_a_controller_with_something_to_do_writes_nothing_else() -> None:
-    made = Controller(metadata_max_idle_interval_ms="700")
-    made.begin()
-    made.settle(700)
-    end = made.log.log_end_offset
+def test_busy_controller_writes_no_no_op_records() -> None:
+    node = Controller(metadata_max_idle_interval_ms="700")
+    node.begin()
+    node.settle(700)
+    end = node.log.log_end_offset
     for number in range(10):
-        made.ask(setting_of_all(1000 + number))
-        made.settle(600)
-    assert made.log.log_end_offset - end <= 11
+        node.ask(setting_of_all(1000 + number))
+        node.settle(600)
+    assert node.log.log_end_offset - end <= 11
 
 
 @pytest.mark.parametrize("how", ["never", "no room", "not active"])
-def test_when_nothing_is_written(how: str) -> None:
-    made = Controller(metadata_max_idle_interval_ms="0" if how == "never" else "700")
-    made.begin()
+def test_no_op_records_are_not_written_when_disabled_inactive_or_out_of_space(how: str) -> None:
+    node = Controller(metadata_max_idle_interval_ms="0" if how == "never" else "700")
+    node.begin()
     if how == "no room":
-        made.storage.capacity_bytes = made.storage.used_bytes
+        node.storage.capacity_bytes = node.storage.used_bytes
     if how == "not active":
-        made.manager.stop()
-    end = made.log.log_end_offset
-    made.settle(7000)
-    assert made.log.log_end_offset == end
+        node.manager.stop()
+    end = node.log.log_end_offset
+    node.settle(7000)
+    assert node.log.log_end_offset == end
     if how == "no room":
-        made.storage.capacity_bytes = None
-        made.settle(1000)
-        assert made.log.log_end_offset > end
+        node.storage.capacity_bytes = None
+        node.settle(1000)
+        assert node.log.log_end_offset > end
 
 
 def setting_of_all(retention_ms: int) -> IncrementalAlterConfigsRequest:

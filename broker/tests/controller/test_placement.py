@@ -1,4 +1,4 @@
-"""Where replicas go: spread over all brokers, each once per partition, and led by one that is not fenced."""
+"""Tests of replica placement: replicas are spread evenly over brokers and racks, and fenced brokers never lead."""
 
 import pytest
 from tinykraft.controller.placement import check_assignment, new_partition, place
@@ -25,7 +25,7 @@ def test_topics_of_one_partition_do_not_all_begin_at_the_same_broker() -> None:
     assert {place(cluster.context, 1, 1)[0][0] for _ in range(50)} == {1, 2, 3}
 
 
-def test_too_few_brokers() -> None:
+def test_replication_factor_above_the_broker_count_is_rejected() -> None:
     with pytest.raises(
         KafkaError, match=r"The target replication factor of 3 cannot be reached because only 2 broker\(s\)"
     ) as caught:
@@ -33,32 +33,32 @@ def test_too_few_brokers() -> None:
     assert caught.value.code is ErrorCode.INVALID_REPLICATION_FACTOR
 
 
-def test_no_broker_at_all() -> None:
+def test_placement_without_brokers_is_rejected() -> None:
     with pytest.raises(KafkaError) as caught:
         place(Cluster(()).context, 1, 1)
     assert caught.value.code is ErrorCode.INVALID_REPLICATION_FACTOR
 
 
 @pytest.mark.parametrize("factor", [1, 2])
-def test_while_enough_are_there_nobody_behind_the_fence_is_taken(factor: int) -> None:
+def test_fenced_brokers_are_not_used_while_enough_others_exist(factor: int) -> None:
     context = Cluster((1, 2, 3, 4), fenced=(2, 4)).context
     placed = place(context, 20, factor)
     assert {broker_id for replicas in placed for broker_id in replicas} == {1, 3}
 
 
-def test_fenced_brokers_come_last_and_by_turns() -> None:
+def test_fenced_brokers_come_last_and_are_used_in_rotation() -> None:
     placed = place(Cluster((1, 2, 3), fenced=(1, 3)).context, 4, 2)
     assert [replicas[0] for replicas in placed] == [2, 2, 2, 2]
     assert sorted(replicas[1] for replicas in placed) == [1, 1, 3, 3]
 
 
-def test_partitions_that_begin_at_one_broker_do_not_all_follow_with_the_same() -> None:
+def test_partitions_with_the_same_leader_get_different_followers() -> None:
     placed = place(Cluster((1, 2, 3, 4)).context, 80, 2)
     for first in (1, 2, 3, 4):
         assert len({replicas[1] for replicas in placed if replicas[0] == first}) == 3
 
 
-def test_the_same_randomness_places_alike() -> None:
+def test_same_seed_gives_the_same_placement() -> None:
     assert place(Cluster((1, 2, 3)).context, 12, 2) == place(Cluster((1, 2, 3)).context, 12, 2)
 
 
@@ -72,7 +72,7 @@ def test_when_all_are_fenced_nothing_is_placed() -> None:
     assert caught.value.code is ErrorCode.INVALID_REPLICA_ASSIGNMENT
 
 
-def test_who_is_about_to_stop_gets_no_replicas() -> None:
+def test_broker_in_controlled_shutdown_gets_no_replicas() -> None:
     cluster = Cluster((1, 2))
     cluster.replay([BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=1, in_controlled_shutdown=1)])
     assert place(cluster.context, 3, 1) == [[2]] * 3
@@ -82,7 +82,7 @@ def test_who_is_about_to_stop_gets_no_replicas() -> None:
     assert (record.leader, record.isr) == (2, [2]), "where it is named, it does not lead"
 
 
-def test_the_first_replica_that_is_there_leads_with_all_others_in_the_isr() -> None:
+def test_first_replica_leads_a_new_partition_and_all_are_in_the_isr() -> None:
     record = new_partition(Cluster((1, 2, 3)).context, TOPIC, 0, [3, 1, 2])
     assert (record.leader, record.isr, record.replicas) == (3, [3, 1, 2], [3, 1, 2])
 
@@ -95,13 +95,13 @@ def test_fenced_brokers_hold_replicas_but_do_not_lead() -> None:
     assert record.directories == [UUID(int=101), UUID(int=102)]
 
 
-def test_a_broker_with_another_number_of_directories_chooses_by_itself() -> None:
+def test_directory_is_left_unassigned_for_a_broker_with_several() -> None:
     cluster = Cluster()
     cluster.replay([RegisterBrokerRecord(broker_id=1, broker_epoch=9, fenced=False, log_dirs=[UUID(int=1), UUID(int=2)])])
     assert new_partition(cluster.context, TOPIC, 0, [1]).directories == [ZERO_UUID]
 
 
-def test_assignments_are_checked() -> None:
+def test_empty_duplicate_or_unknown_replicas_are_rejected() -> None:
     context = Cluster((1, 2)).context
     check_assignment(context, [2, 1])
     for replicas in ([], [1, 1], [1, 9]):
@@ -122,7 +122,7 @@ def in_racks(racks, fenced=()):
 def test_a_partition_uses_as_many_racks_as_it_can_and_no_fenced_leader(racks, factor):
     for replicas in place(in_racks(racks, fenced=(0, 1)), 24, factor):
         assert len(set(replicas)) == factor
-        assert len({racks[one] for one in replicas}) == min(factor, len(set(racks)))
+        assert len({racks[broker_id] for broker_id in replicas}) == min(factor, len(set(racks)))
         assert replicas[0] not in (0, 1)
 
 

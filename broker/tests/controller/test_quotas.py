@@ -1,4 +1,4 @@
-"""AlterClientQuotas: which entities and values are accepted, and that an entity is changed whole or not at all."""
+"""Tests of AlterClientQuotas: which entities and values are accepted, and that an entity is changed atomically."""
 
 import math
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Reassignments start, complete and are cancelled by Kafka's rules, and never leave a dropped replica electable."""
+"""Tests of partition reassignments: they start, complete and are cancelled as in Kafka, and no dropped replica can be elected."""
 
 import random
 
@@ -27,7 +27,7 @@ from .cluster import Cluster, create, outcomes, topic
 
 
 class Moving(Cluster):
-    """Six brokers and one partition."""
+    """A cluster of six brokers and one partition, with helpers that reassign it and change its ISR."""
 
     def __init__(self, replicas=(1, 2, 3), *, elr=True, **configs):
         super().__init__(range(1, 7), unclean_recovery_timeout_ms="0")
@@ -80,7 +80,7 @@ def test_a_removed_leader_hands_over_in_a_clean_election():
     assert leaders.unclean_elections(cluster.records, before) == []
 
 
-def test_a_new_order_elects_nobody():
+def test_reordering_replicas_does_not_change_the_leader():
     cluster = Moving()
     cluster.move([3, 2, 1])
     assert (cluster.assignment, cluster.partition.leader, cluster.partition.leader_epoch) == (((3, 2, 1), (), ()), 1, 0)
@@ -132,14 +132,14 @@ def test_a_second_request_replaces_the_first(second, expected):
         ([[1], [2]], {}, "INVALID_REQUEST"),
     ],
 )
-def test_refusals(targets, options, code):
+def test_invalid_reassignment_is_rejected(targets, options, code):
     cluster = Moving()
     assert (cluster.move(*targets, **options), cluster.records) == (code, [])
 
 
 @pytest.mark.parametrize("elr", [True, False])
 @pytest.mark.parametrize(("unclean", "code", "leader"), [("false", "INVALID_REPLICA_ASSIGNMENT", 2), ("true", "NONE", 1)])
-def test_cancelling_when_only_new_replicas_are_in_sync(elr, unclean, code, leader):
+def test_cancelling_with_only_new_replicas_in_sync_needs_unclean_elections(elr, unclean, code, leader):
     cluster = Moving([1], elr=elr, unclean_leader_election_enable=unclean)
     cluster.move([2, 3])
     cluster.in_sync(1, 2)
@@ -202,8 +202,8 @@ def test_any_sequence_of_changes_keeps_the_partition_consistent(elr, unclean):
 
 def test_an_election_from_the_elr_completes_a_move():
     cluster = Moving([1, 2], min_insync_replicas="2")
-    for one in (1, 2):
-        cluster.heartbeat(one, want_fence=True)
+    for broker_id in (1, 2):
+        cluster.heartbeat(broker_id, want_fence=True)
     cluster.move([2])
     cluster.heartbeat(2)
     assert (cluster.assignment, cluster.partition.isr, cluster.partition.elr) == (((2,), (), ()), (2,), ())
@@ -237,7 +237,7 @@ def test_a_refused_move_says_why(asked, code, message):
     assert set(outcomes(response.responses[0].partitions)) == {(code, message)}
 
 
-def test_moves_beyond_the_limit_of_a_request_are_to_be_sent_again(monkeypatch):
+def test_moves_beyond_the_limit_of_a_request_are_rejected_individually(monkeypatch):
     monkeypatch.setattr(reassignments, "RECORDS_PER_REQUEST_MAX", 1)
     cluster = Moving()
     cluster.decide(topics.create_topics, create(topic("u", -1, -1, [(0, [1]), (1, [1])])))

@@ -1,4 +1,4 @@
-"""The warnings that a controller logs about the changes that it has accepted."""
+"""Tests of the warnings that the controller logs when it accepts a risky change, such as a lower retention or min ISR."""
 
 from collections.abc import Sequence
 
@@ -64,7 +64,9 @@ def setting(name: str, value: object, resource: str = "t", kind: int = TOPIC_RES
         (COMPACT, "min.compaction.lag.ms", 10, 9, "a consumer that lags by more misses values"),
     ],
 )
-def test_a_setting_is_a_risk_in_one_direction(configs: dict, name: str, safer: object, riskier: object, consequence: str) -> None:
+def test_setting_warns_only_when_changed_in_the_risky_direction(
+    configs: dict, name: str, safer: object, riskier: object, consequence: str
+) -> None:
     cluster = Watched(configs=configs)
     cluster.after(setting(name, safer))
     assert cluster.after(setting(name, riskier)) == [f"t: {name} changes from {safer} to {riskier}, so {consequence}"]
@@ -87,7 +89,7 @@ def test_unclean_elections_are_a_risk_when_they_are_enabled() -> None:
 
 
 @pytest.mark.parametrize("broker", ["", "2"], ids=["all brokers", "one broker"])
-def test_a_default_concerns_new_topics_and_those_without_a_value_of_their_own(broker: str) -> None:
+def test_changed_default_warns_for_new_topics_and_those_without_an_override(broker: str) -> None:
     cluster = Watched()
     cluster.decide(topics.create_topics, create(topic("own", retention_bytes="500")))
     assert cluster.after(setting("log.retention.bytes", 100, broker, BROKER_RESOURCE)) == [
@@ -182,7 +184,7 @@ def test_an_acl_is_a_risk_when_it_takes_cluster_action_away(operation: AclOperat
     assert (added, removed) == ((expected, []) if permission is AclPermissionType.DENY else ([], expected))
 
 
-def test_only_the_password_with_which_brokers_log_in_is_a_risk() -> None:
+def test_password_change_warns_only_for_the_inter_broker_user() -> None:
     cluster = Watched(super_users="User:broker", sasl_mechanism_inter_broker_protocol="SCRAM-SHA-256")
     credentials = [("broker", 1), ("broker", 2), ("alice", 1)]
     warning = "user broker: brokers that log in with the previous SCRAM-SHA-256 password of this user cannot replicate"

@@ -1,4 +1,4 @@
-"""Cases of the risks that no command reaches. `cli/test_risks.py` has the others, with real commands and logs."""
+"""Unit tests of the warnings about risky administrative changes. `cli/test_risks.py` covers those that real commands reach."""
 
 from tinykraft.config import BrokerConfig, TopicConfig
 from tinykraft.config.sources import SHIPPED
@@ -8,20 +8,21 @@ from tinykraft.controller.risks import LINES_MAX, Risk, Topic, lines, of_credent
 
 
 def reassigned(old: Assignment, new: Assignment, isr: tuple[int, ...] = (1,), **settings: str) -> list[str]:
+    """Return the warnings for a change of one partition's assignment. Brokers 1 and 2 share a rack."""
     config = TopicConfig(BrokerConfig(SHIPPED), {name.replace("_", "."): value for name, value in settings.items()})
     return lines(of_topic("t", Topic(config, {0: old}, {0: isr}), Topic(config, {0: new}), {1: "a", 2: "a", 3: "b"}))
 
 
-def test_a_target_of_stopped_brokers_is_a_risk() -> None:
+def test_moving_to_stopped_brokers_warns() -> None:
     assert reassigned(Assignment((1,)), Assignment((1,)).towards([9])) == ["t: none of the assigned brokers is running"]
 
 
-def test_a_clean_cancellation_is_no_reduction() -> None:
+def test_clean_cancellation_does_not_warn_of_fewer_replicas() -> None:
     growing = Assignment((1,)).towards([1, 2, 3])
     assert reassigned(growing, Assignment((1,)), min_insync_replicas="2", unclean_leader_election_enable="true") == []
 
 
-def test_what_was_weak_before_is_not_repeated() -> None:
+def test_weakness_that_existed_before_the_move_does_not_warn() -> None:
     assert reassigned(Assignment((1,)), Assignment((1,)).towards([2]), min_insync_replicas="2") == []
     assert reassigned(Assignment((1,)), Assignment((1,)).towards([1, 2]), min_insync_replicas="3") == []
 
@@ -32,7 +33,7 @@ def test_without_super_users_only_a_deleted_credential_is_a_risk() -> None:
     assert list(of_credential("any", "SCRAM-SHA-256", "SCRAM-SHA-256", [], deleted=True))
 
 
-def test_lines_are_few_and_names_cannot_forge_one() -> None:
+def test_warning_lines_are_limited_and_names_are_escaped() -> None:
     assert lines(Risk(name, "lost") for name in "abcdefg") == ["a, b, c, d, e and 2 more: lost"]
     assert lines(Risk("t", str(number)) for number in range(LINES_MAX + 7))[LINES_MAX:] == ["there are 7 more risks"]
     assert lines([Risk("group a\nb", "lost")]) == ["'group a\\nb': lost"]
@@ -66,7 +67,7 @@ def test_with_unclean_elections_a_move_and_its_cancellation_are_risks() -> None:
     ]
 
 
-def test_only_offsets_that_pass_a_committed_one_skip_records() -> None:
+def test_only_offsets_beyond_the_committed_one_warn_of_skipped_records() -> None:
     committed = {("t", 0): 0, ("t", 1): 5, ("t", 2): 6, ("t", 3): -1, ("u", 0): 1}
     new = {("t", index): 5 for index in range(5)}
     assert lines(risks.of_offset_reset("g", committed, new)) == [
@@ -84,7 +85,7 @@ def test_a_quorum_of_fewer_than_three_voters_is_a_risk() -> None:
     ]
 
 
-def test_interventions_by_hand_say_what_they_may_lose() -> None:
+def test_manual_interventions_warn_of_what_may_be_lost() -> None:
     found = [*risks.of_unclean_election(["t-0"]), *risks.of_abort([("t", 1)]), *risks.of_share_offset_reset("g")]
     assert lines(found) == [
         "t-0: after an unclean leader election, records may be lost",

@@ -1,4 +1,4 @@
-"""AlterUserScramCredentials (KIP-554): what is stored of a password, and which changes are refused."""
+"""Tests of AlterUserScramCredentials (KIP-554): what is stored of a password, and which changes are rejected."""
 
 import hashlib
 import hmac

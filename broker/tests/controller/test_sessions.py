@@ -1,4 +1,4 @@
-"""Which brokers are alive: heard by this controller, given time by it, or silent for a whole session."""
+"""Tests of `BrokerSessions`, with which the controller tracks heartbeats and decides which brokers have timed out."""
 
 from dataclasses import replace
 
@@ -13,7 +13,7 @@ def broker(broker_id: int, epoch: int = 5, **settings: bool) -> BrokerImage:
     return BrokerImage(broker_id, epoch, UUID(int=1), (), **({"fenced": False} | settings))
 
 
-def test_who_registered_or_is_heard_has_a_session() -> None:
+def test_registration_opens_a_session_and_heartbeats_extend_it() -> None:
     sessions = BrokerSessions(TIMEOUT_MS)
     assert not sessions.is_valid(1, 5, 0)
     sessions.open(1, 5, 0)
@@ -24,7 +24,7 @@ def test_who_registered_or_is_heard_has_a_session() -> None:
     assert sessions.is_valid(1, 5, TIMEOUT_MS + 3999)
 
 
-def test_the_silent_ones_by_id() -> None:
+def test_expired_sessions_are_listed_by_broker_id() -> None:
     sessions = BrokerSessions(TIMEOUT_MS)
     assert sessions.next_deadline() is None
     for broker_id, now_ms in ((3, 0), (1, 1), (2, 500)):
@@ -37,8 +37,8 @@ def test_the_silent_ones_by_id() -> None:
     assert sessions.next_deadline() == TIMEOUT_MS + 500
 
 
-def test_a_new_controller_gives_everybody_a_whole_session_and_has_heard_nobody() -> None:
-    """Who stopped while nobody led may come back in another incarnation at once."""
+def test_new_controller_starts_full_but_unconfirmed_sessions() -> None:
+    """A broker that stopped while there was no controller may therefore register again at once."""
     sessions = BrokerSessions(TIMEOUT_MS)
     sessions.open(9, 1, 0)
     sessions.begin([broker(1), broker(2)], 1000)
@@ -52,7 +52,7 @@ def test_a_new_controller_gives_everybody_a_whole_session_and_has_heard_nobody()
     assert not sessions.heard_since(1, 1201)
 
 
-def test_a_broker_whose_connection_ended_has_to_be_heard_again() -> None:
+def test_session_needs_a_new_heartbeat_after_the_connection_ended() -> None:
     sessions = BrokerSessions(TIMEOUT_MS)
     sessions.doubt(1)
     sessions.open(1, 5, 0)
@@ -63,18 +63,18 @@ def test_a_broker_whose_connection_ended_has_to_be_heard_again() -> None:
     assert sessions.is_valid(1, 5, 2)
 
 
-def test_what_everybody_who_serves_has_replayed() -> None:
+def test_lowest_active_offset_ignores_fenced_and_stopping_brokers() -> None:
     sessions = BrokerSessions(TIMEOUT_MS)
     brokers = [broker(1), broker(2), broker(3, fenced=True), broker(4, in_controlled_shutdown=True)]
-    image = MetadataImage(brokers={one.broker_id: one for one in brokers})
+    image = MetadataImage(brokers={known.broker_id: known for known in brokers})
     assert sessions.lowest_active_offset(MetadataImage()) == sessions.lowest_active_offset(image) == 2**63 - 1
     for broker_id, offset in ((1, 20), (2, 10), (3, 1), (4, 2)):
         sessions.touch(broker_id, 5, offset, 0)
     assert sessions.lowest_active_offset(image) == 10
 
 
-def test_who_waits_for_a_response_is_not_silent() -> None:
-    """It speaks again when it was answered, and has a whole session for that."""
+def test_session_does_not_expire_while_the_broker_waits_for_a_response() -> None:
+    """The broker sends its next heartbeat only after the response, so the timeout starts then."""
     sessions = BrokerSessions(TIMEOUT_MS)
     assert sessions.hold(1) is None
     sessions.open(1, 5, 0)
@@ -91,7 +91,7 @@ def test_who_waits_for_a_response_is_not_silent() -> None:
     assert sessions.expired(32 * TIMEOUT_MS) == [1]
 
 
-def test_a_response_to_an_incarnation_that_is_over_says_nothing_about_the_next() -> None:
+def test_response_to_an_old_incarnation_does_not_extend_the_new_session() -> None:
     sessions = BrokerSessions(TIMEOUT_MS)
     sessions.open(1, 5, 0)
     held = sessions.hold(1)

@@ -1,4 +1,4 @@
-"""Creating and deleting topics and adding partitions. The expected codes and words are those of Apache Kafka 4.3.1."""
+"""Tests of the controller's CreateTopics, DeleteTopics and CreatePartitions. Errors and messages match Apache Kafka 4.3.1."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -37,7 +37,7 @@ def created(*topics: CreatableTopic, cluster: Cluster | None = None) -> list[tup
 # Creating.
 
 
-def test_a_topic_is_made_with_its_partitions() -> None:
+def test_topic_is_created_with_its_partitions_and_settings() -> None:
     cluster = Cluster()
     (result,) = cluster.decide(create_topics, create(topic("t", 3, retention_ms="5"))).topics
     assert (result.name, result.error_code, result.error_message) == ("t", ErrorCode.NONE, None)
@@ -60,18 +60,18 @@ def test_the_response_shows_all_settings() -> None:
     assert shown["min.insync.replicas"] == ("1", 5)
 
 
-def test_defaults_of_the_broker() -> None:
+def test_broker_defaults_apply_to_partitions_and_replication_factor() -> None:
     cluster = Cluster((1, 2), num_partitions="4", default_replication_factor="2")
     (result,) = cluster.decide(create_topics, create(topic("t", -1, -1))).topics
     assert (result.num_partitions, result.replication_factor) == (4, 2)
 
 
-def test_names_are_checked() -> None:
+def test_invalid_topic_names_are_rejected() -> None:
     bad = ("", ".", "..", "a b", "x" * 250, "게시글")
     assert {code for _, code in created(*(topic(name) for name in bad))} == {"INVALID_TOPIC_EXCEPTION"}
 
 
-def test_a_topic_that_exists() -> None:
+def test_existing_topic_cannot_be_created_again() -> None:
     cluster = Cluster()
     assert created(topic("t"), cluster=cluster) == [("t", "NONE")]
     (result,) = cluster.decide(create_topics, create(topic("t"))).topics
@@ -79,7 +79,7 @@ def test_a_topic_that_exists() -> None:
 
 
 @pytest.mark.parametrize(("first", "second"), [("a.b", "a_b"), ("a_b", "a.b"), ("a.b_c", "a_b.c")])
-def test_names_that_differ_in_periods_and_underscores_alone(first: str, second: str) -> None:
+def test_names_that_differ_only_in_periods_and_underscores_collide(first: str, second: str) -> None:
     cluster = Cluster()
     cluster.decide(create_topics, create(topic(first)))
     (result,) = cluster.decide(create_topics, create(topic(second))).topics
@@ -87,8 +87,8 @@ def test_names_that_differ_in_periods_and_underscores_alone(first: str, second: 
     assert result.error_message == f"Topic '{second}' collides with existing topic: {first}"
 
 
-def test_the_metadata_log_is_no_topic() -> None:
-    """It would take its files."""
+def test_topic_with_the_name_of_the_metadata_log_is_rejected() -> None:
+    """It would use the same files as the metadata log."""
     cluster = Cluster()
     results = cluster.decide(create_topics, create(topic("__cluster_metadata"), topic("fine"))).topics
     assert codes(results) == [("__cluster_metadata", "INVALID_REQUEST"), ("fine", "NONE")]
@@ -181,7 +181,7 @@ def test_a_topic_that_is_named_twice_is_refused_once() -> None:
         (topic("t", retention_ms=None), "INVALID_CONFIG", "Null value not supported for topic configs: retention.ms"),
     ],
 )
-def test_what_is_refused(made: CreatableTopic, code: str, message: str) -> None:
+def test_invalid_topic_is_rejected(made: CreatableTopic, code: str, message: str) -> None:
     cluster = Cluster()
     (result,) = cluster.decide(create_topics, create(made)).topics
     assert ErrorCode(result.error_code).name == code
@@ -190,7 +190,7 @@ def test_what_is_refused(made: CreatableTopic, code: str, message: str) -> None:
     assert cluster.records == []
 
 
-def test_a_setting_that_is_given_twice_counts_as_the_last() -> None:
+def test_last_value_wins_for_a_setting_given_twice() -> None:
     cluster = Cluster()
     made = topic("t")
     made.configs = [CreatableTopicConfig(name="retention.ms", value=value) for value in ("1", "2")]
@@ -198,7 +198,7 @@ def test_a_setting_that_is_given_twice_counts_as_the_last() -> None:
     assert cluster.image.config(TOPIC_RESOURCE, "t") == {"retention.ms": "2"}
 
 
-def test_too_many_partitions_in_one_request_make_none() -> None:
+def test_request_with_too_many_partitions_creates_nothing() -> None:
     cluster = Cluster()
     results = cluster.decide(create_topics, create(topic("a", 6000), topic("b", 4001))).topics
     assert codes(results) == [("a", "POLICY_VIOLATION"), ("b", "POLICY_VIOLATION")]
@@ -206,7 +206,7 @@ def test_too_many_partitions_in_one_request_make_none() -> None:
     assert created(topic("a", 10_000)) == [("a", "NONE")]
 
 
-def test_validating_makes_nothing() -> None:
+def test_validate_only_creates_nothing() -> None:
     cluster = Cluster()
     cluster.decide(create_topics, create(topic("there")))
     results = cluster.decide(create_topics, create(topic("t"), topic("there"), validate_only=True)).topics
@@ -214,7 +214,7 @@ def test_validating_makes_nothing() -> None:
     assert list(cluster.image.topics) == ["there"]
 
 
-def test_manual_assignments() -> None:
+def test_manual_assignment_is_used_and_fenced_brokers_stay_out_of_the_isr() -> None:
     cluster = Cluster((1, 2, 3), fenced=(2,))
     (result,) = cluster.decide(create_topics, create(topic("t", -1, -1, [(1, [2, 3]), (0, [1, 2])]))).topics
     assert (result.num_partitions, result.replication_factor) == (2, 2)
@@ -225,7 +225,7 @@ def test_manual_assignments() -> None:
     ]
 
 
-def test_manual_assignments_of_different_lengths() -> None:
+def test_manual_assignments_of_different_lengths_are_rejected() -> None:
     cluster = Cluster((1, 2))
     results = cluster.decide(create_topics, create(topic("t", -1, -1, [(0, [1]), (1, [1, 2])]))).topics
     assert outcomes(results) == [("INVALID_REPLICA_ASSIGNMENT", "Inconsistent replication factor between partitions.")]
@@ -237,11 +237,11 @@ def test_a_topic_needs_a_broker_that_is_not_fenced() -> None:
     assert created(topic("t", -1, -1, [(0, [1])]), cluster=fenced) == [("t", "INVALID_REPLICA_ASSIGNMENT")]
 
 
-def test_decisions_of_one_seed_are_the_same() -> None:
+def test_same_seed_gives_the_same_topic_ids() -> None:
     def ids() -> list[UUID]:
         cluster = Cluster((1, 2, 3))
         cluster.decide(create_topics, create(topic("a", 5, 2), topic("b", 3)))
-        return [one.topic_id for one in cluster.image.topics.values()]
+        return [image.topic_id for image in cluster.image.topics.values()]
 
     assert ids() == ids()
     assert len(set(ids())) == 2
@@ -252,7 +252,7 @@ def test_decisions_of_one_seed_are_the_same() -> None:
 
 def delete(*names: str, ids: Sequence[UUID] = (), states: Sequence[DeleteTopicState] = ()) -> DeleteTopicsRequest:
     named = [DeleteTopicState(name=name) for name in names]
-    return DeleteTopicsRequest(topics=[*named, *(DeleteTopicState(name=None, topic_id=one) for one in ids), *states])
+    return DeleteTopicsRequest(topics=[*named, *(DeleteTopicState(name=None, topic_id=topic_id) for topic_id in ids), *states])
 
 
 @pytest.fixture
@@ -262,25 +262,25 @@ def cluster() -> Cluster:
     return cluster
 
 
-def test_deleting_by_name_and_by_id(cluster: Cluster) -> None:
-    ids = {name: one.topic_id for name, one in cluster.image.topics.items()}
+def test_topics_are_deleted_by_name_and_by_id(cluster: Cluster) -> None:
+    ids = {name: image.topic_id for name, image in cluster.image.topics.items()}
     results = cluster.decide(delete_topics, delete("a", ids=[ids["b"]])).responses
-    assert [(one.name, one.topic_id, one.error_code) for one in results] == [("a", ids["a"], 0), ("b", ids["b"], 0)]
+    assert [(result.name, result.topic_id, result.error_code) for result in results] == [("a", ids["a"], 0), ("b", ids["b"], 0)]
     assert list(cluster.image.topics) == ["__consumer_offsets"]
     assert cluster.image.configs == {}
 
 
-def test_the_old_form_of_the_request(cluster: Cluster) -> None:
+def test_old_delete_request_with_topic_names_is_supported(cluster: Cluster) -> None:
     results = cluster.decide(delete_topics, DeleteTopicsRequest(topic_names=["a", "b", "b"])).responses
     assert codes(results) == [("a", "NONE"), ("b", "INVALID_REQUEST")]
 
 
 def test_internal_topics_may_be_deleted(cluster: Cluster) -> None:
-    """As in Kafka, where nothing but the right to do it is asked for."""
+    """As in Kafka, which only checks the permission."""
     assert codes(cluster.decide(delete_topics, delete("__consumer_offsets")).responses) == [("__consumer_offsets", "NONE")]
 
 
-def test_a_topic_made_again_has_another_id(cluster: Cluster) -> None:
+def test_recreated_topic_has_a_new_id_and_no_old_settings(cluster: Cluster) -> None:
     before = cluster.image.topics["a"].topic_id
     cluster.decide(delete_topics, delete("a"))
     cluster.decide(create_topics, create(topic("a")))
@@ -306,7 +306,9 @@ def test_a_topic_made_again_has_another_id(cluster: Cluster) -> None:
         (delete("__cluster_metadata"), [("__cluster_metadata", "UNKNOWN_TOPIC_OR_PARTITION", None)]),
     ],
 )
-def test_what_is_not_deleted(cluster: Cluster, request_: DeleteTopicsRequest, expected: list[tuple[str, str, str]]) -> None:
+def test_invalid_deletion_is_rejected(
+    cluster: Cluster, request_: DeleteTopicsRequest, expected: list[tuple[str, str, str]]
+) -> None:
     results = cluster.decide(delete_topics, request_).responses
     for result, (name, code, message) in zip(results, expected, strict=True):
         assert (result.name, ErrorCode(result.error_code).name) == (name, code)
@@ -314,14 +316,14 @@ def test_what_is_not_deleted(cluster: Cluster, request_: DeleteTopicsRequest, ex
     assert cluster.records == []
 
 
-def test_a_name_and_its_id(cluster: Cluster) -> None:
+def test_deleting_a_topic_by_both_name_and_id_rejects_the_duplicate(cluster: Cluster) -> None:
     topic_id = cluster.image.topics["a"].topic_id
     results = cluster.decide(delete_topics, delete("a", ids=[topic_id])).responses
-    assert [one.error_code for one in results] == [ErrorCode.NONE, ErrorCode.INVALID_REQUEST]
+    assert [result.error_code for result in results] == [ErrorCode.NONE, ErrorCode.INVALID_REQUEST]
     assert results[1].error_message == "The provided topic name maps to an ID that was already supplied."
 
 
-def test_deletion_may_be_forbidden() -> None:
+def test_deletion_can_be_disabled() -> None:
     cluster = Cluster(delete_topic_enable="false")
     cluster.decide(create_topics, create(topic("a")))
     assert codes(cluster.decide(delete_topics, delete("a")).responses) == [("a", "TOPIC_DELETION_DISABLED")]
@@ -339,7 +341,7 @@ def request_of(*topics: CreatePartitionsTopic, validate_only: bool = False) -> C
     return CreatePartitionsRequest(topics=list(topics), validate_only=validate_only)
 
 
-def test_more_partitions(cluster: Cluster) -> None:
+def test_partitions_are_added_to_a_topic(cluster: Cluster) -> None:
     before = cluster.image.topics["a"].partitions[0]
     assert codes(cluster.decide(create_partitions, request_of(grow("a", 3))).results) == [("a", "NONE")]
     made = cluster.image.topics["a"].partitions
@@ -348,11 +350,11 @@ def test_more_partitions(cluster: Cluster) -> None:
     assert (made[2].leader, made[2].leader_epoch) == (1, 0)
 
 
-def test_more_partitions_where_they_are_wanted(cluster: Cluster) -> None:
+def test_partitions_are_added_with_a_manual_assignment(cluster: Cluster) -> None:
     assert codes(cluster.decide(create_partitions, request_of(grow("a", 3, [[1], [1]]))).results) == [("a", "NONE")]
 
 
-def test_validating_adds_nothing(cluster: Cluster) -> None:
+def test_validate_only_adds_no_partitions(cluster: Cluster) -> None:
     assert codes(cluster.decide(create_partitions, request_of(grow("a", 3), validate_only=True)).results) == [("a", "NONE")]
     assert list(cluster.image.topics["a"].partitions) == [0]
 
@@ -381,14 +383,14 @@ def test_each_topic_is_decided_on_its_own(cluster: Cluster) -> None:
         (grow("", 2), "UNKNOWN_TOPIC_OR_PARTITION", ""),
     ],
 )
-def test_what_is_not_added(cluster: Cluster, wanted: CreatePartitionsTopic, code: str, message: str) -> None:
+def test_invalid_partition_increase_is_rejected(cluster: Cluster, wanted: CreatePartitionsTopic, code: str, message: str) -> None:
     (result,) = cluster.decide(create_partitions, request_of(wanted)).results
     assert ErrorCode(result.error_code).name == code
     assert message in (result.error_message or "")
     assert cluster.records == []
 
 
-def test_other_replication_factors_are_not_added() -> None:
+def test_new_partitions_must_have_the_topics_replication_factor() -> None:
     cluster = Cluster((1, 2))
     cluster.decide(create_topics, create(topic("a")))
     (result,) = cluster.decide(create_partitions, request_of(grow("a", 2, [[1, 2]]))).results
@@ -399,7 +401,7 @@ def test_other_replication_factors_are_not_added() -> None:
 # When nothing can be appended.
 
 
-def test_everything_is_refused_by_name() -> None:
+def test_storage_error_is_reported_for_every_topic() -> None:
     error = KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "full")
     responses: list[Sequence[Any]] = [
         refuse_create(create(topic("a"), topic("b")), error).topics,
@@ -408,10 +410,10 @@ def test_everything_is_refused_by_name() -> None:
     ]
     for results in responses:
         assert codes(results) == [("a", "KAFKA_STORAGE_ERROR"), ("b", "KAFKA_STORAGE_ERROR")]
-        assert {one.error_message for one in results} == {"full"}
+        assert {result.error_message for result in results} == {"full"}
 
 
-def test_settings_of_run_time_are_shown() -> None:
+def test_create_response_shows_dynamic_broker_settings() -> None:
     cluster = Cluster()
     cluster.replay([ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name="log.retention.ms", value="3")])
     (result,) = cluster.decide(create_topics, create(topic("t"))).topics

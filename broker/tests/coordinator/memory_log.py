@@ -1,4 +1,4 @@
-"""An internal topic in memory: what the tests of coordinators give them in place of the node's partitions."""
+"""An in-memory internal topic, which the tests of coordinators use in place of a node's real partitions."""
 
 from collections.abc import Callable, Iterator, Sequence
 
@@ -14,7 +14,7 @@ NODE_ID = 1
 
 
 class MemoryLog:
-    """One list of batches per partition. `refuse` is the response to the next append; `hold` keeps commits back."""
+    """One list of batches per partition. The next append fails with `refuse`; `hold` delays commits until `release`."""
 
     name = "__consumer_offsets"
 
@@ -28,7 +28,7 @@ class MemoryLog:
         self._commits: list[Callable[[], None]] = []
         self._waiting: list[Done] = []
 
-    # The port.
+    # The interface that coordinators use.
 
     def partition_count(self) -> int:
         return len(self.partitions)
@@ -77,7 +77,7 @@ class MemoryLog:
     # For tests.
 
     def release(self, code: ErrorCode = ErrorCode.NONE) -> None:
-        """Commit what was kept back; or give up waiting for it with `code`, which leaves it in the log."""
+        """Commit the held appends, or fail their waiters with `code` and leave the batches uncommitted in the log."""
         waiting, self._waiting, self.hold = self._waiting, [], False
         if code is ErrorCode.NONE:
             self._high_watermarks = {partition: self.uncommitted(partition).stop for partition in self.partitions}

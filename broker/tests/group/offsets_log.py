@@ -1,4 +1,4 @@
-"""`__consumer_offsets` in memory, and a shard on it."""
+"""Test helper that builds a group coordinator on an in-memory `__consumer_offsets`."""
 
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import SimulatedClock
@@ -11,7 +11,7 @@ from ..coordinator.memory_log import MemoryLog
 
 
 def loaded_coordinator(log: MemoryLog, clock: SimulatedClock | None = None, config: BrokerConfig | None = None) -> Coordinator:
-    """The one of partition 0, which has read a short log."""
+    """Return the coordinator of partition 0. The log must be short enough to load in one step."""
     clock = clock or SimulatedClock()
     manager = GroupManager(clock, Slices(clock), Randomness(1), config or BrokerConfig(SHIPPED), log)
     manager.runtime.on_elected(0, 0)

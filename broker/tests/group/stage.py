@@ -1,8 +1,8 @@
-"""The stage of the group scenarios: one coordinator on a virtual clock, and members that are called by short names.
+"""Implements the commands of the group scenario files (`testdata/*.txt`, run by `scenarios.py`) on one simulated coordinator.
 
-Every response is a line of the trace, in the order in which they are given: `m1: join generation=1 …`; those that come while
-time passes say when. Commands take `group=`; without it they mean `g`. Members keep the id they were given, so that
-`join m1` after MEMBER_ID_REQUIRED is the second step of KIP-394; `id=new` forgets it.
+Every response becomes a line of output, in the order of arrival: `m1: join generation=1 …`. Responses that arrive while time
+passes also show the delay. Commands take `group=`, which defaults to `g`. Members have short names and keep the id they were
+given, so `join m1` after MEMBER_ID_REQUIRED is the second step of KIP-394; `id=new` discards the id.
 """
 
 from collections.abc import Iterator
@@ -52,7 +52,7 @@ SESSION_MS, REBALANCE_MS = 10_000, 60_000
 
 
 def subscription(topics: list[str]) -> bytes:
-    """What a consumer says of itself in JoinGroup."""
+    """Encode the subscription metadata that a consumer sends in JoinGroup."""
     from tinykraft_wire.protocol import codec
 
     return b"\0\0" + b"".join(codec.encode(ConsumerProtocolSubscription(topics=topics), 0))
@@ -87,10 +87,10 @@ class GroupStage:
         for partition in self.log.partitions:
             self.manager.runtime.on_elected(partition, self._incarnations)
 
-    # What is said of members.
+    # Member names and output.
 
     def _known(self, command: Command, member: str) -> str:
-        """The id of a member; a name nobody has is an id itself."""
+        """Return the member id for a short name; an unknown name is used as the id."""
         return self._ids.get((command.options.get("group", "g"), member), "" if member == "nobody" else member)
 
     def _name(self, member_id: str | None) -> str:
@@ -98,11 +98,11 @@ class GroupStage:
             return "nobody"
         return next((name for (_, name), known in reversed(self._ids.items()) if known == member_id), "a stranger")
 
-    def _say(self, line: str) -> None:
+    def _emit(self, line: str) -> None:
         passed = self.clock.now_ms - self._since_ms
         self._trace.append(f"after {passed / 1000:g}s: {line}" if passed else line)
 
-    def _said(self) -> list[str]:
+    def _take_trace(self) -> list[str]:
         self._check_timers()
         said, self._trace = self._trace, []
         return said
@@ -152,23 +152,23 @@ class GroupStage:
         self.manager.join_group(request, version, client, lambda response: self._joined(group_id, name, response))
         for member_id in self._member_ids(group_id) - before:
             self._ids.setdefault((group_id, name), member_id)
-        return self._said()
+        return self._take_trace()
 
     def _joined(self, group_id: str, name: str, response: JoinGroupResponse) -> None:
         code = ErrorCode(response.error_code)
         if code in (ErrorCode.MEMBER_ID_REQUIRED, ErrorCode.NONE):
             self._ids[group_id, name] = response.member_id
         if code is not ErrorCode.NONE:
-            self._say(f"{name}: join {code.name}")
+            self._emit(f"{name}: join {code.name}")
             return
         line = f"{name}: join generation={response.generation_id} {response.protocol_type}/{response.protocol_name}"
         line += f" leader={self._name(response.leader)}"
         if response.members:
             line += " members=" + ",".join(
-                self._name(one.member_id) + (f"({one.group_instance_id})" if one.group_instance_id else "")
-                for one in response.members
+                self._name(member.member_id) + (f"({member.group_instance_id})" if member.group_instance_id else "")
+                for member in response.members
             )
-        self._say(line + (" skip-assignment" if response.skip_assignment else ""))
+        self._emit(line + (" skip-assignment" if response.skip_assignment else ""))
 
     def do_sync(self, command: Command) -> list[str]:
         """`sync m1 assign=m1:a,m2:b`; `protocol=`, `type=` and `generation=` only where they are tested."""
@@ -190,10 +190,10 @@ class GroupStage:
         def synced(response: SyncGroupResponse) -> None:
             code = ErrorCode(response.error_code)
             given = bytes(response.assignment).decode() or "nothing"
-            self._say(f"{name}: sync {code.name}" if code else f"{name}: sync {given}")
+            self._emit(f"{name}: sync {code.name}" if code else f"{name}: sync {given}")
 
         self.manager.sync_group(request, synced)
-        return self._said()
+        return self._take_trace()
 
     def do_heartbeat(self, command: Command) -> list[str]:
         name, options = command.word(0), command.options
@@ -205,10 +205,10 @@ class GroupStage:
         )
 
         def on_response(response: HeartbeatResponse) -> None:
-            self._say(f"{name}: heartbeat {ErrorCode(response.error_code).name}")
+            self._emit(f"{name}: heartbeat {ErrorCode(response.error_code).name}")
 
         self.manager.heartbeat(request, on_response)
-        return self._said()
+        return self._take_trace()
 
     def do_leave(self, command: Command) -> list[str]:
         """`leave m1 m2`, or by an administrator: `leave instance=i1`."""
@@ -222,13 +222,13 @@ class GroupStage:
             request = LeaveGroupRequest(group_id=request.group_id, member_id=members[0].member_id)
 
         def left(response: LeaveGroupResponse) -> None:
-            self._say(f"leave: {ErrorCode(response.error_code).name}")
-            for one in response.members:
-                who = self._name(one.member_id) if one.member_id else f"instance {one.group_instance_id}"
-                self._say(f"  {who}: {ErrorCode(one.error_code).name}")
+            self._emit(f"leave: {ErrorCode(response.error_code).name}")
+            for member in response.members:
+                who = self._name(member.member_id) if member.member_id else f"instance {member.group_instance_id}"
+                self._emit(f"  {who}: {ErrorCode(member.error_code).name}")
 
         self.manager.leave_group(request, version, left)
-        return self._said()
+        return self._take_trace()
 
     # Commands: offsets.
 
@@ -255,11 +255,11 @@ class GroupStage:
 
         def committed(response: OffsetCommitResponse) -> None:
             code = ErrorCode(response.topics[0].partitions[0].error_code)
-            self._say(f"commit: {code.name}")
+            self._emit(f"commit: {code.name}")
 
         producer = Producer(command.number("producer"), 0) if "producer" in options else NO_PRODUCER
         self.manager.offset_commit(request, command.number("version", COMMIT_VERSION), committed, producer)
-        return self._said()
+        return self._take_trace()
 
     def do_marker(self, command: Command) -> list[str]:
         """`marker commit producer=7`, `marker abort producer=7`"""
@@ -269,9 +269,9 @@ class GroupStage:
             producer_id,
             committed=committed,
             append=lambda: self.log.add_marker(producer_id, committed=committed),
-            done=lambda code: self._say(f"marker: {code.name}"),
+            done=lambda code: self._emit(f"marker: {code.name}"),
         )
-        return self._said()
+        return self._take_trace()
 
     def do_stable(self, command: Command) -> list[str]:
         """OffsetFetch with `require_stable`: of `t-0` and `t-1`, or `stable all`."""
@@ -282,11 +282,11 @@ class GroupStage:
                 for t in found.topics
                 for p in t.partitions
             ]
-            self._say(f"stable: {ErrorCode(found.error_code).name if found.error_code else ' '.join(shown) or 'none'}")
+            self._emit(f"stable: {ErrorCode(found.error_code).name if found.error_code else ' '.join(shown) or 'none'}")
 
         topics = None if command.flag("all") else [OffsetFetchRequestTopics(name="t", partition_indexes=[0, 1])]
         self.manager.offset_fetch_stable(OffsetFetchRequestGroup(group_id="g", topics=topics), fetched)
-        return self._said()
+        return self._take_trace()
 
     def do_offsets(self, command: Command) -> list[str]:
         """All offsets of a group."""
@@ -307,13 +307,13 @@ class GroupStage:
         request = OffsetDeleteRequest(group_id=command.options.get("group", "g"), topics=[topic])
 
         def deleted(response: OffsetDeleteResponse) -> None:
-            self._say(f"delete-offsets: {ErrorCode(response.error_code).name}")
-            for one in response.topics:
-                for part in one.partitions:
-                    self._say(f"  {one.name}-{part.partition_index}: {ErrorCode(part.error_code).name}")
+            self._emit(f"delete-offsets: {ErrorCode(response.error_code).name}")
+            for topic_result in response.topics:
+                for part in topic_result.partitions:
+                    self._emit(f"  {topic_result.name}-{part.partition_index}: {ErrorCode(part.error_code).name}")
 
         self.manager.offset_delete(request, deleted)
-        return self._said()
+        return self._take_trace()
 
     def do_delete_topic(self, command: Command) -> None:
         self.manager.forget_topic(command.word(0))
@@ -325,7 +325,7 @@ class GroupStage:
         options = command.options
         request = ListGroupsRequest(states_filter=names(options.get("states", "")), types_filter=names(options.get("types", "")))
         found = self.manager.list_groups(request).groups
-        lines = [f"{one.group_id}: {one.protocol_type or 'simple'} {one.group_state} {one.group_type}" for one in found]
+        lines = [f"{group.group_id}: {group.protocol_type or 'simple'} {group.group_state} {group.group_type}" for group in found]
         return sorted(lines) or ["no groups"]
 
     def do_describe(self, command: Command) -> Iterator[str]:
@@ -335,28 +335,28 @@ class GroupStage:
         yield f"{group.group_id}: {group.group_state} {group.protocol_type}/{group.protocol_data}" + (
             f" {code.name}" if code else ""
         )
-        for one in group.members:
-            instance = f" instance={one.group_instance_id}" if one.group_instance_id else ""
-            assigned = bytes(one.member_assignment).decode()
+        for member in group.members:
+            instance = f" instance={member.group_instance_id}" if member.group_instance_id else ""
+            assigned = bytes(member.member_assignment).decode()
             yield (
-                f"  {self._name(one.member_id)}{instance} client={one.client_id}{one.client_host}"
-                f" metadata={len(one.member_metadata)}B assignment={assigned or 'nothing'}"
+                f"  {self._name(member.member_id)}{instance} client={member.client_id}{member.client_host}"
+                f" metadata={len(member.member_metadata)}B assignment={assigned or 'nothing'}"
             )
 
     def do_delete_group(self, command: Command) -> list[str]:
         def deleted(response: object) -> None:
-            for one in response.results:  # type: ignore[attr-defined]
-                self._say(f"{one.group_id or 'unnamed'}: {ErrorCode(one.error_code).name}")
+            for result in response.results:  # type: ignore[attr-defined]
+                self._emit(f"{result.group_id or 'unnamed'}: {ErrorCode(result.error_code).name}")
 
         self.manager.delete_groups(DeleteGroupsRequest(groups_names=list(command.words) or [""]), deleted)
-        return self._said()
+        return self._take_trace()
 
     # Commands: time, disk, leadership.
 
     def do_tick(self, command: Command) -> list[str]:
         self._since_ms = self.clock.now_ms
         self.clock.run_until(self.clock.now_ms + command.milliseconds(0))
-        said = self._said()
+        said = self._take_trace()
         self._since_ms = self.clock.now_ms
         return said
 
@@ -367,7 +367,7 @@ class GroupStage:
 
     def do_resign(self, command: Command) -> list[str]:
         self.manager.runtime.on_resigned(0)
-        return self._said()
+        return self._take_trace()
 
     def do_elect(self, command: Command) -> None:
         self.manager.runtime.on_elected(0, self._incarnations)
@@ -377,12 +377,12 @@ class GroupStage:
         self.log.refuse = ErrorCode[command.word(0)]
 
     def do_hold(self, command: Command) -> None:
-        """Appends are written, but their commit is not told before `release`."""
+        """Write appends, but do not report them as committed before `release`."""
         self.log.hold = True
 
     def do_release(self, command: Command) -> list[str]:
         self.log.release(ErrorCode[command.word(0, "NONE")])
-        return self._said()
+        return self._take_trace()
 
     def do_log(self, command: Command) -> Iterator[str]:
         """The records, or how many there are: `log count`."""

@@ -1,4 +1,4 @@
-"""The assignors' promises, for any subscriptions and any earlier targets."""
+"""Property tests of the uniform and range assignors of consumer groups, for any subscriptions and previous assignments."""
 
 from collections import Counter
 from uuid import UUID
@@ -15,7 +15,7 @@ subscriptions = st.frozensets(st.sampled_from(TOPICS))
 
 @st.composite
 def groups(draw, *, alike=False):
-    """Earlier targets name partitions and topics that are gone, and topics that their member has given up."""
+    """Generate a group. Previous assignments may include deleted partitions and topics that the member has unsubscribed from."""
     counts = draw(st.dictionaries(st.sampled_from(TOPICS), st.integers(1, 12)))
     names = [f"m{number}" for number in range(draw(st.integers(1, 7)))]
     targets = {name: {} for name in names}
@@ -43,11 +43,11 @@ def test_every_subscribed_partition_goes_to_one_of_its_subscribers(name, group):
     members, counts = group
     result = assign(name, members, counts)
     wanted = {topic for member in members.values() for topic in member.topics}
-    assert Counter(one for assignment in result.values() for one in flat(assignment)) == {
+    assert Counter(partition for assignment in result.values() for partition in flat(assignment)) == {
         (topic, partition): 1 for topic in wanted for partition in range(counts.get(topic, 0))
     }
     assert result.keys() == members.keys()
-    assert all(result[one].keys() <= members[one].topics and all(result[one].values()) for one in members)
+    assert all(result[member_id].keys() <= members[member_id].topics and all(result[member_id].values()) for member_id in members)
 
 
 @pytest.mark.full
@@ -58,11 +58,12 @@ def test_the_order_of_the_input_does_not_matter_and_a_second_run_changes_nothing
     members, counts = group
     result = assign(name, members, counts)
     backwards = {
-        one: members[one]._replace(assignment=dict(reversed(members[one].assignment.items()))) for one in reversed(members)
+        member_id: members[member_id]._replace(assignment=dict(reversed(members[member_id].assignment.items())))
+        for member_id in reversed(members)
     }
     assert assign(name, backwards, dict(reversed(counts.items()))) == result
-    again = assign(name, {one: members[one]._replace(assignment=result[one]) for one in members}, counts)
-    assert all(again[one] is result[one] for one in members)
+    again = assign(name, {member_id: members[member_id]._replace(assignment=result[member_id]) for member_id in members}, counts)
+    assert all(again[member_id] is result[member_id] for member_id in members)
 
 
 @pytest.mark.full
@@ -71,7 +72,7 @@ def test_the_order_of_the_input_does_not_matter_and_a_second_run_changes_nothing
 def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(group):
     members, counts = group
     result = assign("uniform", members, counts)
-    loads = {one: len(flat(result[one])) for one in members}
+    loads = {member_id: len(flat(result[member_id])) for member_id in members}
     for giver in members:
         for taker in members:
             assert loads[giver] - loads[taker] <= 1 or not result[giver].keys() & members[taker].topics
@@ -83,11 +84,11 @@ def test_uniform_leaves_no_partition_that_could_go_to_a_member_with_two_fewer(gr
 def test_uniform_moves_as_few_as_possible_between_equal_subscriptions(group):
     members, counts = group
     result = assign("uniform", members, counts)
-    everything = {one for assignment in result.values() for one in flat(assignment)}
+    everything = {partition for assignment in result.values() for partition in flat(assignment)}
     each, extra = divmod(len(everything), len(members))
     had = sorted((len(flat(member.assignment) & everything) for member in members.values()), reverse=True)
     could_stay = sum(min(count, each + (number < extra)) for number, count in enumerate(had))
-    assert sum(len(flat(result[one]) & flat(members[one].assignment)) for one in members) == could_stay
+    assert sum(len(flat(result[member_id]) & flat(members[member_id].assignment)) for member_id in members) == could_stay
 
 
 def test_uniform_shares_each_topic_with_a_newcomer():
@@ -116,7 +117,7 @@ def test_a_large_group_takes_many_steps_and_their_number_is_linear(name):
 
 
 @pytest.mark.parametrize("name", ASSIGNORS)
-def test_a_group_without_members_gets_nothing(name):
+def test_group_without_members_gets_an_empty_assignment(name):
     assert assign(name, {}, {A: 3}) == {}
 
 

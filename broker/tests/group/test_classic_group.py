@@ -1,4 +1,4 @@
-"""The rules of a classic group: members, leader, the vote, subscriptions, and what is kept of it on disk."""
+"""Tests of `ClassicGroup`: state transitions, members, the leader, protocol selection, subscriptions and the stored record."""
 
 import pytest
 from tinykraft.group.classic_group import ClassicGroup, GroupState, Member, Protocols, subscription_topics
@@ -18,13 +18,13 @@ def group_of(*members: Member) -> ClassicGroup:
     """A group whose members have joined."""
     group = ClassicGroup("g", protocol_type="consumer")
     group.move_to(GroupState.PREPARING_REBALANCE, NOW_MS)
-    for one in members:
-        group.add(one)
-        one.join_reply = print
+    for joiner in members:
+        group.add(joiner)
+        joiner.join_reply = print
     return group
 
 
-def test_states_follow_each_other_as_kafka_has_it() -> None:
+def test_only_kafkas_state_transitions_are_allowed() -> None:
     allowed = {
         ("Empty", "PreparingRebalance"),
         ("PreparingRebalance", "CompletingRebalance"),
@@ -44,7 +44,7 @@ def test_states_follow_each_other_as_kafka_has_it() -> None:
                     group.move_to(target, NOW_MS)
 
 
-def test_the_first_leads_and_the_oldest_of_the_others_after_it() -> None:
+def test_first_member_leads_and_the_oldest_remaining_one_succeeds_it() -> None:
     group = group_of(member("a"), member("b"), member("c"))
     assert group.leader_id == "a"
     group.remove("b")
@@ -66,7 +66,7 @@ def test_a_leader_that_did_not_join_is_replaced() -> None:
     assert not ClassicGroup("g").elect_joined_leader()
 
 
-def test_who_is_a_member() -> None:
+def test_validate_member_checks_member_id_and_instance_id() -> None:
     group = group_of(member("a", instance="i"), member("b"))
     assert group.validate_member("a", "i").member_id == "a"
     assert group.validate_member("a", None).member_id == "a"
@@ -90,7 +90,7 @@ def test_a_static_member_keeps_its_place_under_another_id() -> None:
     assert group.static_members == {}
 
 
-def test_the_vote() -> None:
+def test_protocol_is_chosen_by_vote_among_those_all_members_support() -> None:
     group = group_of(member("a", "x", "y", "z"), member("b", "z", "y"), member("c", "w", "z", "y"))
     # a votes for y (x is not everybody's), b and c for z.
     assert group.select_protocol() == "z"
@@ -100,7 +100,7 @@ def test_the_vote() -> None:
     assert not group.supports_protocols("consumer", [])
 
 
-def test_what_an_empty_group_takes() -> None:
+def test_empty_group_accepts_any_protocol_type() -> None:
     empty = ClassicGroup("g", protocol_type="consumer")
     assert empty.supports_protocols("connect", ["x"])
     assert not empty.supports_protocols("", ["x"])
@@ -111,7 +111,7 @@ def test_what_an_empty_group_takes() -> None:
     assert not leaving.supports_protocols("connect", ["anything"])
 
 
-def test_generations_go_up_and_round() -> None:
+def test_generation_increases_and_wraps_around() -> None:
     group = group_of(member("a"))
     group.next_generation(NOW_MS)
     assert (group.generation, group.state, group.protocol_name) == (1, GroupState.COMPLETING_REBALANCE, "range")
@@ -125,7 +125,7 @@ def test_generations_go_up_and_round() -> None:
     assert group.generation == 1
 
 
-def test_subscriptions() -> None:
+def test_subscribed_topics_are_the_union_of_the_members_subscriptions() -> None:
     group = group_of(member("a", topics="t,u"), member("b", topics="v"))
     # Not known yet: a consumer group counts as subscribed to everything.
     assert group.is_subscribed_to("anything")
@@ -164,12 +164,12 @@ def test_damaged_subscriptions_are_refused(metadata: bytes) -> None:
         subscription_topics(metadata)
 
 
-def test_the_largest_rebalance_time_out_counts() -> None:
+def test_group_uses_the_largest_rebalance_timeout_of_its_members() -> None:
     assert ClassicGroup("g").rebalance_timeout_ms == 0
     assert group_of(member("a", rebalance_ms=10), member("b", rebalance_ms=30)).rebalance_timeout_ms == 30
 
 
-def test_a_generation_comes_back_from_disk() -> None:
+def test_group_is_restored_from_its_record() -> None:
     group = group_of(member("a", "range", "sticky", instance="i", rebalance_ms=7000), member("b", topics="u"))
     group.next_generation(NOW_MS)
     group.members["a"].assignment = b"all"
@@ -178,14 +178,14 @@ def test_a_generation_comes_back_from_disk() -> None:
     assert (back.state, back.generation, back.protocol_type, back.protocol_name) == (GroupState.STABLE, 1, "consumer", "range")
     assert (back.leader_id, back.static_members, back.state_since_ms) == ("a", {"i": "a"}, NOW_MS)
     assert back.subscribed_topics == {"t", "u"}
-    one = back.members["a"]
-    assert (one.assignment, one.rebalance_timeout_ms, one.session_timeout_ms) == (b"all", 7000, 6000)
-    # Only what the chosen protocol said is kept.
-    assert one.protocols == [("range", subscription(["t"]))]
+    restored = back.members["a"]
+    assert (restored.assignment, restored.rebalance_timeout_ms, restored.session_timeout_ms) == (b"all", 7000, 6000)
+    # Only the metadata of the chosen protocol is stored.
+    assert restored.protocols == [("range", subscription(["t"]))]
     assert back.to_value() == group.to_value()
 
 
-def test_an_empty_generation_comes_back_from_disk() -> None:
+def test_empty_group_is_restored_from_its_record() -> None:
     group = group_of()
     group.next_generation(NOW_MS)
     back = ClassicGroup.from_value("g", group.to_value())
@@ -193,7 +193,7 @@ def test_an_empty_generation_comes_back_from_disk() -> None:
     assert back.subscribed_topics == frozenset()
 
 
-def test_a_member_without_a_rebalance_time_out_has_its_session_for_it() -> None:
+def test_missing_rebalance_timeout_defaults_to_the_session_timeout() -> None:
     group = group_of(member("a"))
     group.next_generation(NOW_MS)
     value = group.to_value()
@@ -201,13 +201,13 @@ def test_a_member_without_a_rebalance_time_out_has_its_session_for_it() -> None:
     assert ClassicGroup.from_value("g", value).members["a"].rebalance_timeout_ms == 6000
 
 
-def test_who_waits() -> None:
-    one = member("a")
-    assert not one.is_waiting
-    one.join_reply = print
-    assert one.is_waiting
+def test_member_is_waiting_during_sync_and_during_a_join_unless_it_is_new() -> None:
+    joiner = member("a")
+    assert not joiner.is_waiting
+    joiner.join_reply = print
+    assert joiner.is_waiting
     # A new member has five minutes for its first response, then it is timed out even though it waits.
-    one.is_new = True
-    assert not one.is_waiting
-    one.join_reply, one.sync_reply = None, print
-    assert one.is_waiting
+    joiner.is_new = True
+    assert not joiner.is_waiting
+    joiner.join_reply, joiner.sync_reply = None, print
+    assert joiner.is_waiting

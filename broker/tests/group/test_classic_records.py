@@ -1,4 +1,4 @@
-"""What a classic group reads from its record and from its members' subscriptions."""
+"""Tests of how a classic group reads its stored record and the subscription bytes of its members."""
 
 import pytest
 from tinykraft.group.classic_group import ClassicGroup, subscription_topics

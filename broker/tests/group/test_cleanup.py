@@ -1,4 +1,7 @@
-"""Many offsets are removed over many turns of the event loop, and what happens between two turns is respected."""
+"""Tests of removing many committed offsets after a topic's deletion, a group's deletion or expiry.
+
+The work is spread over many iterations (turns) of the event loop, and must respect commits that arrive in between.
+"""
 
 import uuid
 from dataclasses import replace
@@ -58,7 +61,9 @@ class World:
         self.elect()
 
     def image(self):
-        return replace(MetadataImage(), topics={name: SimpleNamespace(topic_id=one) for name, one in self.topics.items()})
+        return replace(
+            MetadataImage(), topics={name: SimpleNamespace(topic_id=topic_id) for name, topic_id in self.topics.items()}
+        )
 
     def elect(self):
         self.manager.on_elected(0)
@@ -68,6 +73,7 @@ class World:
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def most_written_in_a_turn(self, begin):
+        """Call `begin`, run the background work, and return the most records that one turn appended."""
         ends = [self.log.uncommitted(0).stop]
         begin()
         most = 0
@@ -97,14 +103,14 @@ class World:
 
     def fetched(self):
         return {
-            (group, topic.name, one.partition_index): one.committed_offset
+            (group, topic.name, partition.partition_index): partition.committed_offset
             for group in self.groups
             for topic in self.manager.offset_fetch(OffsetFetchRequestGroup(group_id=group, topics=None)).topics
-            for one in topic.partitions
+            for partition in topic.partitions
         }
 
     def stored(self):
-        """The offsets that the log has, whatever a coordinator hides."""
+        """Return the offsets in the log, including those that the coordinator hides."""
         self.topics = {}
         self.elect()
         return self.fetched()
@@ -139,7 +145,7 @@ def test_a_topic_that_is_created_again_keeps_its_new_offsets(groups):
     assert world.stored() == {(group, "t", index): 7}
 
 
-def test_a_second_deletion_takes_the_offsets_that_the_first_has_spared():
+def test_second_topic_deletion_removes_offsets_committed_after_the_first():
     world = World()
     world.delete_topic()
     world.topics["t"] = NEW
@@ -225,7 +231,7 @@ def test_groups_are_deleted_in_slices(groups):
     assert (
         world.most_written_in_a_turn(lambda: world.manager.delete_groups(request, responses.append)) <= PER_STEP * STEPS_PER_TURN
     )
-    assert [one.error_code for one in responses[0].results] == [ErrorCode.NONE] * groups
+    assert [result.error_code for result in responses[0].results] == [ErrorCode.NONE] * groups
     assert (world.listed(), world.stored()) == ([], {})
 
 

@@ -1,4 +1,4 @@
-"""A coordinator that takes over: it loads step by step, answers nobody before it knows everything, and tries again."""
+"""Tests of how a newly elected group coordinator loads its log: in steps, rejecting requests meanwhile, and with retries."""
 
 from collections.abc import Callable, Iterator
 
@@ -30,7 +30,7 @@ def commit(partition: int, offset: int) -> KeyValue:
 
 
 class SlowLog(MemoryLog):
-    """`failures` is how often reading fails, `waiting` who waits for what it has to be committed."""
+    """A log whose next `failures` reads fail, and which keeps commit callbacks in `waiting` until the test runs them."""
 
     failures = 0
 
@@ -52,7 +52,7 @@ class SlowLog(MemoryLog):
 
 
 class World:
-    """A partition of `__consumer_offsets` with so many commits of the group `g`."""
+    """A coordinator whose partition of `__consumer_offsets` holds `records` offset commits of the group `g`."""
 
     def __init__(self, records: int = 1) -> None:
         self.clock = SimulatedClock()
@@ -90,7 +90,7 @@ class World:
         return ErrorCode(self.fetch().error_code)
 
 
-def test_nobody_is_answered_before_everything_is_known() -> None:
+def test_requests_are_rejected_until_the_log_is_loaded_and_committed() -> None:
     world = World(3 * RECORDS_PER_STEP + 5)
     world.elect()
     assert world.answer is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
@@ -103,8 +103,8 @@ def test_nobody_is_answered_before_everything_is_known() -> None:
     assert topic.partitions[0].committed_offset == (3 * RECORDS_PER_STEP + 4) // 7 * 7
 
 
-def test_a_list_of_groups_is_whole_or_refused() -> None:
-    """One partition is loaded, the other one reads, fails, waits for the commit: nobody sees half of the groups."""
+def test_list_groups_fails_while_any_partition_is_loading() -> None:
+    """One partition is loaded while the other is read, fails and awaits its commit; no response has only half of the groups."""
     world = World(RECORDS_PER_STEP + 1)
     world.log.add([offset_record("other", "t", 0, OffsetCommitValue(offset=1, commit_timestamp=0))], partition=1)
     assert world.listed == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "it leads both, and has begun with neither"
@@ -126,7 +126,7 @@ def test_a_list_of_groups_is_whole_or_refused() -> None:
 
 
 @pytest.mark.parametrize("when", ["while it reads", "while it waits"])
-def test_another_one_takes_over_meanwhile(when: str) -> None:
+def test_resigning_while_loading_gives_not_coordinator(when: str) -> None:
     world = World(2 * RECORDS_PER_STEP)
     world.elect()
     if when == "while it waits":
@@ -137,7 +137,7 @@ def test_another_one_takes_over_meanwhile(when: str) -> None:
     assert world.answer is ErrorCode.NOT_COORDINATOR
 
 
-def test_an_election_while_it_loads_begins_anew() -> None:
+def test_new_election_restarts_the_load() -> None:
     world = World()
     world.elect()
     old = world.log.waiting
@@ -151,8 +151,8 @@ def test_an_election_while_it_loads_begins_anew() -> None:
     assert world.fetch().topics[0].partitions[0].committed_offset == 55
 
 
-def test_what_cannot_be_read_is_read_later() -> None:
-    """A disk without room has no partition yet."""
+def test_failed_load_is_retried() -> None:
+    """On a full disk the partition's log may not exist yet."""
     world = World()
     world.log.failures = 2
     world.elect()
@@ -164,7 +164,7 @@ def test_what_cannot_be_read_is_read_later() -> None:
     assert world.answer is ErrorCode.NONE
 
 
-def test_what_cannot_be_read_is_another_ones_by_now() -> None:
+def test_failed_load_is_not_retried_after_resigning() -> None:
     world = World()
     world.log.failures = 1
     world.elect()

@@ -1,4 +1,4 @@
-"""The group coordinator from its requests to its log, told in `testdata/*.txt`; and how groups are spread over partitions."""
+"""Runs the group coordinator's scenario files (`testdata/*.txt`), and tests how group ids map to partitions."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from .stage import GroupStage
 
 
 @pytest.mark.parametrize("path", scenario_files(__file__), ids=lambda path: path.stem)
-def test_scenario(path: Path, rewrite: bool) -> None:
+def test_scenario_gives_the_expected_output(path: Path, rewrite: bool) -> None:
     run_scenario(path, GroupStage(), rewrite=rewrite)
 
 
@@ -19,5 +19,5 @@ def test_scenario(path: Path, rewrite: bool) -> None:
     # Utils.abs(groupId.hashCode()) % 50 in Java; the last one's hash is the smallest int.
     [("", 0), ("read-view", 46), ("popular", 13), ("console-consumer", 40), ("읽기", 31), ("😀", 49), ("polygenelubricants", 0)],
 )
-def test_a_group_belongs_to_the_partition_kafka_gives_it(group_id: str, partition: int) -> None:
+def test_group_maps_to_the_same_partition_as_in_kafka(group_id: str, partition: int) -> None:
     assert partition_of(group_id, 50) == partition

@@ -1,4 +1,7 @@
-"""Requests of members: bounds, ids, and what a refused one leaves behind. Conversations are in `testdata` (`test_manager`)."""
+"""Tests of JoinGroup in classic groups: member ids, limits, and that a rejected join leaves no state.
+
+Exchanges between several members are scenario files in `testdata`, which `test_manager.py` runs.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -39,7 +42,7 @@ class Fixture:
         return responses[0] if responses else None
 
 
-def test_ids_begin_with_the_client_or_the_instance() -> None:
+def test_member_id_begins_with_the_client_id_or_instance_id() -> None:
     fixture = Fixture()
     first, second = fixture.join().member_id, fixture.join().member_id
     assert first.startswith("the-client-")
@@ -50,12 +53,12 @@ def test_ids_begin_with_the_client_or_the_instance() -> None:
     assert (member.client_id, member.client_host) == ("the-client", "/127.0.0.1")
 
 
-def test_so_many_ids_may_be_out_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_pending_member_ids_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "PENDING_MEMBERS_MAX", 3)
     fixture = Fixture()
     codes = [ErrorCode(fixture.join().error_code).name for _ in range(4)]
     assert codes == ["MEMBER_ID_REQUIRED"] * 3 + ["GROUP_MAX_SIZE_REACHED"]
-    # They are taken back after a session, and there is room again.
+    # Pending ids expire after a session timeout.
     fixture.clock.run_until(10_000)
     assert fixture.join().error_code == ErrorCode.MEMBER_ID_REQUIRED
 
@@ -70,7 +73,7 @@ def test_so_many_ids_may_be_out_at_once(monkeypatch: pytest.MonkeyPatch) -> None
         (-1, "INVALID_SESSION_TIMEOUT"),
     ],
 )
-def test_sessions_have_bounds(session_ms: int, code: str) -> None:
+def test_session_timeout_must_be_within_bounds(session_ms: int, code: str) -> None:
     fixture = Fixture(group_initial_rebalance_delay_ms="0")
     response = fixture.join(version=3, session_timeout_ms=session_ms)
     assert (response is None) == (code == "NONE")
@@ -79,14 +82,14 @@ def test_sessions_have_bounds(session_ms: int, code: str) -> None:
         assert fixture.shard.groups == {}
 
 
-def test_a_member_that_does_not_exist_makes_no_group() -> None:
+def test_join_of_an_unknown_member_creates_no_group() -> None:
     fixture = Fixture()
     assert fixture.join(member_id="stranger").error_code == ErrorCode.UNKNOWN_MEMBER_ID
     assert fixture.shard.groups == {}
 
 
 @pytest.mark.parametrize("size", [1, 2])
-def test_the_size_is_looked_at_before_anything_else(size: int) -> None:
+def test_group_size_is_checked_before_the_protocol(size: int) -> None:
     fixture = Fixture(group_initial_rebalance_delay_ms="0", group_max_size=str(size))
     for _ in range(size):
         assert fixture.join(version=3) is None
@@ -96,7 +99,7 @@ def test_the_size_is_looked_at_before_anything_else(size: int) -> None:
     assert len(fixture.shard.groups["g"].members) == size
 
 
-def test_an_id_that_is_out_is_lost_when_the_group_is_full() -> None:
+def test_pending_member_id_is_dropped_when_the_group_is_full() -> None:
     fixture = Fixture(group_initial_rebalance_delay_ms="0", group_max_size="1")
     out = fixture.join().member_id
     assert fixture.join(version=3) is None

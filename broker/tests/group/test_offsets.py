@@ -1,4 +1,4 @@
-"""Offsets of groups: what one request writes, what is found again, and when it is too old (KIP-211)."""
+"""Tests of committed offsets: what a commit writes, what a fetch returns, and when offsets expire (KIP-211)."""
 
 import uuid
 from typing import Any
@@ -41,7 +41,7 @@ class Fixture:
         topics = [OffsetCommitRequestTopic(name="t", topic_id=topic_id, partitions=list(partitions))]
         request = OffsetCommitRequest(**{"group_id": "g", "topics": topics, **options})
         self.offsets.commit(request, 9, responses.append)
-        return [ErrorCode(one.error_code) for topic in responses[0].topics for one in topic.partitions]
+        return [ErrorCode(result.error_code) for topic in responses[0].topics for result in topic.partitions]
 
     def fetched(self, topic_id: uuid.UUID, index: int = 0) -> Any:
         topics = [OffsetFetchRequestTopics(name="t", topic_id=topic_id, partition_indexes=[index])]
@@ -54,7 +54,7 @@ def partition(index: int, offset: int, *, epoch: int = -1, metadata: str | None 
     )
 
 
-def test_one_request_is_one_batch_with_everything_in_it() -> None:
+def test_commit_writes_all_valid_offsets_in_one_batch() -> None:
     fixture = Fixture()
     codes = fixture.commit(partition(0, 5, epoch=3, metadata="note"), partition(1, 6, metadata="x" * 5000), partition(2, 7))
     assert [code.name for code in codes] == ["NONE", "OFFSET_METADATA_TOO_LARGE", "NONE"]
@@ -70,7 +70,7 @@ def test_one_request_is_one_batch_with_everything_in_it() -> None:
     assert (found.committed_offset, found.committed_leader_epoch, found.metadata) == (5, 3, "note")
 
 
-def test_a_request_of_refusals_writes_nothing() -> None:
+def test_commit_of_only_invalid_offsets_writes_nothing() -> None:
     fixture = Fixture()
     fixture.commit(partition(0, 5, metadata="x" * 5000))
     assert fixture.log.batches == []
@@ -81,12 +81,12 @@ def test_an_offset_belongs_to_the_topic_it_was_committed_for() -> None:
     fixture.commit(partition(0, 5))
     none = uuid.UUID(int=0)
     assert [fixture.fetched(topic_id).committed_offset for topic_id in (FIRST, SECOND, none)] == [5, -1, 5]
-    # Who committed before there were ids says nothing about it.
+    # An offset that was committed without a topic id matches any id.
     fixture.commit(partition(1, 6), topic_id=none)
     assert [fixture.fetched(topic_id, 1).committed_offset for topic_id in (FIRST, none)] == [6, 6]
 
 
-def test_tombstones_take_everything_along() -> None:
+def test_tombstones_cover_all_offsets_and_the_group() -> None:
     fixture = Fixture()
     fixture.commit(partition(1, 6), partition(0, 5))
     records = [decode(key, value) for key, value in fixture.offsets.tombstones("g")]
@@ -97,8 +97,8 @@ def test_tombstones_take_everything_along() -> None:
 @pytest.mark.parametrize("subscribed", [True, False])
 @pytest.mark.parametrize("state", list(GroupState), ids=lambda state: state.value)
 @pytest.mark.parametrize("kind", ["consumer", "connect", None], ids=str)
-def test_from_when_the_retention_counts(kind: str | None, state: GroupState, subscribed: bool) -> None:
-    """By state, as ``ClassicGroup.offsetExpirationCondition`` has it; committed an hour ago, empty for half an hour."""
+def test_offset_expiry_depends_on_group_state_and_subscription(kind: str | None, state: GroupState, subscribed: bool) -> None:
+    """Follows Kafka's ``ClassicGroup.offsetExpirationCondition``. The commit is an hour old, the state half an hour."""
     fixture = Fixture()
     now = fixture.clock.wall_ms()
     topics = frozenset({"t"} if subscribed else {"u"}) if kind == "consumer" else None
@@ -120,7 +120,7 @@ def test_from_when_the_retention_counts(kind: str | None, state: GroupState, sub
 
 
 @pytest.mark.parametrize(("minutes", "kept"), [(59, True), (60, False)])
-def test_an_empty_group_goes_with_its_last_offset(minutes: int, kept: bool) -> None:
+def test_empty_group_is_deleted_with_its_last_offset(minutes: int, kept: bool) -> None:
     fixture = Fixture()
     fixture.commit(partition(0, 5))
     fixture.clock.run_until(minutes * MINUTE_MS)
@@ -128,7 +128,7 @@ def test_an_empty_group_goes_with_its_last_offset(minutes: int, kept: bool) -> N
     assert ("g" in fixture.shard.groups) == ("g" in fixture.shard.offsets) == kept
 
 
-def test_a_group_that_lost_its_time_counts_from_the_commit() -> None:
+def test_retention_counts_from_the_commit_if_the_group_has_no_state_timestamp() -> None:
     """Values of versions 0 and 1 have no time of the state."""
     fixture = Fixture()
     now = fixture.clock.wall_ms()
@@ -142,7 +142,7 @@ def test_a_group_that_lost_its_time_counts_from_the_commit() -> None:
     assert "g" in fixture.shard.groups
 
 
-def test_an_offset_with_an_end_of_its_own() -> None:
+def test_offset_with_its_own_retention_time_expires_then() -> None:
     fixture = Fixture()
     assert fixture.commit(partition(0, 5), retention_time_ms=1000) == [ErrorCode.NONE]
     fixture.clock.run_until(999)

@@ -1,7 +1,7 @@
-"""Rebalances under whatever members do: seeded walks with the invariants checked after every event.
+"""Randomized test of classic rebalances, with the group's invariants checked after every event.
 
-Each seed lets members of one group join, sync, live, leave, come again under their instance ids and fall silent, while
-appends fail now and then and the broker dies. A failing seed is in the name of the test.
+Members of one group join, sync, send heartbeats, leave, return under their instance ids and go silent, while appends sometimes
+fail and the broker crashes. The seed is part of the test's id.
 """
 
 import random
@@ -33,7 +33,7 @@ RETRY = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID)
 
 
 class Walk:
-    """One seeded history of one group."""
+    """One random sequence of events in one group, determined by a seed."""
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
@@ -101,7 +101,7 @@ class Walk:
                 self.generations[client] = response.generation_id
                 if response.members:
                     assert response.leader == response.member_id
-                    assert response.member_id in {one.member_id for one in response.members}
+                    assert response.member_id in {member.member_id for member in response.members}
             if code in RETRY:
                 self.ids.pop(client, None)
 
@@ -117,7 +117,7 @@ class Walk:
             generation_id=generation,
             member_id=self.ids.get(client, ""),
             group_instance_id=self.instance(client),
-            assignments=[SyncGroupRequestAssignment(member_id=one, assignment=one.encode()) for one in members],
+            assignments=[SyncGroupRequestAssignment(member_id=member_id, assignment=member_id.encode()) for member_id in members],
         )
 
         def synced(response: Any) -> None:
@@ -176,7 +176,9 @@ class Walk:
         members = group.members
         assert (group.leader_id in members) == bool(members)
         assert all(member.member_id == name for name, member in members.items())
-        assert group.static_members == {one.instance_id: name for name, one in members.items() if one.instance_id is not None}
+        assert group.static_members == {
+            member.instance_id: name for name, member in members.items() if member.instance_id is not None
+        }
         assert set(group.pending_sync) <= set(members)
         assert not set(group.pending_members) & set(members)
         assert group.generation >= self.highest
@@ -192,11 +194,11 @@ class Walk:
             assert not any(member.join_reply for member in members.values())
         if group.state is not GroupState.COMPLETING_REBALANCE:
             assert not any(member.sync_reply for member in members.values())
-        waiting = [one for one in members.values() if one.session_timer is None and not one.is_waiting]
+        waiting = [member for member in members.values() if member.session_timer is None and not member.is_waiting]
         assert not waiting, "somebody would never be timed out"
 
     def end(self) -> None:
-        """Everybody falls silent: all that was asked is answered, nobody is left, and no timer but the one of expiry."""
+        """After all clients go silent, check that every request was answered and that no member or timer is left."""
         self.clock.run_until(self.clock.now_ms + LONG_MS)
         assert self.asked == self.answered
         group = self.group
@@ -207,7 +209,7 @@ class Walk:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(20, range(60)))
-def test_walk(seed: int) -> None:
+def test_group_invariants_hold_under_random_events(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(STEPS):
         walk.step()

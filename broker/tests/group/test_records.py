@@ -1,6 +1,6 @@
-"""Records of `__consumer_offsets`: the same bytes as Kafka's own serializer makes, and back.
+"""Tests that the records of `__consumer_offsets` are encoded to the same bytes as in Apache Kafka, and decoded again.
 
-The bytes are those of ``GroupCoordinatorRecordHelpers``'s messages in group-coordinator-4.3.1.jar.
+The expected bytes come from ``GroupCoordinatorRecordHelpers`` in group-coordinator-4.3.1.jar.
 """
 
 from uuid import UUID
@@ -77,18 +77,18 @@ def test_a_group_is_written_as_kafka_writes_it(value: GroupMetadataValue | None,
     assert decode(key, written) == GroupRecord(GROUP, value)
 
 
-def test_the_key_of_old_is_read_as_well() -> None:
+def test_offset_key_of_version_0_is_decoded() -> None:
     key, value = offset_record(GROUP, "t", 0, PLAIN)
     assert decode(b"\0\0" + key[2:], value) == OffsetRecord(GROUP, "t", 0, PLAIN)
 
 
 @pytest.mark.parametrize("kind", [3, 8, 15, 23])
-def test_kinds_of_later_releases_are_passed_over(kind: int) -> None:
+def test_other_record_types_are_skipped(kind: int) -> None:
     assert decode(kind.to_bytes(2, "big") + b"whatever", b"value") is None
 
 
 @pytest.mark.parametrize("key", [b"", b"\0", b"\xff\xff"])
-def test_a_key_without_a_kind_is_none(key: bytes) -> None:
+def test_key_without_a_valid_record_type_decodes_to_none(key: bytes) -> None:
     assert decode(key, b"") is None
 
 

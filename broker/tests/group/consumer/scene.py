@@ -1,4 +1,4 @@
-"""A coordinator on a log in memory, with members that speak to it as clients do."""
+"""Test harness for consumer groups (KIP-848): a coordinator on an in-memory log, and helpers that send members' requests."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -46,15 +46,15 @@ class Scene:
         self.load()
 
     def topic(self, name: str, topic_id: UUID, partitions: int) -> None:
-        """Make, grow or, without partitions, delete it."""
-        topics = {key: one for key, one in self.image.topics.items() if key != name}
+        """Create or resize a topic; zero partitions delete it."""
+        topics = {key: topic for key, topic in self.image.topics.items() if key != name}
         if partitions:
             topics[name] = TopicImage(name, topic_id, dict.fromkeys(range(partitions), PartitionImage((1,), (1,), 1, 0, 0)))
-        names = {one.topic_id: key for key, one in topics.items()}
+        names = {topic.topic_id: key for key, topic in topics.items()}
         self.image = replace(self.image, offset=self.image.offset + 1, topics=topics, names_by_id=names)
 
     def load(self) -> None:
-        """As after a failover."""
+        """Reload the coordinator from its log, as after a failover."""
         self.manager.runtime.on_elected(0, 0)
         while not self.manager.runtime.machines:
             assert self.clock.step(), "the load does not end"
@@ -86,7 +86,7 @@ class Scene:
         return [[record_type(key) * (1 if value else -1) for key, value in batch] for batch in self.log.batches[since:]]
 
     def send(self, member_id: str, epoch: int, owned: set[int] | None = None, **fields: Any) -> list[Any]:
-        """The list gets the response. `owned` are partitions of "t"."""
+        """Send a heartbeat and return the list that receives its response. `owned` are partitions of "t"."""
         if owned is not None:
             fields["topic_partitions"] = [TopicPartitions(topic_id=T, partitions=sorted(owned))] if owned else []
         responses: list[Any] = []
@@ -102,7 +102,7 @@ class Scene:
         return self.beat(member_id, 0, set(), **{"rebalance_timeout_ms": REBALANCE_MS, "subscribed_topic_names": ["t"]} | fields)
 
     def pair(self, **fields_of_a: Any) -> tuple[set[int], set[int]]:
-        """Members "a" and "b", stable in epoch 3; their partitions."""
+        """Let "a" and "b" join and become stable in epoch 3; returns the partitions of each."""
         self.join("a", **fields_of_a)
         self.join("b")
         kept = partitions(self.beat("a", 2))
@@ -120,7 +120,7 @@ class Scene:
 
 def partitions(response: Any, topic_id: UUID = T) -> set[int]:
     assert response.assignment is not None, f"no assignment in {response}"
-    return {index for one in response.assignment.topic_partitions if one.topic_id == topic_id for index in one.partitions}
+    return {index for topic in response.assignment.topic_partitions if topic.topic_id == topic_id for index in topic.partitions}
 
 
 def error(response: Any) -> str:

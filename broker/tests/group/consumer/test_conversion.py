@@ -1,6 +1,7 @@
-"""Conversion where Apache Kafka cannot be the judge: records, timers, policies, failovers, and groups in mid-rebalance.
+"""Tests of upgrading a classic group to the consumer protocol (KIP-848), and of downgrading it again.
 
-What clients see on the usual way is in tests/conformance/test_conversion_raw.py.
+They cover what cannot be compared with Apache Kafka: records, timers, policies, failovers and groups in mid-rebalance. What
+clients normally see is in tests/conformance/test_conversion_raw.py.
 """
 
 import random
@@ -26,7 +27,7 @@ def new_scene(**settings: str) -> Scene:
 
 
 class Classic:
-    """`join` and `sync` return lists that get the response."""
+    """A member that uses the classic protocol. `join` and `sync` return lists that receive the response."""
 
     def __init__(self, scene: Scene, instance_id: str | None = None) -> None:
         self.scene, self.member_id, self.generation = scene, "", -1
@@ -91,7 +92,7 @@ def leader(scene: Scene, instance_id: str | None = None) -> Classic:
 
 
 def mixed(scene: Scene) -> Classic:
-    """With member "a" it is stable in epoch 2."""
+    """Build a group of one classic member and the consumer-protocol member "a", stable in epoch 2; returns the former."""
     classic = leader(scene)
     scene.join("a")
     assert classic.rejoin() | partitions(scene.beat("a", 2)) == ALL
@@ -106,7 +107,7 @@ def test_each_conversion_is_one_batch_in_kafkas_order() -> None:
     assert scene.written()[-1] == [-8, -7, -5, -8, -7, -5, -6, -4, -3, 2]
 
 
-def test_a_new_coordinator_goes_on_with_an_upgrade() -> None:
+def test_upgrade_continues_after_a_failover() -> None:
     scene = new_scene()
     classic = leader(scene)
     scene.join("a")
@@ -118,7 +119,7 @@ def test_a_new_coordinator_goes_on_with_an_upgrade() -> None:
     assert list(scene.group.members) == ["a"]
 
 
-def test_a_new_coordinator_knows_that_a_downgraded_group_has_to_rebalance() -> None:
+def test_downgraded_group_still_rebalances_after_a_failover() -> None:
     scene = new_scene()
     classic = mixed(scene)
     scene.beat("a", -1)
@@ -130,7 +131,7 @@ def test_a_new_coordinator_knows_that_a_downgraded_group_has_to_rebalance() -> N
     assert classic.heartbeat() == "NONE"
 
 
-def test_the_end_of_the_last_new_members_session_downgrades() -> None:
+def test_group_is_downgraded_when_its_last_consumer_protocol_member_times_out() -> None:
     scene = new_scene()
     classic = mixed(scene)
     for _ in range(3):
@@ -139,7 +140,7 @@ def test_the_end_of_the_last_new_members_session_downgrades() -> None:
     assert (scene.group.type, classic.heartbeat()) == ("classic", REBALANCE)
 
 
-def test_a_classic_member_that_beats_but_does_not_join_again_is_removed() -> None:
+def test_classic_member_that_sends_heartbeats_but_does_not_rejoin_is_removed() -> None:
     scene = new_scene()
     classic = leader(scene)
     scene.join("a")
@@ -150,7 +151,7 @@ def test_a_classic_member_that_beats_but_does_not_join_again_is_removed() -> Non
 
 
 @pytest.mark.parametrize("policy", ["disabled", "downgrade"])
-def test_a_policy_forbids_the_upgrade(policy: str) -> None:
+def test_migration_policy_can_forbid_the_upgrade(policy: str) -> None:
     scene = new_scene(group_consumer_migration_policy=policy)
     classic = leader(scene)
     refused = scene.join("a")
@@ -161,7 +162,7 @@ def test_a_policy_forbids_the_upgrade(policy: str) -> None:
     assert error(Classic(scene).join()[0]) == ("INCONSISTENT_GROUP_PROTOCOL" if policy == "disabled" else "NONE")
 
 
-def test_without_the_downgrade_classic_members_alone_keep_a_consumer_group_going() -> None:
+def test_group_of_only_classic_members_works_when_downgrade_is_forbidden() -> None:
     scene = new_scene(group_consumer_migration_policy="upgrade")
     classic = mixed(scene)
     scene.beat("a", -1)
@@ -170,7 +171,7 @@ def test_without_the_downgrade_classic_members_alone_keep_a_consumer_group_going
     assert (classic.heartbeat(), classic.rejoin()) == (REBALANCE, ALL | {4})
 
 
-def test_the_limits_of_both_types_hold() -> None:
+def test_conversion_respects_the_size_limits_of_both_group_types() -> None:
     scene = new_scene(group_consumer_max_size="1")
     leader(scene)
     assert (error(scene.join("a")), scene.group.type) == ("GROUP_MAX_SIZE_REACHED", "classic")
@@ -198,7 +199,7 @@ def test_a_member_leaves_even_if_the_downgrade_cannot_be_written() -> None:
     assert (classic.heartbeat(), classic.rejoin(), scene.group.type) == (REBALANCE, ALL, "classic")
 
 
-def test_what_a_cooperative_member_is_still_giving_up_goes_to_nobody() -> None:
+def test_partitions_still_being_revoked_by_a_cooperative_member_are_not_assigned() -> None:
     scene = new_scene()
     classic = leader(scene)
     classic.join(ALL)
@@ -208,7 +209,7 @@ def test_what_a_cooperative_member_is_still_giving_up_goes_to_nobody() -> None:
     assert partitions(scene.beat("a", 3)) == {2, 3}
 
 
-def test_a_static_member_that_upgrades_in_mid_rebalance_gets_what_nobody_had() -> None:
+def test_static_member_that_upgrades_in_mid_rebalance_gets_unowned_partitions() -> None:
     scene = new_scene()
     first, second = leader(scene, "one"), Classic(scene)
     second.join()
@@ -268,7 +269,7 @@ def test_a_subscription_is_answered_in_its_version_or_refused() -> None:
 
 
 class Cooperative(Classic):
-    """Each `step` is what a cooperative consumer does next. As the leader it takes away first, and gives in the next round."""
+    """A cooperative classic consumer; `step` does its next action. As the leader it revokes first, and assigns a round later."""
 
     def __init__(self, scene: Scene) -> None:
         super().__init__(scene)
@@ -301,7 +302,7 @@ class Cooperative(Classic):
 
     @staticmethod
     def _shares(members: list[Any]) -> dict[str, set[int]]:
-        owned = {one.member_id: decode_subscription(one.metadata).owned_partitions for one in members}
+        owned = {member.member_id: decode_subscription(member.metadata).owned_partitions for member in members}
         owners = {index: member_id for member_id, topics in owned.items() for topic in topics for index in topic.partitions}
         return {
             member_id: {index for index in ALL if index % len(owned) == number and owners.get(index, member_id) == member_id}
@@ -310,6 +311,8 @@ class Cooperative(Classic):
 
 
 class Modern:
+    """A member that uses the consumer protocol; `step` sends one heartbeat."""
+
     def __init__(self, scene: Scene, member_id: str) -> None:
         self.scene, self.member_id, self.epoch = scene, member_id, 0
         self.reads: set[int] = set()
@@ -325,7 +328,7 @@ class Modern:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(10))
-def test_however_members_come_and_go_each_partition_has_one_reader_at_most_and_in_the_end(seed: int) -> None:
+def test_partitions_never_have_two_readers_and_end_up_assigned_as_members_change(seed: int) -> None:
     scene, chance = new_scene(), random.Random(seed)
     members: list[Any] = [Cooperative(scene)]
 
@@ -371,7 +374,7 @@ def join_as(scene: Scene, version: int = 3, **fields: Any) -> Any:
         (5, {"group_instance_id": "i"}, "NONE"),
     ],
 )
-def test_who_may_join_a_consumer_group_with_the_classic_protocol(version: int, fields: dict[str, Any], expected: str) -> None:
+def test_classic_join_to_a_consumer_group_is_validated(version: int, fields: dict[str, Any], expected: str) -> None:
     scene = new_scene(group_consumer_max_size="3")
     mixed(scene)
     response = join_as(scene, version, **fields)
@@ -408,7 +411,7 @@ def test_a_classic_member_that_joins_and_does_not_sync_is_removed() -> None:
     assert (list(scene.group.members), timers(scene)) == (["a"], 1)
 
 
-def test_a_sync_that_a_new_assignment_has_overtaken_calls_the_member_to_join_again() -> None:
+def test_sync_after_a_newer_assignment_makes_the_member_rejoin() -> None:
     scene = new_scene()
     classic = mixed(scene)
     classic.join()
@@ -416,7 +419,7 @@ def test_a_sync_that_a_new_assignment_has_overtaken_calls_the_member_to_join_aga
     assert error(*classic.sync()) == REBALANCE
 
 
-def test_a_classic_member_that_waits_for_partitions_is_called_when_all_are_free() -> None:
+def test_classic_member_is_asked_to_rejoin_once_all_its_new_partitions_are_free() -> None:
     scene, answers = new_scene(), []
     scene.pair()
     scene.topic("t", T, 6)
@@ -460,7 +463,7 @@ def test_a_group_is_not_upgraded_if_something_would_be_lost(
     assert not reason or response.error_message.startswith(f"Cannot upgrade classic group g to consumer group because {reason}")
 
 
-def test_only_a_join_upgrades_and_only_a_group_that_fits() -> None:
+def test_upgrade_needs_a_join_and_a_group_within_the_size_limit() -> None:
     scene = new_scene(group_consumer_max_size="1")
     leader(scene)
     Classic(scene).join()

@@ -1,4 +1,4 @@
-"""A consumer group on disk, its offsets, and its place among the other groups."""
+"""Tests of a consumer group (KIP-848): loading it from its records, its offsets, and listing and deleting it."""
 
 import random
 from dataclasses import replace
@@ -33,14 +33,14 @@ def fetched(scene: Scene, **member: Any) -> Any:
 
 
 def join_classic(scene: Scene) -> None:
-    """It is given an id, and does not use it."""
+    """Send a first classic JoinGroup, and never use the member id that it returns."""
     protocols = [JoinGroupRequestProtocol(name="range")]
     request = JoinGroupRequest(group_id="g", session_timeout_ms=10_000, protocol_type="consumer", protocols=protocols)
     scene.manager.join_group(request, 9, CLIENT, lambda response: None)
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_it_loads_from_the_last_record_of_each_key_in_any_order(scene: Scene, seed: int) -> None:
+def test_group_loads_from_the_last_record_of_each_key_in_any_order(scene: Scene, seed: int) -> None:
     scene.commit("", -1, 0)
     scene.pair(instance_id="i", rack_id="r")
     scene.join("gone")
@@ -59,7 +59,7 @@ def test_it_loads_from_the_last_record_of_each_key_in_any_order(scene: Scene, se
     assert [other.group.owner_of(T, index) for index in range(4)] == [scene.group.owner_of(T, index) for index in range(4)]
 
 
-def test_what_kafka_4_0_wrote_is_read_and_its_topics_are_replaced_by_the_hash(scene: Scene) -> None:
+def test_records_of_kafka_4_0_are_loaded_and_topic_metadata_is_replaced_by_a_hash(scene: Scene) -> None:
     scene.join("a")
     group = scene.group
     current = group.members["a"].current_value()
@@ -91,7 +91,7 @@ def test_a_pattern_is_forgotten_with_its_last_member(scene: Scene) -> None:
     assert (scene.written()[-1], scene.group.subscribed_topics) == ([-8, -7, -5, -16, 3], set())
 
 
-def test_the_id_and_the_offsets_pass_between_the_types(scene: Scene) -> None:
+def test_group_keeps_its_offsets_when_its_type_changes(scene: Scene) -> None:
     scene.commit("", -1, 0)
     for _ in range(2):
         scene.join("a")
@@ -104,7 +104,7 @@ def test_the_id_and_the_offsets_pass_between_the_types(scene: Scene) -> None:
         assert (scene.group.type, len(fetched(scene).topics)) == ("classic", 1)
 
 
-def test_who_may_commit(scene: Scene) -> None:
+def test_offset_commit_is_validated_against_member_and_epoch(scene: Scene) -> None:
     (kept, _), (moved, _) = scene.pair()
     assert scene.commit("a", 3, kept) == scene.commit("a", 2, kept) == scene.commit("b", 3, moved) == "NONE"
     for member_id, epoch, index in [("a", 4, kept), ("a", 1, kept), ("a", 2, moved), ("b", 2, moved)]:
@@ -115,13 +115,13 @@ def test_who_may_commit(scene: Scene) -> None:
     assert scene.commit("", -1, kept, 3, Producer(1, 0)) == scene.commit("a", 3, kept, 3, Producer(1, 0)) == "NONE"
 
 
-def test_who_may_fetch(scene: Scene) -> None:
+def test_offset_fetch_is_validated_against_member_and_epoch(scene: Scene) -> None:
     scene.pair()
     assert error(fetched(scene)) == error(fetched(scene, member_id="a", member_epoch=3)) == "NONE"
     assert error(fetched(scene, member_id="a", member_epoch=2)) == "STALE_MEMBER_EPOCH"
     responses: list[Any] = []
     scene.manager.offset_fetch_stable(OffsetFetchRequestGroup(group_id="g", member_id="c", member_epoch=3), responses.append)
-    assert [error(one) for one in responses] == ["UNKNOWN_MEMBER_ID"]
+    assert [error(response) for response in responses] == ["UNKNOWN_MEMBER_ID"]
 
 
 def test_offsets_of_subscribed_topics_neither_expire_nor_can_be_deleted(scene: Scene) -> None:
@@ -146,12 +146,12 @@ def test_only_an_empty_group_is_deleted(scene: Scene) -> None:
     scene.manager.delete_groups(DeleteGroupsRequest(groups_names=["g"]), responses.append)
     scene.beat("a", -1)
     scene.manager.delete_groups(DeleteGroupsRequest(groups_names=["g"]), responses.append)
-    assert [error(one.results[0]) for one in responses] == ["NON_EMPTY_GROUP", "NONE"]
+    assert [error(response.results[0]) for response in responses] == ["NON_EMPTY_GROUP", "NONE"]
     scene.load()
     assert (scene.group, fetched(scene).topics) == (None, [])
 
 
-def test_it_is_listed_with_its_type_and_is_no_classic_group(scene: Scene) -> None:
+def test_consumer_group_is_listed_with_its_type_and_not_described_as_classic(scene: Scene) -> None:
     scene.join("a")
     (listed,) = scene.manager.list_groups(ListGroupsRequest(types_filter=["Consumer"], states_filter=["STABLE"])).groups
     assert (listed.group_type, listed.protocol_type, listed.group_state) == ("consumer", "consumer", "Stable")

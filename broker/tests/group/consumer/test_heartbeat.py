@@ -1,4 +1,7 @@
-"""Members join, move partitions, time out and leave."""
+"""Tests of ConsumerGroupHeartbeat (KIP-848): members join, hand over partitions, time out and leave.
+
+They run against one coordinator with a simulated clock (`Scene`), whose topic "t" has four partitions.
+"""
 
 import random
 from dataclasses import replace
@@ -51,7 +54,7 @@ def test_a_full_request_gets_the_assignment_again(scene: Scene) -> None:
     assert partitions(scene.beat("a", 3, kept, rebalance_timeout_ms=REBALANCE_MS, subscribed_topic_names=["t"])) == kept
 
 
-def test_epochs(scene: Scene) -> None:
+def test_previous_epoch_is_accepted_only_with_the_assigned_partitions(scene: Scene) -> None:
     assert scene.beat("a", 1).error_message == "Consumer group g not found."
     kept, _ = scene.pair()
     assert scene.beat("a", 2, kept).member_epoch == 3
@@ -88,7 +91,7 @@ def test_a_session_counts_from_the_last_heartbeat(scene: Scene) -> None:
 
 @pytest.mark.parametrize("failover", [False, True])
 @pytest.mark.parametrize("confirms", [False, True])
-def test_a_member_must_give_up_within_its_rebalance_timeout(scene: Scene, failover: bool, confirms: bool) -> None:
+def test_member_is_removed_unless_it_revokes_within_its_rebalance_timeout(scene: Scene, failover: bool, confirms: bool) -> None:
     scene.join("a")
     scene.join("b")
     kept = partitions(scene.beat("a", 2))
@@ -144,7 +147,7 @@ def test_many_different_subscriptions_are_read_in_steps(scene: Scene, monkeypatc
     assert scene.group.assignment_epoch == scene.group.epoch
 
 
-def test_a_member_learns_only_what_is_committed(scene: Scene) -> None:
+def test_response_waits_for_the_commit(scene: Scene) -> None:
     scene.log.hold = True
     responses = scene.send("a", 0, set(), rebalance_timeout_ms=1, subscribed_topic_names=["t"])
     assert responses == []
@@ -154,7 +157,7 @@ def test_a_member_learns_only_what_is_committed(scene: Scene) -> None:
     assert partitions(scene.join("a")) == ALL
 
 
-def test_topics_that_come_grow_and_go(scene: Scene) -> None:
+def test_assignment_follows_created_grown_and_recreated_topics(scene: Scene) -> None:
     new, again = UUID(int=3), UUID(int=4)
     assert partitions(scene.join("a", subscribed_topic_names=["new"]), new) == set()
     scene.topic("other", UUID(int=9), 1)
@@ -168,7 +171,7 @@ def test_topics_that_come_grow_and_go(scene: Scene) -> None:
     assert partitions(scene.beat("a", 4, set()), again) == {0, 1}
 
 
-def test_assignments_keep_their_interval_but_a_topic_that_was_left_is_revoked_at_once() -> None:
+def test_unsubscribed_topic_is_revoked_without_waiting_for_the_assignment_interval() -> None:
     scene = Scene(group_consumer_assignment_interval_ms="1000")
     assert partitions(scene.join("a", subscribed_topic_names=["t", "u"]), U) == {0, 1}
     told = scene.beat("a", 2, subscribed_topic_names=["t"])
@@ -179,7 +182,7 @@ def test_assignments_keep_their_interval_but_a_topic_that_was_left_is_revoked_at
     assert scene.beat("a", 2).member_epoch == 3
 
 
-def test_the_settings_of_a_group(scene: Scene) -> None:
+def test_group_settings_override_heartbeat_interval_and_session_timeout(scene: Scene) -> None:
     own = {"consumer.heartbeat.interval.ms": "7000", "consumer.session.timeout.ms": "50000"}
     scene.image = replace(scene.image, configs={(GROUP_RESOURCE, "g"): own})
     assert scene.join("a").heartbeat_interval_ms == 7000
@@ -189,17 +192,17 @@ def test_the_settings_of_a_group(scene: Scene) -> None:
     assert scene.group.state == "Empty"
 
 
-def test_most_members_choose_the_assignor(scene: Scene) -> None:
+def test_assignor_is_chosen_by_the_majority_of_members(scene: Scene) -> None:
     scene.join("a")
     assert scene.group.preferred_assignor(["uniform", "range"]) == "uniform"
     for member_id in "bc":
         scene.join(member_id, server_assignor="range")
-    assert [sorted(scene.group.targets[one][T]) for one in "abc"] == [[0, 1], [2], [3]]
+    assert [sorted(scene.group.targets[member_id][T]) for member_id in "abc"] == [[0, 1], [2], [3]]
     assert scene.group.preferred_assignor(["uniform", "range"]) == "range"
     assert scene.group.preferred_assignor(["uniform"]) == "uniform"
 
 
-def test_a_static_member_comes_back_unnoticed_even_to_a_full_group() -> None:
+def test_static_member_rejoins_without_a_rebalance_even_in_a_full_group() -> None:
     scene = Scene(group_consumer_max_size="2")
     kept, _ = scene.pair(instance_id="i")
     assert error(scene.join("c")) == "GROUP_MAX_SIZE_REACHED"
@@ -217,7 +220,7 @@ def test_a_static_member_comes_back_unnoticed_even_to_a_full_group() -> None:
     assert scene.beat("b", 3, instance_id="j").error_message == "Instance id j is unknown."
 
 
-def test_a_static_member_that_stays_away_loses_its_place(scene: Scene) -> None:
+def test_static_member_that_does_not_return_is_removed_after_its_session(scene: Scene) -> None:
     scene.join("a", instance_id="i")
     scene.beat("a", -2, instance_id="i")
     scene.wait(SESSION_MS)
@@ -238,7 +241,7 @@ def test_a_large_assignment_goes_on_in_the_background_while_members_change(scene
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(10))
-def test_no_partition_has_two_owners_whatever_is_lost(scene: Scene, seed: int) -> None:
+def test_no_partition_has_two_owners_despite_lost_responses_and_failovers(scene: Scene, seed: int) -> None:
     chance = random.Random(seed)
     scene.topic("t", T, 12)
     # What each client believes: its epoch and its partitions.
@@ -283,7 +286,7 @@ def test_a_static_member_that_returns_during_an_assignment_gets_the_target_of_it
     assert {member_id: set(target[T]) for member_id, target in scene.group.targets.items()} == {"new": set(ALL)}
 
 
-def test_a_description_has_all_that_a_member_has_said(scene: Scene) -> None:
+def test_description_contains_all_fields_that_the_member_sent(scene: Scene) -> None:
     scene.join("a", instance_id="i", rack_id="north", subscribed_topic_names=["u", "t"], subscribed_topic_regex="t.*")
     (member,) = scene.described().members
     assert (member.member_id, member.instance_id, member.rack_id) == ("a", "i", "north")

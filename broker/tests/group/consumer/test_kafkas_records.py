@@ -1,4 +1,8 @@
-"""What Apache Kafka 4.3.1 wrote when member "a" joined a new group on a topic with two partitions, both named "cg205b"."""
+"""Tests that a consumer group's records are compatible with Apache Kafka's.
+
+`RECORDS` are the bytes that Kafka 4.3.1 wrote when member "a" joined the new group "cg205b", which subscribes to a topic of the
+same name with two partitions.
+"""
 
 from typing import Any
 from uuid import UUID
@@ -32,7 +36,7 @@ def join(scene: Scene) -> Any:
     return responses[0]
 
 
-def test_the_group_goes_on_here_without_a_change() -> None:
+def test_group_written_by_kafka_is_loaded_and_continues_unchanged() -> None:
     scene = Scene()
     scene.topic(NAME, TOPIC_ID, 2)
     scene.log.add(list(RECORDS.items()))
@@ -41,7 +45,7 @@ def test_the_group_goes_on_here_without_a_change() -> None:
     assert (response.member_epoch, partitions(response, TOPIC_ID), scene.written(1)) == (2, {0, 1}, [])
 
 
-def test_the_same_join_writes_the_same_here() -> None:
+def test_same_join_writes_the_same_records_as_kafka() -> None:
     scene = Scene()
     scene.topic(NAME, TOPIC_ID, 2)
     join(scene)

@@ -1,4 +1,4 @@
-"""Subscriptions by pattern: when they are matched, what is written, and that no turn of the loop takes it all."""
+"""Tests of regex subscriptions in consumer groups: when they are resolved, what is written, and that matching never blocks."""
 
 from dataclasses import replace
 from typing import Any
@@ -21,7 +21,7 @@ def join(scene: Scene, member_id: str, regex: str) -> Any:
 
 
 def beat_later(scene: Scene, milliseconds: int = MIN_INTERVAL_MS, hidden: str = "") -> set[UUID]:
-    """The topics that "a" has then. Its principal may not describe the topic `hidden`."""
+    """Wait, send a heartbeat of "a" and return its assigned topics. It is not authorized to describe the topic `hidden`."""
     scene.wait(milliseconds)
     request = ConsumerGroupHeartbeatRequest(group_id="g", member_id="a", member_epoch=scene.group.members["a"].epoch)
     request.topic_partitions = []
@@ -34,7 +34,7 @@ def many_topics(scene: Scene) -> None:
     scene.image = replace(scene.image, topics={**more, **scene.image.topics})
 
 
-def test_with_few_topics_the_join_brings_the_partitions() -> None:
+def test_with_few_topics_the_join_response_has_the_assignment() -> None:
     scene = Scene()
     joined = join(scene, "a", "[s-t]")
     assert (joined.member_epoch, partitions(joined), partitions(joined, U)) == (2, {0, 1, 2, 3}, set())
@@ -43,7 +43,7 @@ def test_with_few_topics_the_join_brings_the_partitions() -> None:
     assert scene.group.is_subscribed_to("t")
 
 
-def test_topics_that_come_and_go_are_followed_but_not_at_every_heartbeat() -> None:
+def test_created_and_deleted_topics_are_matched_after_a_minimum_interval() -> None:
     scene = Scene()
     join(scene, "a", "t.*")
     scene.topic("tv", V, 1)
@@ -56,7 +56,7 @@ def test_topics_that_come_and_go_are_followed_but_not_at_every_heartbeat() -> No
     assert (beat_later(scene), scene.written(before)) == ({V}, [])
 
 
-def test_rights_count_when_acls_change_and_after_the_refresh_interval() -> None:
+def test_authorization_is_rechecked_on_acl_changes_and_after_the_refresh_interval() -> None:
     scene = Scene(group_consumer_regex_refresh_interval_ms="10000")
     join(scene, "a", ".")
     assert beat_later(scene, 9999, hidden="u") == {T, U}
@@ -65,7 +65,7 @@ def test_rights_count_when_acls_change_and_after_the_refresh_interval() -> None:
     assert beat_later(scene) == {T, U}
 
 
-def test_a_new_coordinator_knows_the_matches_and_finds_what_came_meanwhile() -> None:
+def test_new_coordinator_loads_the_matches_and_finds_new_topics() -> None:
     scene = Scene()
     join(scene, "a", "t.*")
     scene.topic("tv", V, 1)
@@ -74,7 +74,7 @@ def test_a_new_coordinator_knows_the_matches_and_finds_what_came_meanwhile() -> 
     assert beat_later(scene, 0) == {T, V}
 
 
-def test_the_record_of_a_pattern_goes_with_its_last_member() -> None:
+def test_record_of_a_pattern_is_deleted_when_its_last_member_leaves() -> None:
     scene = Scene()
     join(scene, "a", "t")
     assert join(scene, "b", "t").member_epoch == 3
@@ -92,7 +92,7 @@ def test_a_member_whose_new_pattern_matches_nothing_leaves_its_partitions_to_the
     assert partitions(scene.beat("b", 3)) == {0, 1, 2, 3}
 
 
-def test_many_topics_are_matched_in_the_background_even_by_a_pattern_that_stalls_re() -> None:
+def test_many_topics_are_matched_in_the_background_without_catastrophic_backtracking() -> None:
     scene = Scene()
     many_topics(scene)
     joined = join(scene, "a", "(x+x+)+y|t")

@@ -1,4 +1,4 @@
-"""What a ConsumerGroupHeartbeat must say, and the edges of epochs. The messages are those of Apache Kafka."""
+"""Tests of the validation of ConsumerGroupHeartbeat, and edge cases of member epochs. Messages match Apache Kafka's."""
 
 from typing import Any
 
@@ -41,7 +41,7 @@ NO_ID, NOT_EMPTY = "MemberId can't be empty.", "TopicPartitions must be empty wh
         (1, {"subscribed_topic_regex": "(", "member_epoch": -1}, None),
     ],
 )
-def test_a_heartbeat_that_no_group_could_accept_is_refused(version: int, fields: dict[str, Any], message: str | None) -> None:
+def test_malformed_heartbeat_is_rejected(version: int, fields: dict[str, Any], message: str | None) -> None:
     try:
         check_heartbeat(ConsumerGroupHeartbeatRequest(**JOIN | fields), version, ["uniform", "range"])
     except KafkaError as refusal:
@@ -52,7 +52,7 @@ def test_a_heartbeat_that_no_group_could_accept_is_refused(version: int, fields:
         assert message is None
 
 
-def test_the_previous_epoch_does_not_do_for_a_member_that_claims_anything_of_another() -> None:
+def test_previous_epoch_is_fenced_if_the_member_claims_unassigned_partitions() -> None:
     scene = Scene()
     kept, _ = scene.pair()
     claimed = [TopicPartitions(topic_id=T, partitions=sorted(kept)), TopicPartitions(topic_id=U, partitions=[0])]
@@ -60,7 +60,7 @@ def test_the_previous_epoch_does_not_do_for_a_member_that_claims_anything_of_ano
     assert "has a greater member epoch (4)" in scene.beat("a", 4).error_message
 
 
-def test_a_commit_in_an_earlier_epoch_needs_all_its_partitions_and_one_without_a_member_an_empty_group() -> None:
+def test_old_epoch_commits_only_owned_partitions_and_non_members_need_an_empty_group() -> None:
     scene = Scene()
     kept, lost = scene.pair()
     assert scene.commit("a", 3, min(lost)) == "NONE"
@@ -78,7 +78,7 @@ def test_a_commit_in_an_earlier_epoch_needs_all_its_partitions_and_one_without_a
     assert (scene.manager.rebalances, scene.coordinator.shard.journal._timers) == ({"consumer": 4}, {})
 
 
-def test_a_group_reconciles_until_all_members_have() -> None:
+def test_group_is_reconciling_until_every_member_has_reconciled() -> None:
     scene = Scene()
     scene.join("a")
     scene.join("b")
@@ -89,7 +89,7 @@ def test_a_group_reconciles_until_all_members_have() -> None:
     assert (scene.group.state, len(scene.group.members)) == ("Stable", 2)
 
 
-def test_a_static_member_that_steps_out_while_it_revokes_keeps_its_place_for_a_session() -> None:
+def test_static_member_that_leaves_while_revoking_keeps_its_partitions_for_a_session() -> None:
     scene = Scene()
     scene.join("a", instance_id="i")
     scene.join("b")

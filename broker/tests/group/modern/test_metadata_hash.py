@@ -1,4 +1,4 @@
-"""The hash of a group's topics. The expected numbers are those of hash4j 0.22.0, which Apache Kafka 4.3.1 uses."""
+"""Tests of the hash with which a group detects changes of its topics. Expected values are from hash4j 0.22.0 (Kafka 4.3.1)."""
 
 from dataclasses import replace
 from uuid import UUID
@@ -30,7 +30,7 @@ BY_LENGTH = {
 
 
 @pytest.mark.parametrize("length", BY_LENGTH)
-def test_xxh3(length: int) -> None:
+def test_xxh3_matches_hash4j(length: int) -> None:
     assert xxh3_64(bytes((index * 7 + 1) % 256 for index in range(length))) == BY_LENGTH[length]
 
 
@@ -39,7 +39,7 @@ def with_topic(image: MetadataImage, replicas: tuple[int, ...], leader: int) -> 
     return replace(image, topics={"t": TopicImage("t", UUID(int=1), partitions)})
 
 
-def test_racks_count_and_leaders_do_not() -> None:
+def test_hash_depends_on_racks_but_not_on_leaders() -> None:
     hashes = MetadataHashes()
     brokers = {number: BrokerImage(number, 0, UUID(int=0), (), rack) for number, rack in enumerate(["west", "east", None])}
     image = with_topic(MetadataImage(brokers=brokers), (0, 1, 2), 0)

@@ -1,4 +1,4 @@
-"""The assignor of share groups: its invariants after any history of joins, leaves and growing topics."""
+"""Property tests of the assignor of share groups: its invariants hold after any sequence of joins, leaves and topic changes."""
 
 from collections import Counter
 from itertools import product
@@ -24,7 +24,7 @@ def assign(members: dict[str, frozenset[UUID]], sizes: dict[UUID, int], old: dic
 
 @pytest.mark.full
 @given(st.lists(st.tuples(MEMBERS, SIZES), max_size=4))
-def test_partitions_have_as_few_members_as_leave_none_idle(history: list[tuple[dict, dict]]) -> None:
+def test_partitions_are_shared_by_just_enough_members_to_leave_none_idle(history: list[tuple[dict, dict]]) -> None:
     targets: dict[str, Assignment] = {}
     for members, sizes in history:
         targets = assign(members, sizes, targets)
@@ -33,7 +33,7 @@ def test_partitions_have_as_few_members_as_leave_none_idle(history: list[tuple[d
             partitions = [(topic, index) for topic in pool for index in range(sizes[topic])]
             held = [[(t, i) for t in pool for i in targets[name].get(t, ())] for name in members if pool <= members[name]]
             sharing = -(-len(held) // len(partitions)) if partitions else 0
-            assert Counter(one for its in held for one in its) == Counter(dict.fromkeys(partitions, sharing))
+            assert Counter(partition for its in held for partition in its) == Counter(dict.fromkeys(partitions, sharing))
             assert max(map(len, held), default=0) - min(map(len, held), default=0) <= 1
         again = assign(dict(reversed(members.items())), sizes, targets)
         assert all(again[name] is targets[name] for name in members)
@@ -55,6 +55,6 @@ def test_every_way_to_own_three_partitions_ends_evenly_shared_among_four_members
         assert sorted(len(target[A]) for target in result.values()) == [1, 1, 2, 2]
 
 
-def test_members_that_subscribe_alike_are_evened_out_over_all_topics() -> None:
+def test_members_with_equal_subscriptions_are_balanced_across_topics() -> None:
     result = assign(dict.fromkeys("ab", frozenset({A, B, UUID(int=3)})), {A: 1, B: 1}, {})
     assert result == {"a": {A: {0}}, "b": {B: {0}}}

@@ -1,6 +1,6 @@
-"""Share groups on a whole broker with a virtual clock: time, failures of the share coordinator, and a new group coordinator.
+"""Tests of share groups on a whole broker with a simulated clock: timeouts, share coordinator failures and failovers.
 
-What both brokers answer alike is in tests/conformance/test_share_groups_raw.py.
+Behaviour that can be compared with Apache Kafka is in tests/conformance/test_share_groups_raw.py.
 """
 
 from collections.abc import Callable
@@ -49,6 +49,7 @@ def beat(member: str = "a", epoch: int = 0, topics: list[str] | None = None) -> 
 
 
 def move(offset: int) -> alter.AlterShareGroupOffsetsRequest:
+    """Build a request that sets the group's start offset of t-0."""
     partitions = [alter.AlterShareGroupOffsetsRequestPartition(partition_index=0, start_offset=offset)]
     topic = alter.AlterShareGroupOffsetsRequestTopic(topic_name="t", partitions=partitions)
     return alter.AlterShareGroupOffsetsRequest(group_id="g", topics=[topic])
@@ -60,7 +61,8 @@ def assigned(answer: Any) -> list[int]:
 
 
 def starts(node: Node) -> list[int]:
-    return [one.start_offset for topic in node.ask(OFFSETS).groups[0].topics for one in topic.partitions]
+    """Return the group's start offset of each partition."""
+    return [partition.start_offset for topic in node.ask(OFFSETS).groups[0].topics for partition in topic.partitions]
 
 
 def reload(node: Node) -> None:
@@ -69,7 +71,7 @@ def reload(node: Node) -> None:
 
 
 def hold(node: Node, operation: str) -> Callable[..., None]:
-    """The next such call of the persister waits. The result lets it happen, or fail with a code."""
+    """Delay the next call of this persister method; returns a function that lets it run, or fail with a code."""
     persister, calls = node.services.persister, []
 
     def held(*arguments: Any) -> None:
@@ -88,7 +90,7 @@ def hold(node: Node, operation: str) -> Callable[..., None]:
     return release
 
 
-def test_the_first_response_has_the_partitions(node: Node) -> None:
+def test_first_heartbeat_response_has_the_assignment(node: Node) -> None:
     began = node.clock.now_ms
     first, second = node.send(beat("a")), node.send(beat("b"))
     node.until(lambda: bool(first.answers and second.answers))
@@ -107,7 +109,7 @@ def test_a_member_that_must_wait_for_the_next_assignment_asks_again_soon(node: N
     assert [assigned(node.ask(beat("a", first.member_epoch))) for _ in range(2)] == [[0], [0]]
 
 
-def test_a_topic_that_a_member_gives_up_is_not_its_own_until_the_next_assignment(node: Node) -> None:
+def test_unsubscribed_topic_is_removed_before_the_next_assignment(node: Node) -> None:
     epoch = node.ask(beat()).member_epoch
     response = node.ask(beat("a", epoch, ["other"]))
     assert (response.member_epoch, assigned(response)) == (epoch, [])
@@ -153,7 +155,7 @@ def test_a_new_coordinator_knows_the_members_and_ends_their_sessions(node: Node)
     assert codes([node.ask(beat("a", epoch))]) == ["UNKNOWN_MEMBER_ID"]
 
 
-def test_a_full_group_takes_only_its_members() -> None:
+def test_full_group_rejects_new_members_but_accepts_a_rejoin() -> None:
     node = make_node(group_share_max_size="1")
     assert codes([node.ask(beat(member)) for member in "aba"]) == ["NONE", "GROUP_MAX_SIZE_REACHED", "NONE"]
 
@@ -169,14 +171,14 @@ def test_each_alteration_has_a_higher_state_epoch(node: Node) -> None:
     epochs = []
     for offset in (5, 5, -1):
         node.ask(move(offset))
-        (shard,) = (one for one in node.services.persister.coordinator.runtime.machines.values() if one.states)
+        (shard,) = (machine for machine in node.services.persister.coordinator.runtime.machines.values() if machine.states)
         epochs += [stored.state.state_epoch for stored in shard.states.values()]
         assert starts(node) == [offset]
     assert epochs == sorted(set(epochs))
     assert codes(node.ask(move(-2)).responses[0].partitions) == ["INVALID_REQUEST"]
 
 
-def test_nothing_else_happens_to_a_group_while_it_is_altered(node: Node) -> None:
+def test_other_requests_must_retry_while_offsets_are_being_altered(node: Node) -> None:
     release = hold(node, "initialize")
     altering = node.send(move(5))
     responses = [node.ask(beat()), node.ask(move(6)), *node.ask(DELETE).results]
@@ -186,7 +188,7 @@ def test_nothing_else_happens_to_a_group_while_it_is_altered(node: Node) -> None
     assert (assigned(node.ask(beat())), starts(node)) == ([0, 1], [5, -1])
 
 
-def test_a_group_stays_until_its_states_are_gone(node: Node) -> None:
+def test_group_is_deleted_only_after_its_share_states(node: Node) -> None:
     node.ask(move(5))
     shards = node.services.persister.coordinator.runtime.machines.values()
     release = hold(node, "delete")
@@ -201,7 +203,7 @@ def test_a_group_stays_until_its_states_are_gone(node: Node) -> None:
     assert codes(node.ask(DESCRIBE).groups) == ["GROUP_ID_NOT_FOUND"]
 
 
-def test_a_group_whose_records_were_lost_goes_on_where_it_was(node: Node) -> None:
+def test_group_whose_records_were_lost_keeps_its_start_offsets(node: Node) -> None:
     responded: list[object] = []
     node.services.persister.initialize("g", 9, {(node.topic_id("t"), 0): 5}, responded.append)
     node.until(lambda: bool(responded))
@@ -228,7 +230,7 @@ def refusals(node: Node) -> list[str]:
     return codes([*responses, node.ask(DeleteShareGroupOffsetsRequest(group_id="g"))])
 
 
-def test_at_level_0_nothing_is_served_and_no_topic_is_made(node: Node) -> None:
+def test_at_share_version_0_requests_fail_and_no_state_topic_is_created(node: Node) -> None:
     lowered = FeatureUpdateKey(feature="share.version", max_version_level=0, upgrade_type=2)
     assert codes([node.ask(UpdateFeaturesRequest(feature_updates=[lowered]))]) == ["NONE"]
     assert [*refusals(node), *codes([node.ask(beat())])] == ["UNSUPPORTED_VERSION"] * 5
@@ -237,7 +239,7 @@ def test_at_level_0_nothing_is_served_and_no_topic_is_made(node: Node) -> None:
     assert "__share_group_state" not in node.services.metadata.image.topics
 
 
-def test_a_request_that_names_too_much_is_refused(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_request_above_the_size_limit_is_rejected(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(share_admin, "NAMED_MAX", -1)
     assert refusals(node) == ["INVALID_REQUEST"] * 4
 

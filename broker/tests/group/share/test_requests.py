@@ -1,4 +1,4 @@
-"""Share groups on one coordinator, whose share coordinator the test plays: requests, epochs, and the partitions' states."""
+"""Tests of share groups on one coordinator with a mocked state persister: validation, epochs, and initializing partitions."""
 
 from typing import Any
 from unittest.mock import Mock
@@ -28,7 +28,7 @@ class ShareScene(Scene):
         return responses
 
     def respond(self, operation: str, *codes: ErrorCode) -> None:
-        """To the last request of this kind, with these codes for its first partitions and NONE for the others."""
+        """Complete the persister's last call of `operation`, with `codes` for its first partitions and NONE for the others."""
         *_, asked, done = getattr(self.persister, operation).call_args.args
         self.persister.reset_mock()
         done(dict.fromkeys(asked, NONE) | dict(zip(asked, codes, strict=False)))
@@ -51,7 +51,7 @@ class ShareScene(Scene):
         ({"member_epoch": -2}, "MemberEpoch is invalid."),
     ],
 )
-def test_a_heartbeat_that_no_group_could_accept_is_refused(fields: dict[str, Any], message: str) -> None:
+def test_malformed_heartbeat_is_rejected(fields: dict[str, Any], message: str) -> None:
     check_heartbeat(ShareGroupHeartbeatRequest(group_id="g", member_id="x" * 36, rack_id="r", member_epoch=-1))
     with pytest.raises(KafkaError) as refusal:
         check_heartbeat(ShareGroupHeartbeatRequest(**JOIN | fields))
@@ -100,7 +100,7 @@ def test_a_join_waits_for_half_a_session_at_most_and_its_session_begins_with_the
     assert partitions(scene.beat("a", response.member_epoch)) == {0, 1, 2, 3}
 
 
-def test_a_join_that_waits_hears_that_the_coordinator_has_moved() -> None:
+def test_waiting_join_gets_not_coordinator_when_the_coordinator_resigns() -> None:
     scene = ShareScene()
     responses = scene.send("a", 0, subscribed_topic_names=["t"])
     scene.manager.on_resigned(0)
@@ -112,7 +112,7 @@ def test_a_join_that_waits_hears_that_the_coordinator_has_moved() -> None:
 @pytest.mark.parametrize(
     ("code", "waits"), [(ErrorCode.COORDINATOR_NOT_AVAILABLE, False), (ErrorCode.UNKNOWN_SERVER_ERROR, True)]
 )
-def test_only_a_lasting_error_makes_the_next_initialization_wait(
+def test_initialization_backs_off_only_after_a_non_retriable_error(
     code: ErrorCode, waits: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     scene = ShareScene()
@@ -135,7 +135,7 @@ def test_a_topic_that_grows_is_initialized_and_assigned_and_then_nothing_is_writ
     assert [scene.beat("a", epoch + 2).member_epoch for _ in range(2)] == [epoch + 2] * 2
 
 
-def test_the_deletion_of_a_topics_offsets_is_noted_until_all_its_states_are_gone() -> None:
+def test_topic_stays_marked_as_deleting_until_its_states_are_gone() -> None:
     scene, done = ShareScene(), Mock()
     scene.beat(scene.join("a", "t", "u").member_id, -1)
     for code, deleting in ((ErrorCode.COORDINATOR_NOT_AVAILABLE, {U}), (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, set())):
