@@ -123,3 +123,11 @@ def test_who_may_read_a_hidden_post_does_not_share_it_while_read_view_is_behind(
         services.hold()
         post["hidden_reason"] = "spam"
         assert guest.get(crowd(reader, services, post)).status == 403
+
+
+@pytest.mark.full
+def test_responses_cached_for_staff_serve_staff_only(join: Join, guest: Visitor, services: BoardServices) -> None:
+    boss = join("boss", is_staff=True)
+    path = crowd(boss, services, services.article())
+    assert boss.get(path).status == 200 and services.asked == []
+    assert guest.get(path).status == 200 and len(services.asked) == 2

@@ -2,7 +2,8 @@
 
 The services write a note to Valkey for each change of a post or its comments, before they respond to its writer
 (`servicekit.outbox.changes`). The cache is bypassed while there is such a note, or while Valkey is down. Only readers who
-may read the same boards share an entry. Names, blocks and a reader's rights are added for each view.
+may read the same boards share an entry, and staff have entries of their own. Names, blocks and a reader's rights are added
+for each view.
 """
 
 import threading
@@ -37,22 +38,22 @@ class _Page:
     for_guests: tuple[Hashable, bytes] | None = None
 
 
-_pages = LRUCache[tuple[int, str | None, str], _Page](PAGES_MAX)
+_pages = LRUCache[tuple[int, str | None, str, bool], _Page](PAGES_MAX)
 _lock = threading.Lock()
 
 
 class PageView:
     """One view of a page of a post. Make it before any service is asked."""
 
-    def __init__(self, article_id: int, cursor: str | None) -> None:
-        key = article_id, cursor, reader.scope().cache_key
+    def __init__(self, article_id: int, cursor: str | None, *, is_staff: bool = False) -> None:
+        key = article_id, cursor, reader.scope().cache_key, is_staff
         with _lock:
             page, now = _pages.get(key), time.monotonic()
             if page is None or now >= page.until:
                 goes_on = page is not None and page.views >= HOT_VIEWS and now < page.until + TTL_SECONDS
                 page = _pages[key] = _Page(now + TTL_SECONDS, is_hot=goes_on)
             page.views += 1
-        self._page = page
+        self._page, self._is_staff = page, is_staff
         self._is_shared = (page.is_hot or page.views >= HOT_VIEWS) and changes.is_quiet(str(article_id))
         self._responses = page.responses if self._is_shared and time.monotonic() < page.until else None
 
@@ -74,8 +75,9 @@ class PageView:
         """Offer what the services answered to this reader, before anything is added to it."""
         if not self._is_shared or self._page.responses is not None or article.get("event") is None:
             return
-        # They get the comments of a hidden post. While read-view is behind, that refusal is all that keeps others out.
-        if user is not None and (user.is_staff or str(user.id) == article["writer_id"]):
+        # Staff and the author get the comments of a hidden post. While read-view is behind, the comment service's refusal is all
+        # that keeps other readers out, so these responses must not reach them.
+        if user is not None and (user.is_staff or str(user.id) == article["writer_id"]) and not self._is_staff:
             return
         if not any(one.get("hidden_reason") for one in (article, *comments["items"])):
             self._page.responses = article.copy(), _copy(comments)

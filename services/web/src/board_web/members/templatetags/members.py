@@ -3,6 +3,7 @@
 from typing import Any
 
 from django import template
+from servicekit.db.plain_sql import rows
 
 from board_web.accounts.models import User
 from board_web.markup.direction import one_line
@@ -27,4 +28,5 @@ def waiting_notice() -> dict[str, int]:
 
 @register.simple_tag
 def waiting_count() -> int:
-    return User.objects.filter(is_waiting=True).count()
+    """Count the accounts that wait for approval. Every page shows this to staff, and plain SQL costs a fraction of the ORM."""
+    return int(rows("SELECT COUNT(*) FROM account WHERE is_waiting")[0][0])

@@ -47,7 +47,7 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
     user, cursor, own = user_of(request), request.GET.get("after"), OwnWrites(request.session)
     if own.has_deleted(article_id):
         raise Refused(HTTPStatus.GONE, {})
-    visit = hot_posts.PageView(article_id, cursor)
+    visit = hot_posts.PageView(article_id, cursor, is_staff=user is not None and user.is_staff)
     article, comments = _read(visit, article_id, cursor, user, own)
     if not article.get("hidden_reason"):
         readers.reads(request, article_id)
@@ -62,7 +62,8 @@ def show(request: HttpRequest, article_id: int) -> HttpResponse:
         item["is_blocked"] = item["writer_id"] in blocked
     audience = audiences.of_board(article["board_id"])
     if user is not None:
-        _add_warnings(audiences.Readers(request, user, audience), [item for item in written if item["writer_id"] == str(user.id)])
+        user_id = str(user.id)
+        _add_warnings(audiences.Readers(request, user, audience), [item for item in written if item["writer_id"] == user_id])
     context = {
         "article": article,
         "audience": audience,
