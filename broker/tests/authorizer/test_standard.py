@@ -21,7 +21,7 @@ WRITE = Acl(ResourceType.TOPIC, "t", LITERAL, "User:alice", "*", AclOperation.WR
 
 
 @dataclass
-class Who:
+class Caller:
     """The caller of a request."""
 
     principal: Principal
