@@ -31,7 +31,7 @@ from tinykraft.testing.ports import free_ports
 from waiting import wait_until
 
 from bench.board import pages_post
-from bench.harness.brokers import cpu_seconds
+from bench.harness.usage import cpu_seconds
 
 VIEWS = 10
 CASES = {

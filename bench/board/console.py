@@ -28,8 +28,8 @@ from rich.console import Console
 from running_board import EmbeddedBoard, embedded_board
 from waiting import wait_until
 
-from bench.board import pages
-from bench.harness.brokers import cpu_seconds
+from bench.harness.usage import cpu_seconds
+from bench.report import board_table
 from bench.report.table import Figures
 
 TITLE = "Console"
@@ -206,5 +206,7 @@ def main(argv: list[str]) -> int:
         console.print("killing leaders")
         with Visitor(chromium, board.urls["web"]) as visitor:
             found.append(new_leaders(board, visitor.open("/console"), options.kills))
-    pages.report(TITLE, EXPLANATION.format(kills=options.kills), pages.rows(found, BOUNDS), write=not options.no_write)
+    board_table.report(
+        TITLE, EXPLANATION.format(kills=options.kills), board_table.rows(found, BOUNDS), write=not options.no_write
+    )
     return 0

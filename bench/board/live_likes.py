@@ -7,10 +7,12 @@ import json
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import cycle, islice
 
 import requests
 from running_board import RunningBoard
+from waiting import wait_until
 
 from bench.report.table import Figures
 
@@ -29,6 +31,10 @@ class OpenPage:
         self.heard: list[tuple[str, int, float]] = []
         self.is_done = False
         threading.Thread(target=self._listen, daemon=True).start()
+
+    def arrival(self, article_id: str, version: int) -> float | None:
+        """Return when the page first received this version of the article's likes or a later one, or None if it has not."""
+        return next((at for updated_id, latest, at in list(self.heard) if updated_id == article_id and latest >= version), None)
 
     def _listen(self) -> None:
         for line in self._stream.iter_lines(chunk_size=1):
@@ -75,13 +81,12 @@ def likes_seen(board: RunningBoard) -> Figures:
 def _waits(clicks: list[tuple[str, int, float]], page: OpenPage) -> Figures:
     """A like has appeared when the page receives its version, or a later one."""
     assert len(clicks) == RATE * SECONDS, "some likes failed"
-    deadline, waits = time.monotonic() + TIMEOUT_SECONDS, []
-    for article_id, version, clicked in clicks:
-        while not (seen := [at for one, found, at in list(page.heard) if one == article_id and found >= version]):
-            assert time.monotonic() < deadline, f"the likes of {article_id} were never seen"
-            time.sleep(0.01)
-        waits.append(seen[0] - clicked)
+    delays = []
+    for article_id, version, clicked_at in clicks:
+        arrival = partial(page.arrival, article_id, version)
+        wait_until(arrival, f"the likes of {article_id} on the page", TIMEOUT_SECONDS)
+        delays.append(arrival() - clicked_at)
     page.is_done = True
-    waits.sort()
-    half, most = waits[len(waits) // 2], waits[len(waits) * 99 // 100]
+    delays.sort()
+    half, most = delays[len(delays) // 2], delays[len(delays) * 99 // 100]
     return {"like to number on another page, p50, s": half, "like to number on another page, p99, s": most}

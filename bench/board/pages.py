@@ -10,7 +10,6 @@ Each file `pages_NAME.py` beside this one adds rows, and `--only NAME` runs it a
 
 import argparse
 import importlib
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -23,17 +22,15 @@ import requests
 from board_cli.services import SERVICES
 from redis import Redis
 from rich.console import Console
-from rich.table import Table
 from running_board import EmbeddedBoard, embedded_board
 
 from bench.board import upkeep
 from bench.board.live_likes import likes_seen
-from bench.harness.brokers import cpu_seconds
-from bench.report import document
-from bench.report.table import Figures, rounded
+from bench.harness.usage import cpu_seconds, proportional_mb
+from bench.report import board_table
+from bench.report.table import Figures
 
 TITLE = "Pages"
-HEADER = ("metric", "measured", "spread", "bound", "verdict")
 EXPLANATION = """What reading costs, measured by `./board bench pages` on a seeded board of its own. CPU time is that of the
 process that serves a page, as a multiple of what its own `/livez` costs in the same round; medians. Memory is the
 proportional set size. The idle board is all of its processes, with the supervisor and Valkey, for 24 seconds that begin
@@ -159,12 +156,6 @@ def memory(board: EmbeddedBoard) -> Figures:
     }
 
 
-def proportional_mb(pid: int) -> float:
-    """The proportional set size: shared memory is divided among the processes."""
-    lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("Pss:")) * 1024 / 1e6
-
-
 def starts(board: EmbeddedBoard, count: int) -> list[Figures]:
     """By round: the start time of a board with data, compared with one without web."""
     found = []
@@ -191,30 +182,6 @@ def start_seconds(board: EmbeddedBoard, *without: str) -> float:
     return took
 
 
-def rows(rounds: list[Figures], bounds: dict[str, float]) -> list[tuple[str, ...]]:
-    """Medians of the rounds, those with a bound first."""
-    names = dict.fromkeys([*bounds, *(name for figures in rounds for name in figures)])
-    made = []
-    for name in names:
-        values = [figures[name] for figures in rounds if name in figures]
-        value, bound = statistics.median(values), bounds.get(name)
-        spread = f"{rounded(min(values))} to {rounded(max(values))}" if len(values) > 1 else "-"
-        verdict = ("", "") if bound is None else (f"must be <= {bound:g}", "holds" if value <= bound else "MISSED")
-        made.append((name, rounded(value), spread, *verdict))
-    return made
-
-
-def report(title: str, explanation: str, made: list[tuple[str, ...]], *, write: bool) -> None:
-    """Print the rows, and write them as a section of the benchmark pages in docs/."""
-    console, table = Console(highlight=False), Table(*HEADER, box=None)
-    for row in made:
-        table.add_row(*row)
-    console.width = max(console.width, 130)
-    console.print(table)
-    if write:
-        document.write_section(title, explanation, document.circumstances() + ".", document.table(HEADER, made, numbers=1))
-
-
 def parts() -> dict[str, ModuleType]:
     """The files that add rows, by name. They are imported late, so that they can use what is here."""
     paths = sorted(Path(__file__).parent.glob("pages_*.py"))
@@ -239,14 +206,19 @@ def main(argv: list[str]) -> int:
         parser.error("argument --posts: a smaller and a larger number above 0 are needed")
     if options.only in parts():
         part = parts()[options.only]
-        report(TITLE, EXPLANATION, rows(one_part(part, options.rounds), part.BOUNDS), write=False)
+        board_table.report(TITLE, EXPLANATION, board_table.rows(one_part(part, options.rounds), part.BOUNDS), write=False)
         return 0
     if options.only != "upkeep":
         bounds = BOUNDS | {name: bound for part in parts().values() for name, bound in part.BOUNDS.items()}
-        report(TITLE, EXPLANATION, rows(reading(options), bounds), write=not options.no_write)
+        board_table.report(TITLE, EXPLANATION, board_table.rows(reading(options), bounds), write=not options.no_write)
     if options.only != "reading":
         explanation = f"{upkeep.EXPLANATION} The sizes are {options.posts[0]:,} and {options.posts[1]:,} posts."
-        report(upkeep.TITLE, explanation, rows([upkeep.measure(options.posts)], upkeep.BOUNDS), write=not options.no_write)
+        board_table.report(
+            upkeep.TITLE,
+            explanation,
+            board_table.rows([upkeep.measure(options.posts)], upkeep.BOUNDS),
+            write=not options.no_write,
+        )
     return 0
 
 

@@ -24,7 +24,7 @@ from running_board import EmbeddedBoard
 
 from bench.board import pages_post
 from bench.board.pages_post import COMMENTS, LONE_PAUSE_SECONDS, TEXT, TIMEOUT_SECONDS, WRITERS
-from bench.harness.brokers import cpu_seconds
+from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 HERE = Path(__file__).parent

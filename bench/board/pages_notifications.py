@@ -53,10 +53,8 @@ class Author:
                     self.heard.append((message["unseen"], time.monotonic()))
 
     def waits(self) -> list[float]:
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while not self.heard or self.heard[-1][0] < len(self.written):
-            assert time.monotonic() < deadline, f"the badge says {self.heard[-1:]} after {len(self.written)} comments"
-            time.sleep(0.05)
+        expected = len(self.written)
+        wait_until(lambda: self.heard and self.heard[-1][0] >= expected, f"a badge that shows {expected}", TIMEOUT_SECONDS)
         self.is_done = True
         assert self.heard[-1][0] == len(self.written), "there are more notifications than comments"
         numbered = enumerate(sorted(self.written), 1)

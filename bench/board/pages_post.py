@@ -11,7 +11,7 @@ import time
 import requests
 from running_board import EmbeddedBoard
 
-from bench.harness.brokers import cpu_seconds
+from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 COMMENTS, WRITERS, REQUESTS = 100, 10, 50

@@ -34,7 +34,7 @@ from servicekit.envelope import encode
 from tinykraft.testing import BrokerThread
 from waiting import wait_until
 
-from bench.harness.brokers import cpu_seconds
+from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 SIZES = (10_000, 100_000)

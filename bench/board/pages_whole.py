@@ -13,8 +13,8 @@ from pathlib import Path
 from board_cli.deployment.layout import Layout
 from running_board import EmbeddedBoard, embedded_board
 
-from bench.board.pages import TIMEOUT_SECONDS, proportional_mb
-from bench.harness.brokers import cpu_seconds
+from bench.board.pages import TIMEOUT_SECONDS
+from bench.harness.usage import cpu_seconds, family, proportional_mb
 from bench.report.table import Figures
 
 LOAD_SECONDS = 10
@@ -32,12 +32,6 @@ parenthood.can_adopt = lambda: False
 del SERVICES["search"], SERVICES["notification"]
 {UP}
 """
-
-
-def family(pid: int) -> list[int]:
-    """A process and all its descendants."""
-    children = [int(word) for path in Path(f"/proc/{pid}/task").glob("*/children") for word in path.read_text().split()]
-    return [pid, *(one for child in children for one in family(child))]
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:

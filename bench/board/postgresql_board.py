@@ -18,8 +18,7 @@ from board_cli.services import SERVICES
 from peers.postgresql import postgresql
 from running_board import EmbeddedBoard
 
-from bench.board.pages_whole import family
-from bench.harness.brokers import cpu_seconds
+from bench.harness.usage import cpu_seconds, family
 
 DATABASES = [service.name for service in SERVICES.values() if service.database]
 # Runs a command of `./board`. The first argument is the URL of the server.

@@ -18,11 +18,13 @@ from board_cli.deployment.purge_record import Record
 from board_cli.terminal import Terminal
 from peers.postgresql import PostgresMissing
 from redis import Redis
+from waiting import wait_until
 
-from bench.board import bulk, pages
+from bench.board import bulk
 from bench.board.pages_post import _member
 from bench.board.postgresql_board import DATABASES, PostgresqlBoard, postgresql_board
 from bench.board.upkeep import settle
+from bench.report import board_table
 from bench.report.table import Figures
 
 TITLE = "A large board"
@@ -69,7 +71,7 @@ def main(argv: list[str]) -> int:
         return 1
     bounds = {name: bound for name, bound in (REQUEST_BOUNDS | PURGE_BOUNDS).items() if name in figures}
     is_whole = options.only is None and options.posts == POSTS
-    pages.report(TITLE, EXPLANATION, pages.rows([figures], bounds), write=is_whole and not options.no_write)
+    board_table.report(TITLE, EXPLANATION, board_table.rows([figures], bounds), write=is_whole and not options.no_write)
     return int(any(figures[name] > bound for name, bound in bounds.items()))
 
 
@@ -151,10 +153,8 @@ def finish_background_work(board: PostgresqlBoard) -> None:
     """Let PostgreSQL and Valkey write what was added, or that would count as the idle board's, and be subtracted."""
     with board.connect("postgres") as connection:
         connection.execute("CHECKPOINT")
-    deadline = time.monotonic() + TIMEOUT_SECONDS
     with Redis(port=board.layout.valkey_port) as client:
-        while client.info("persistence")["aof_rewrite_in_progress"] and time.monotonic() < deadline:
-            time.sleep(POLL_SECONDS)
+        wait_until(lambda: not client.info("persistence")["aof_rewrite_in_progress"], "Valkey's AOF rewrite", TIMEOUT_SECONDS)
 
 
 def costs(board: PostgresqlBoard, requests: Mapping[str, Callable[[int], object]], rounds: int, label: str) -> Figures:

@@ -25,7 +25,7 @@ from board_cli.services import GROUPS
 from board_cli.terminal import Terminal
 from running_board import EmbeddedBoard, embedded_board
 
-from bench.harness.brokers import cpu_seconds
+from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 TITLE = "Upkeep"

@@ -21,7 +21,8 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
     TopicData,
 )
 
-from bench.harness.brokers import Breakable, Broker, cpu_seconds
+from bench.harness.brokers import Breakable, Broker
+from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 TIMEOUT_SECONDS = 120.0

@@ -11,8 +11,10 @@ from collections.abc import Callable
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from waiting import wait_until
 
-from bench.harness.brokers import Broker, client_settings, cpu_seconds, resident_mb
+from bench.harness.brokers import Broker, client_settings
+from bench.harness.usage import cpu_seconds, resident_mb
 from bench.report.table import Figures
 
 PARTITIONS = 3
@@ -161,13 +163,11 @@ def single_records(broker: Broker, topic: str, seconds: float) -> Figures:
             raise KafkaException(done[0])
         acknowledged.append((time.monotonic() - began) * 1000)
         time.sleep(max(0.0, due - time.monotonic()))
-    deadline = time.monotonic() + 10
-    while len(received) < len(sent) and time.monotonic() < deadline:
-        time.sleep(0.05)
-    stop.set()
-    thread.join()
-    if len(received) < len(sent):
-        raise RuntimeError(f"{broker.name}: {len(sent) - len(received)} single records were not consumed")
+    try:
+        wait_until(lambda: len(received) >= len(sent), f"all {len(sent)} single records to be consumed from {broker.name}", 10)
+    finally:
+        stop.set()
+        thread.join()
     consumed = [(received[value] - began) * 1000 for value, began in sent.items()]
     # The first second warms connections up.
     acknowledged, consumed = acknowledged[SINGLE_RATE:], consumed[SINGLE_RATE:]

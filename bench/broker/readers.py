@@ -24,8 +24,9 @@ from bench.broker.measurements import (
     percentile,
     read_all,
 )
-from bench.harness.brokers import Broker, client_settings, resident_mb
+from bench.harness.brokers import Broker, client_settings
 from bench.harness.processes import together, wait_for_start
+from bench.harness.usage import resident_mb
 from bench.report.table import Figures
 
 COLD_READERS, STALLED_READERS = 3, 200

@@ -32,8 +32,9 @@ from tinykraft_wire.protocol.messages.describe_log_dirs import (
 from bench.broker.failover import wait_for
 from bench.broker.measurements import IDLE_SETTLE_SECONDS, PARTITIONS, PRODUCER, TIMEOUT_SECONDS, delete_topic, send
 from bench.broker.readers import SteadyWriter
-from bench.harness.brokers import Broker, resident_mb
+from bench.harness.brokers import Broker
 from bench.harness.memory import resident_free_memory, settle_disk
+from bench.harness.usage import resident_mb
 from bench.report.table import Figures
 
 RECORD_BYTES = 1000

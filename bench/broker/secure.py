@@ -19,8 +19,9 @@ from waiting import wait_until
 
 from bench.broker import measurements as measure
 from bench.broker.readers import ASKED_BYTES, FETCH_VERSION, STALLED_READERS, SteadyWriter, large_fetch
-from bench.harness.brokers import USER, Secured, client_settings, cpu_seconds, resident_mb
+from bench.harness.brokers import USER, Secured, client_settings
 from bench.harness.processes import together, wait_for_start
+from bench.harness.usage import cpu_seconds, resident_mb
 from bench.report.table import Figures
 
 LARGE_TOPIC = "bench-warm-up"

@@ -13,7 +13,8 @@ from peers.java import compiled, jars, java
 
 from bench.broker.measurements import TIMEOUT_SECONDS, delete_topic, produce
 from bench.broker.perf_tools import HEAP, RECORD_BYTES
-from bench.harness.brokers import Broker, client_settings, cpu_seconds
+from bench.harness.brokers import Broker, client_settings
+from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 JAVA_SOURCE = Path(__file__).with_name("ShareRates.java")

@@ -29,7 +29,8 @@ from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.records import Record
 
 from bench.broker.measurements import single_records
-from bench.harness.brokers import OurCluster, cpu_seconds
+from bench.harness.brokers import OurCluster
+from bench.harness.usage import cpu_seconds
 from bench.report.table import MISSED, ratios, spread
 
 TOPIC = "bench"

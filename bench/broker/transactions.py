@@ -34,8 +34,9 @@ from bench.broker.measurements import (
     percentile,
     read_all,
 )
-from bench.harness.brokers import Breakable, Broker, cpu_seconds, resident_mb
+from bench.harness.brokers import Breakable, Broker
 from bench.harness.memory import resident_free_memory
+from bench.harness.usage import cpu_seconds, resident_mb
 from bench.report.table import Figures
 
 JAVA_SOURCE = Path(__file__).with_name("Commits.java")

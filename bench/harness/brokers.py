@@ -260,15 +260,3 @@ def client_settings(broker: Broker) -> dict[str, Any]:
     if isinstance(broker, Secured):
         return broker.nodes.client(USER).confluent_kafka
     return {"bootstrap.servers": broker.bootstrap_servers}
-
-
-def cpu_seconds(pids: list[int]) -> float:
-    """User and system time of the processes, including threads that have ended."""
-    # The clock id of clock_getcpuclockid(3). /proc has the same time only in hundredths of a second.
-    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
-
-
-def resident_mb(pids: list[int]) -> float:
-    """Resident memory of the processes, in MB."""
-    pages = sum(int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids)
-    return pages * os.sysconf("SC_PAGE_SIZE") / 1e6

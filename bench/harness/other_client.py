@@ -9,10 +9,9 @@ from multiprocessing.connection import Connection as Pipe
 from tinykraft.cli.wire import Connection
 from tinykraft_wire.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
-from bench.broker.measurements import TIMEOUT_SECONDS
 from bench.report.table import LONGEST_WAIT, Figures
 
-PAUSE_SECONDS = 0.002
+PAUSE_SECONDS, TIMEOUT_SECONDS = 0.002, 120.0
 Address = tuple[str, int]
 
 
