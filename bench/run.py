@@ -27,6 +27,7 @@ from bench.broker.catalog import KINDS, MEASUREMENTS, Side
 from bench.report import document, table
 
 PARTS = {"pages": pages, "size": size, "console": console_bench, "tasks": tasks, "since": since, "image": image}
+SECTIONS = {1: "One broker", 3: "Three brokers"}  # of docs/benchmarks.md
 TITLES = {1: "One broker", 3: "Three brokers, replication factor 3, acks=all, min.insync.replicas 2"}
 
 
@@ -129,10 +130,10 @@ def main() -> int:
     console.print(f"\n{TITLES[options.brokers]}\n{circumstances(options)}\n", markup=False)
     console.print(shown)
     if not (options.no_write or options.ours_only or options.only):
-        document.write_section(TITLES[options.brokers], circumstances(options), document.table(table.HEADER, made, numbers=3))
+        document.replace_table(SECTIONS[options.brokers], made, circumstances(options))
     elif options.update and not options.no_write:
         runs = {name: separate_run(name, options) for name in options.only}
-        document.update_rows(TITLES[options.brokers], made, runs)
+        document.update_rows(SECTIONS[options.brokers], made, runs)
     return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in made) else 0
 
 

@@ -33,10 +33,6 @@ from bench.report import board_table
 from bench.report.table import Figures
 
 TITLE = "Console"
-EXPLANATION = """What watching the cluster costs, measured by `./board bench console` on a board of its own with three brokers.
-CPU time is that of all processes of the board above that without viewers, in percent of one core; medians of the rounds. A
-viewer has both event streams of the map open. "Busy" is 20 requests a second, 8 of them writes. The brokers are killed in turn,
-{kills} times in all; the time ends when every row of the map in Chromium has a leader on another broker."""
 ROUNDS, SECONDS, KILLS = 9, 5, 20
 # Many viewers are measured in every third round. One viewer is hardest to tell from the noise, and gets all rounds.
 MANY_EVERY = 3
@@ -206,7 +202,5 @@ def main(argv: list[str]) -> int:
         console.print("killing leaders")
         with Visitor(chromium, board.urls["web"]) as visitor:
             found.append(new_leaders(board, visitor.open("/console"), options.kills))
-    board_table.report(
-        TITLE, EXPLANATION.format(kills=options.kills), board_table.rows(found, BOUNDS), write=not options.no_write
-    )
+    board_table.report(TITLE, board_table.rows(found, BOUNDS), write=not options.no_write, settings=f"{options.kills} kills")
     return 0

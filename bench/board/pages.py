@@ -31,10 +31,6 @@ from bench.report import board_table
 from bench.report.table import Figures
 
 TITLE = "Pages"
-EXPLANATION = """What reading costs, measured by `./board bench pages` on a seeded board of its own. CPU time is that of the
-process that serves a page, as a multiple of what its own `/livez` costs in the same round; medians. Memory is the
-proportional set size. The idle board is all of its processes, with the supervisor and Valkey, for 24 seconds that begin
-25 seconds after the last request."""
 ROUNDS, REQUESTS, STARTS = 5, 100, 3
 TIMEOUT_SECONDS = 60.0
 # Runs `./board up` without the services in the first arguments.
@@ -206,19 +202,15 @@ def main(argv: list[str]) -> int:
         parser.error("argument --posts: a smaller and a larger number above 0 are needed")
     if options.only in parts():
         part = parts()[options.only]
-        board_table.report(TITLE, EXPLANATION, board_table.rows(one_part(part, options.rounds), part.BOUNDS), write=False)
+        board_table.report(TITLE, board_table.rows(one_part(part, options.rounds), part.BOUNDS), write=False)
         return 0
     if options.only != "upkeep":
         bounds = BOUNDS | {name: bound for part in parts().values() for name, bound in part.BOUNDS.items()}
-        board_table.report(TITLE, EXPLANATION, board_table.rows(reading(options), bounds), write=not options.no_write)
+        board_table.report(TITLE, board_table.rows(reading(options), bounds), write=not options.no_write)
     if options.only != "reading":
-        explanation = f"{upkeep.EXPLANATION} The sizes are {options.posts[0]:,} and {options.posts[1]:,} posts."
-        board_table.report(
-            upkeep.TITLE,
-            explanation,
-            board_table.rows([upkeep.measure(options.posts)], upkeep.BOUNDS),
-            write=not options.no_write,
-        )
+        sizes = f"{options.posts[0]:,} and {options.posts[1]:,} posts"
+        rows = board_table.rows([upkeep.measure(options.posts)], upkeep.BOUNDS)
+        board_table.report(upkeep.TITLE, rows, write=not options.no_write, settings=sizes)
     return 0
 
 

@@ -28,8 +28,6 @@ from bench.report import board_table
 from bench.report.table import Figures
 
 TITLE = "A large board"
-EXPLANATION = """Measured by `./board bench size` on PostgreSQL, on the seeded board and on copies of it that are made in bulk.
-CPU time is that of all processes, less what the idle board uses; pages are a member's, and a write includes its consumers."""
 POSTS, COMMENTS_PER_POST = 200_000, 4
 ROUNDS, REQUESTS = 3, 40
 IDLE_SECONDS, QUIET_SECONDS, QUIET_WAITS_MAX = 8, 1.0, 30
@@ -71,7 +69,7 @@ def main(argv: list[str]) -> int:
         return 1
     bounds = {name: bound for name, bound in (REQUEST_BOUNDS | PURGE_BOUNDS).items() if name in figures}
     is_whole = options.only is None and options.posts == POSTS
-    board_table.report(TITLE, EXPLANATION, board_table.rows([figures], bounds), write=is_whole and not options.no_write)
+    board_table.report(TITLE, board_table.rows([figures], bounds), write=is_whole and not options.no_write)
     return int(any(figures[name] > bound for name, bound in bounds.items()))
 
 

@@ -29,10 +29,6 @@ from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
 TITLE = "Upkeep"
-EXPLANATION = """What an operator's commands cost, measured by `./board bench pages` on one board at two sizes. A quarter of its
-posts have a like, and a quarter a comment. CPU time is that of the command and of the whole board, until the groups have caught
-up; memory is the peak of the command's largest process. "Growth" is the large board's value divided by the small board's.
-Two posts a second are written during a backup, a republish and a purge."""
 SIZES = (4_000, 40_000)
 COMMANDS = ("backup", "restore", "republish", "purge", "verify")
 WRITTEN_BESIDE = ("backup", "republish", "purge")

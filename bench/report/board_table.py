@@ -24,7 +24,7 @@ def rows(rounds: list[Figures], bounds: dict[str, float]) -> list[tuple[str, ...
     return made
 
 
-def report(title: str, explanation: str, made: list[tuple[str, ...]], *, write: bool) -> None:
+def report(title: str, made: list[tuple[str, ...]], *, write: bool, settings: str = "") -> None:
     """Print the rows, and write them as a section of the benchmark pages in docs/."""
     console, table = Console(highlight=False), Table(*HEADER, box=None)
     for row in made:
@@ -32,4 +32,4 @@ def report(title: str, explanation: str, made: list[tuple[str, ...]], *, write: 
     console.width = max(console.width, 130)
     console.print(table)
     if write:
-        document.write_section(title, explanation, document.circumstances() + ".", document.table(HEADER, made, numbers=1))
+        document.replace_table(title, made, ", ".join(filter(None, (document.circumstances(), settings))))

@@ -1,4 +1,4 @@
-"""Rows that are measured again replace their own lines in the details and in the summary, and nothing else."""
+"""Tests how benchmark results are written into the two documentation pages, on temporary copies of those pages."""
 
 from pathlib import Path
 
@@ -6,32 +6,74 @@ import pytest
 
 from bench.report import document
 
-HEAD = "| metric | ours | bound | verdict |\n|---|---:|---|---|\n"
-ROWS = "| a | 1 | must be <= 5 | holds |\n| b | 2 |  |  |\n"
-TEXT = f"# Title\n\n## One\n\nWhen.\n\n{HEAD}{ROWS}\n## Two\n\n| a | 1 |\n"
-SUMMARY = "# Title\n\n## One\n\nHow.\n\n| metric | ours | goal |\n|---|---:|---|\n| a | 1 | ≤5 |\n\n## Two\n\n| a | 1 |\n"
+RUNS = "## Runs\n\n| table | rows | run |\n|---|---|---|\n"
+BEFORE = "# Title\n\n## Text only\n\n## One\n\nHow.\n\n| metric | measured | goal |\n|---|---:|---|\n"
+AFTER = "\nNotes.\n\n## Two\n\n| metric | measured |\n|---|---|\n| a | 1 |\n"
+REAL_PAGES = {name: getattr(document, name).read_text("utf-8") for name in ("RESULTS_PATH", "METHOD_PATH")}
 
 
-def test_rows_are_replaced_or_added(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for name, text in (("PATH", TEXT), ("SUMMARY_PATH", SUMMARY)):
+@pytest.fixture(autouse=True)
+def small_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    results, runs = f"{BEFORE}| a | 1 | ≤5 |\n| b | 2 |  |\n{AFTER}", f"{RUNS}| Two | all | May |\n| One | `b` | June |\n"
+    for name, text in (("RESULTS_PATH", results), ("METHOD_PATH", runs)):
         (tmp_path / name).write_text(text, "utf-8")
         monkeypatch.setattr(document, name, tmp_path / name)
+
+
+def written_rows() -> list[str]:
+    """Return the rows of the section "One". If anything else on the page has changed, the result includes that too."""
+    return document.RESULTS_PATH.read_text("utf-8").removeprefix(BEFORE).removesuffix(AFTER).splitlines()
+
+
+def written_runs() -> list[str]:
+    return document.METHOD_PATH.read_text("utf-8").removeprefix(RUNS).splitlines()
+
+
+def test_update_replaces_or_appends_only_the_measured_rows_and_their_runs() -> None:
     for runs in ({"a": "Monday", "c": "Monday"}, {"a": "Friday, once"}):
-        document.update_rows("One", [("a", "7 (6 to 8)", "must be <= 5", "MISSED"), ("c", "8", "", "")], runs)
-    rows = "| a | 7 (6 to 8) | must be <= 5 | MISSED |\n| b | 2 |  |  |\n| c | 8 |  |  |\n"
-    note = "Measured separately: `a` (Friday, once); `c` (Monday)."
-    assert document.PATH.read_text("utf-8") == TEXT.replace(ROWS, f"{rows}\n{note}\n")
-    assert document.SUMMARY_PATH.read_text("utf-8") == SUMMARY.replace("| a | 1 | ≤5 |", "| a | 7 | ≤5 **missed** |")
+        document.update_rows("One", [("a", "7", "6 to 8", "must be <= 5", "MISSED"), ("c", "8", "-", "", "")], runs)
+    assert written_rows() == ["| a | 7 (6 to 8) | ≤5 **missed** |", "| b | 2 |  |", "| c | 8 |  |"]
+    assert written_runs()[1:] == ["| One | `b` | June |", "| One | `a` | Friday, once |", "| One | `c` | Monday |"]
 
 
-def test_the_summary_has_only_the_worst_of_the_longest_waits() -> None:
+def test_full_run_replaces_all_rows_and_earlier_runs_of_its_section() -> None:
+    document.replace_table("One", [("c", "8", "-", "", "")], "Friday")
+    assert written_rows() == ["| c | 8 |  |"]
+    assert written_runs() == ["| Two | all | May |", "| One | all | Friday |"]
+
+
+def test_comparison_keeps_the_spread_of_the_ratio_or_else_of_our_value() -> None:
+    relative = ("a", "4 (3 to 5)", "2 (1 to 3)", "2 (1 to 4)", "aim >= 3 x", "not reached")
+    absolute = ("b", "4 (3 to 5), worst 6", "2 (1 to 3), worst 4", "-", "must be <= 9", "holds")
+    document.replace_table("One", [relative, absolute], "Friday")
+    assert written_rows() == [
+        "| a | 4 | 2 | 2 (1 to 4) | aim ≥3× **not reached** |",
+        "| b | 4 (3 to 5), worst 6 | 2, worst 4 | - | ≤9 |",
+    ]
+
+
+def test_only_the_worst_of_the_longest_waits_is_written() -> None:
     waits = (("Fetch", "90"), ("Produce", "1,200 (900 to 1,300)"), ("Metadata", "30"))
-    rows = "".join(f"| longest wait beside {name} | {value} | must be <= 2000 | holds |\n" for name, value in waits)
-    assert document.summary(HEAD + rows).splitlines()[2:] == ["| longest wait beside Produce | 1,200 | ≤2000 |"]
+    rows = [(f"longest wait beside {name}", value, "-", "-", "must be <= 2000", "holds") for name, value in waits]
+    document.replace_table("One", rows, "Friday")
+    assert written_rows() == ["| longest wait beside Produce | 1,200 (900 to 1,300) | - | - | ≤2000 |"]
 
 
-def test_the_summary_in_the_docs_agrees_with_the_details() -> None:
-    sections = document.PATH.read_text("utf-8").split("\n\n")
-    tables = [document.summary(paragraph) for paragraph in sections if paragraph.startswith("| metric |")]
-    assert len(tables) >= 5
-    assert [table for table in tables if table not in document.SUMMARY_PATH.read_text("utf-8")] == []
+def test_memory_of_single_processes_is_not_written() -> None:
+    names = ("broker-1", "read-view worker", "the largest web process")
+    document.replace_table("One", [(f"memory of {name}, MB", "1", "-", "", "") for name in names], "Friday")
+    assert written_rows() == ["| memory of the largest web process, MB | 1 |  |"]
+
+
+def test_section_without_a_table_raises_instead_of_changing_the_next_section() -> None:
+    with pytest.raises(LookupError, match="Text only"):
+        document.replace_table("Text only", [], "Friday")
+
+
+@pytest.mark.parametrize("title", ["One broker", "Three brokers", "Pages", "Console", "Upkeep", "A large board"])
+def test_real_pages_have_each_generated_table_in_the_written_format(title: str) -> None:
+    for name, text in REAL_PAGES.items():
+        getattr(document, name).write_text(text, "utf-8")
+    document.update_rows(title, [], {})
+    assert {name: getattr(document, name).read_text("utf-8") for name in REAL_PAGES} == REAL_PAGES
+    assert f"| {title} | all |" in REAL_PAGES["METHOD_PATH"]
