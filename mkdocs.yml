@@ -97,6 +97,7 @@ nav:
           - Transactions: docs/transactions.md
           - Metrics: docs/metrics.md
       - The services:
+          - Conventions: services/README.md
           - web: services/web/README.md
           - article: services/article/README.md
           - comment: services/comment/README.md
