@@ -46,7 +46,7 @@ CASES = {
 
 class Board(EmbeddedBoard):
     def command(self, command, *arguments):
-        """Use this interpreter as it is installed."""
+        """Return the command line of a `./board` command that runs with this interpreter."""
         return [sys.executable, "-P", "-m", "board_cli", command, "--data", str(self.layout.data), *arguments]
 
 
@@ -73,6 +73,7 @@ def switches():
 
 
 def without_each_cache(board, article_id, member, rounds):
+    """Print the cost of the post's page in each of CASES, with all caches on and with each one turned off."""
     os.environ |= board.layout.service_env(SERVICES["web"]) | {"DJANGO_SETTINGS_MODULE": "board_web.settings"}
     django.setup()
     from board_web.caching import hot_posts  # noqa: PLC0415
@@ -85,7 +86,7 @@ def without_each_cache(board, article_id, member, rounds):
     call_command("collectstatic", interactive=False, verbosity=0)
     # A post is hot from its first view on, and its entry lasts for VIEWS views: as at that many views a second, on any machine.
     hot_posts.HOT_VIEWS, hot_posts.TTL_SECONDS = 1, 600
-    off, edits = switches(), itertools.count()
+    patches, edits = switches(), itertools.count()
     pids = [board.pid(name) for name in ("article", "comment", "read-view")]
     first = board.made("comment", "GET", "comments", article_id=article_id)["items"][0]["id"]
     clients = {name: Client(headers={"Host": "127.0.0.1", "Accept-Encoding": "gzip"}) for name in ("guest", "member")}
@@ -96,7 +97,7 @@ def without_each_cache(board, article_id, member, rounds):
         client, web, services = clients[case.partition(",")[0]], 0.0, 0.0
         with ExitStack() as stack:
             for name in caches - {None}:
-                stack.enter_context(patch.object(*off[name]))
+                stack.enter_context(patch.object(*patches[name]))
             client.get(f"/a/{article_id}")
             hot_posts._pages.clear()
             sent, request = [], http._http.request
@@ -118,9 +119,10 @@ def without_each_cache(board, article_id, member, rounds):
 
 
 def against(other, board, article_id, member, rounds):
+    """Print the CPU time of three pages in this checkout and in the checkout `other`."""
     for _ in range(40):
         board.post()
-    readers, found, servers = {"guest": pages_post._guest(), "member": member}, defaultdict(list), []
+    readers, found, servers = {"guest": pages_post.guest_session(), "member": member}, defaultdict(list), []
     with ExitStack() as stack:
         for checkout, port in zip((ROOT, other), free_ports(2), strict=True):
             command = [checkout / ".venv/bin/python", checkout / "services/web/manage.py", "web", "--port", str(port)]
@@ -129,7 +131,7 @@ def against(other, board, article_id, member, rounds):
             servers.append((process.pid, f"http://127.0.0.1:{port}"))
         wait_until(lambda: all(is_up(url) for _, url in servers), "both web processes")
         for _, path, reader in itertools.product(range(rounds + 1), ("/", "/b/free", f"/a/{article_id}"), readers):
-            found[path, reader].append([pages_post._cpu_ms([pid], readers[reader], url + path) for pid, url in servers])
+            found[path, reader].append([pages_post.request_cpu_ms([pid], readers[reader], url + path) for pid, url in servers])
     print("| page | reader | here, ms | there, ms | ratio |\n|---|---|--:|--:|--:|")
     for (path, reader), (_warm_up, *pairs) in found.items():
         here, there = map(statistics.median, zip(*pairs, strict=True))
@@ -138,7 +140,7 @@ def against(other, board, article_id, member, rounds):
 
 def is_up(url):
     try:
-        return pages_post._guest().get(f"{url}/livez", timeout=5).ok
+        return pages_post.guest_session().get(f"{url}/livez", timeout=5).ok
     except requests.RequestException:
         return False
 
@@ -152,8 +154,8 @@ def main():
         board = Board(Path(directory) / "data", brokers=1)
         board.up()
         try:
-            pages_post._member(board)  # The first who signs up on the page is staff, and staff share no responses.
-            article_id, member = pages_post._discussed_post(board), pages_post._member(board)
+            pages_post.member_session(board)  # The first who signs up on the page is staff, and staff share no responses.
+            article_id, member = pages_post.create_discussed_post(board), pages_post.member_session(board)
             board.made("article", "PATCH", f"articles/{article_id}", {"content": "\n\n".join([pages_post.TEXT] * 10)})
             if options.against:
                 against(options.against.resolve(), board, article_id, member, options.rounds)

@@ -1,7 +1,7 @@
-"""`./board bench`: our broker, or three of them, compared with Apache Kafka, in alternating rounds, as tables of ratios.
+"""Entry point of `./board bench`: compares one or three of our brokers with Apache Kafka, and prints a table of ratios.
 
-Owns the command line, the order of the rounds, and what is printed and written. A measurement that fails is reported in the table
-with its reason, and the others continue: no figure is made up. `./board bench pages` is another measurement, that of `pages.py`.
+The two sides are measured in alternating rounds. A measurement that fails is reported in the table with its reason, and the
+others continue. A first argument from PARTS, such as `./board bench pages`, runs that separate benchmark instead.
 """
 
 # ruff: noqa: E402 - the `bench` package and the test helpers are not installed, so sys.path is set first
@@ -56,17 +56,17 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--update", action="store_true", help="with --only: replace these rows in the docs")
     parser.add_argument("--no-write", action="store_true", help="do not write the results into docs/")
     options = parser.parse_args()
-    lacking = [name for name in options.only if options.brokers not in MEASUREMENTS[name].brokers]
-    if lacking:
-        parser.error(f"argument --only: {', '.join(lacking)} needs --brokers {3 if options.brokers == 1 else 1}")
+    unavailable = [name for name in options.only if options.brokers not in MEASUREMENTS[name].brokers]
+    if unavailable:
+        parser.error(f"argument --only: {', '.join(unavailable)} needs --brokers {3 if options.brokers == 1 else 1}")
     if options.update and not options.only:
         parser.error("argument --update: needs --only; a run without it writes the whole table")
     return options
 
 
 def measure_all(options: argparse.Namespace, console: Console) -> table.Results:
-    """Run each measurement on both sides in turn, as often as it specifies."""
-    chosen = [name for name, one in MEASUREMENTS.items() if options.brokers in one.brokers]
+    """Run each selected measurement on both sides in turn, for its number of rounds."""
+    chosen = [name for name, measurement in MEASUREMENTS.items() if options.brokers in measurement.brokers]
     sides = [Side(kind, options) for kind in KINDS[options.brokers][: 1 if options.ours_only else 2]]
     results: table.Results = {}
     try:
@@ -84,7 +84,7 @@ def measure_all(options: argparse.Namespace, console: Console) -> table.Results:
 
 
 def attempt(name: str, side: Side, number: int, outcome: table.Outcome, console: Console) -> None:
-    """Measure, and show the figures at once, because a run takes long."""
+    """Run one round on one side, add its figures or its failure to `outcome`, and print them as progress."""
     try:
         figures = MEASUREMENTS[name].run(side, number)
     except Exception as error:  # noqa: BLE001 - whatever it is, the other measurements continue
@@ -122,19 +122,19 @@ def main() -> int:
         except PeerMissing as missing:
             console.print(f"bench: {missing}; ./board bench --ours-only measures our side alone", markup=False)
             return 1
-    made = table.rows(measure_all(options, console), options.brokers)
-    shown = Table(*table.HEADER, box=None)
-    for row in made:
-        shown.add_row(*row)
+    rows = table.rows(measure_all(options, console), options.brokers)
+    printed = Table(*table.HEADER, box=None)
+    for row in rows:
+        printed.add_row(*row)
     console.width = max(console.width, 160)
     console.print(f"\n{TITLES[options.brokers]}\n{circumstances(options)}\n", markup=False)
-    console.print(shown)
+    console.print(printed)
     if not (options.no_write or options.ours_only or options.only):
-        document.replace_table(SECTIONS[options.brokers], made, circumstances(options))
+        document.replace_table(SECTIONS[options.brokers], rows, circumstances(options))
     elif options.update and not options.no_write:
         runs = {name: separate_run(name, options) for name in options.only}
-        document.update_rows(SECTIONS[options.brokers], made, runs)
-    return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in made) else 0
+        document.update_rows(SECTIONS[options.brokers], rows, runs)
+    return 1 if any(row[-1] in {table.MISSED, table.FAILED} for row in rows) else 0
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Makes a large board in bulk, by copying everything that a seeded one has, each copy a little further into the past.
+"""Builds a large message board quickly, by copying all rows of a seeded one with ids and times shifted into the past.
 
 The originals went through the services and their consumers, so the copies in the owners' tables, the search index, the
 notifications and read-view's projection agree with each other. Popular keeps no posts of that age, and views are not copied.
@@ -59,7 +59,7 @@ run.republish(routine=True, consumed=bulk.Consumed({}, set()))
 """
 
 
-def multiply(board: PostgresqlBoard, times: int, say: Callable[[str], None]) -> None:
+def multiply(board: PostgresqlBoard, times: int, log: Callable[[str], None]) -> None:
     """Make the board `times` as large. Its consumers must have read the whole log, and nobody may write meanwhile."""
     # The odd milliseconds keep the ids of different copies apart.
     shifts = [DAYS * DAY_MS + number * (SPAN_MS // times // 1000 * 1000 + 1) for number in range(1, times)]
@@ -68,17 +68,17 @@ def multiply(board: PostgresqlBoard, times: int, say: Callable[[str], None]) -> 
             # The role `replica` skips the checks of foreign keys. Compiling these statements would take longer than it saves.
             connection.execute("SET session_replication_role = replica; SET maintenance_work_mem = '256MB'; SET jit = off")
             for table, changes in tables.items():
-                say(f"{database}: {_copy_rows(connection, table, changes, shifts):,} rows added to {table}")
+                log(f"{database}: {_copy_rows(connection, table, changes, shifts):,} rows added to {table}")
             connection.execute("VACUUM ANALYZE")
     with Redis(port=board.layout.valkey_port, decode_responses=True) as client:
         _copy_documents(client, shifts)
-        say(f"valkey: {client.dbsize():,} keys")
+        log(f"valkey: {client.dbsize():,} keys")
 
 
-def fill_log(board: PostgresqlBoard, say: Callable[[str], None]) -> None:
-    """Write the events of all rows to the log, as the purge of the day before would have left them."""
+def fill_log(board: PostgresqlBoard, log: Callable[[str], None]) -> None:
+    """Publish the events of all rows to the Kafka log, as an earlier purge would have left them."""
     for name in ("comment", "article"):
-        say(f"{name}: writing the events to the log")
+        log(f"{name}: writing the events to the log")
         service, layout = SERVICES[name], board.layout
         environment = layout.service_env(service) | {"DATABASE_URL": f"{board.server}/{name}"}
         command = layout.manage("shell", "--no-imports", "--command", REPUBLISH)
@@ -86,7 +86,7 @@ def fill_log(board: PostgresqlBoard, say: Callable[[str], None]) -> None:
 
 
 def _copy_rows(connection: psycopg.Connection, table: str, changes: Mapping[str, str], shifts: Sequence[int]) -> int:
-    """Return the number of new rows. Building an index afterwards is several times faster than updating it for each row."""
+    """Copy a table's rows once for each shift, and return the number added. Rebuilding indexes is faster than updating them."""
     values = {
         f'"{name}"': changes.get(name, TIME if kind.startswith("timestamp") else "{0}").format(f'"{name}"')
         for name, kind in connection.execute(COLUMNS, [table])
@@ -106,6 +106,7 @@ def _copy_rows(connection: psycopg.Connection, table: str, changes: Mapping[str,
 
 
 def _copy_documents(client: Redis, shifts: Sequence[int]) -> None:
+    """Copy the read-view service's documents and sorted indexes in Valkey once for each shift."""
     prefix = f"read_view:{client.get('read_view:live')}:"
     values = {key: client.get(key) for key in client.keys(f"{prefix}*:article:*")}
     indexes = {key: client.zrange(key, 0, -1, withscores=True) for key in client.keys(f"{prefix}index:*")}
@@ -119,8 +120,8 @@ def _copy_documents(client: Redis, shifts: Sequence[int]) -> None:
                 copies[new_key] = _older_document(value, shift) if part == "document" else value
         pipe.mset(copies)
         for key, members in indexes.items():
-            less = shift if key.endswith(":active") else 0
-            pipe.zadd(key, {f"{int(member) - (shift << LOW_BITS):019d}": score - less for member, score in members})
+            score_shift = shift if key.endswith(":active") else 0
+            pipe.zadd(key, {f"{int(member) - (shift << LOW_BITS):019d}": score - score_shift for member, score in members})
         pipe.execute()
 
 

@@ -1,7 +1,8 @@
-"""`./board bench console`: what watching the cluster costs, and how soon an open page shows a new leader.
+"""`./board bench console`: measures what viewers of the web console's cluster map cost, and how soon it shows a new leader.
 
-The cost of viewers is the CPU time of all processes of the board, less that of a span without viewers in the same round. It is a
-small difference of two large numbers, so every span has the same requests, and nothing else may run on the machine meanwhile.
+The cost of viewers is the CPU time of all the board's processes, minus that of an interval without viewers in the same round.
+That is a small difference of two large numbers, so every interval has the same requests, and nothing else may run on the machine.
+The sampler is the part of the web service that polls the brokers while the console has viewers.
 """
 
 import argparse
@@ -34,11 +35,11 @@ from bench.report.table import Figures
 
 TITLE = "Console"
 ROUNDS, SECONDS, KILLS = 9, 5, 20
-# Many viewers are measured in every third round. One viewer is hardest to tell from the noise, and gets all rounds.
+# MANY viewers are measured in every third round. One viewer is closest to the noise, so it is measured in all rounds.
 MANY_EVERY = 3
 RATE, MANY = 20, 200
 STREAMS = ("/live/page?of=/console", "/live?age=0")
-# Until the sampler has noticed that viewers came or left, and until it has noticed that nothing changes.
+# How long the sampler takes to notice that viewers came or left, and that the cluster is idle.
 SETTLE_SECONDS, QUIET_SECONDS = 1, 6
 TIMEOUT_SECONDS = 60.0
 RECEIVE_BYTES = 1 << 20
@@ -48,7 +49,7 @@ BOUNDS = {
     f"CPU for {MANY} viewers, quiet, %": 1.0,
     "kill -9 to new leaders on the page, worst, s": 1.0,
 }
-# The page notes the time itself, so that asking it adds nothing. A broker's column has the number of its id.
+# The page records the time itself, so that polling it adds no delay. A broker's column index is its node id.
 NOTE_NEW_LEADERS = """(killed) => {
   window.movedAt = null;
   const hasMoved = (row) => row.querySelector(".leader") && !row.cells[killed].querySelector(".leader");
@@ -62,7 +63,7 @@ Traffic = Iterator[object]
 
 
 def traffic(board: EmbeddedBoard) -> Traffic:
-    """Each step is a request: three reads for two writes, as in `./board load`, but the same ones in every second."""
+    """Send one request for each step: three reads for two writes, as in `./board load`, but in a fixed order."""
     while True:
         article_id = board.post()["id"]
         yield article_id
@@ -76,7 +77,7 @@ def traffic(board: EmbeddedBoard) -> Traffic:
 
 @contextmanager
 def viewers(board: EmbeddedBoard, number: int) -> Iterator[Callable[[], None]]:
-    """This many open maps; the function reads what they have been sent."""
+    """Open the event streams of `number` viewers, and yield a function that drains them."""
     address = urlsplit(board.urls["web"])
     with selectors.DefaultSelector() as streams, ExitStack() as stack:
         for path in STREAMS * number:
@@ -94,22 +95,22 @@ def viewers(board: EmbeddedBoard, number: int) -> Iterator[Callable[[], None]]:
         yield read
 
 
-def rest_sampler(board: EmbeddedBoard) -> None:
-    """By itself it continues for 15 seconds after the last viewer has left."""
+def stop_sampler(board: EmbeddedBoard) -> None:
+    """Stop the sampler now; otherwise it continues for 15 seconds after the last viewer has left."""
     with Redis(port=board.layout.valkey_port) as valkey:
 
-        def rests() -> bool:
+        def has_stopped() -> bool:
             valkey.delete(f"{PREFIX}wanted")
             return not valkey.exists(f"{PREFIX}working")
 
-        wait_until(rests, "a sampler that rests")
+        wait_until(has_stopped, "a sampler that rests")
 
 
-def percent(board: EmbeddedBoard, number: int, steps: Traffic, seconds: int, settle_seconds: int = SETTLE_SECONDS) -> float:
-    """The CPU time of the whole board with this many viewers, in percent of a core."""
+def cpu_percent(board: EmbeddedBoard, number: int, steps: Traffic, seconds: int, settle_seconds: int = SETTLE_SECONDS) -> float:
+    """Return the CPU use of the whole board with `number` viewers, in percent of a core."""
     pids = [board.supervisor_pid(), *(process["pid"] for process in board.processes().values())]
     if not number:
-        rest_sampler(board)
+        stop_sampler(board)
     with viewers(board, number) as read:
 
         def span(length: int) -> float:
@@ -124,23 +125,23 @@ def percent(board: EmbeddedBoard, number: int, steps: Traffic, seconds: int, set
 
 
 def busy(board: EmbeddedBoard, seconds: int, *, with_many: bool) -> Figures:
-    """One round."""
-    without, one = (percent(board, number, traffic(board), seconds) for number in (0, 1))
-    figures = {"CPU for 1 viewer, busy, %": one - without, "CPU without viewers, busy, %": without}
+    """Measure one round of the viewers' cost under traffic."""
+    without, with_one_viewer = (cpu_percent(board, number, traffic(board), seconds) for number in (0, 1))
+    figures = {"CPU for 1 viewer, busy, %": with_one_viewer - without, "CPU without viewers, busy, %": without}
     if with_many:
-        figures[f"CPU for {MANY} viewers, busy, %"] = percent(board, MANY, traffic(board), seconds) - without
+        figures[f"CPU for {MANY} viewers, busy, %"] = cpu_percent(board, MANY, traffic(board), seconds) - without
     return figures
 
 
 def quiet(board: EmbeddedBoard, seconds: int) -> Figures:
-    """One round. Its spans are longer: by default that with viewers has the 20 seconds between two keep-alives of a stream."""
-    many = percent(board, MANY, count(), 4 * seconds, QUIET_SECONDS)
-    without = percent(board, 0, count(), 2 * seconds)
+    """Measure one round without traffic. By default it lasts the 20 seconds between two keep-alives of a stream."""
+    many = cpu_percent(board, MANY, count(), 4 * seconds, QUIET_SECONDS)
+    without = cpu_percent(board, 0, count(), 2 * seconds)
     return {f"CPU for {MANY} viewers, quiet, %": many - without}
 
 
 def new_leaders(board: EmbeddedBoard, page: Page, kills: int) -> Figures:
-    """Each broker leads its share of the partitions again before it is killed."""
+    """Kill the brokers in turn, and time the page's update. Preferred leaders are restored before each kill."""
     admin = AdminClient({"bootstrap.servers": board.bootstrap_servers, "log_level": 0})
     waits, controllers = [], 0
     for node_id in islice(cycle(board.layout.broker_ids), kills):
@@ -158,7 +159,7 @@ def new_leaders(board: EmbeddedBoard, page: Page, kills: int) -> Figures:
 
 
 def seconds_to_new_leaders(board: EmbeddedBoard, page: Page, node_id: int) -> float:
-    """The broker is held as in a drill: otherwise the supervisor would wait longer before each restart."""
+    """Kill a broker and time the page's update. Holding it as a drill does avoids the supervisor's restart backoff."""
     name, journal = board.layout.broker_name(node_id), Journal(board.layout.drill_journal)
     taken = drill_lock.take(board.layout, "bench", by="bench", replicas=board.layout.brokers)
     try:
@@ -195,8 +196,8 @@ def main(argv: list[str]) -> int:
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="board-bench-"))
         board = stack.enter_context(embedded_board(Path(directory)))
         console.print("watching")
-        # It makes accounts, fills caches and opens connections.
-        percent(board, 1, traffic(board), options.seconds)
+        # This warm-up creates accounts, fills caches and opens connections.
+        cpu_percent(board, 1, traffic(board), options.seconds)
         found = [busy(board, options.seconds, with_many=number % MANY_EVERY == 0) for number in range(options.rounds)]
         found += [quiet(board, options.seconds) for _ in range(0, options.rounds, MANY_EVERY)]
         console.print("killing leaders")

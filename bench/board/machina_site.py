@@ -1,4 +1,4 @@
-"""A django-machina forum in one file: its settings, and as a program its thread. It runs in the environment of pages_machina.py.
+"""A django-machina forum for the comparison in pages_machina.py: its Django settings, and a script that creates a thread.
 
 It is configured for production: no debugging, cached templates (Django's default), cached sessions, and a persistent connection
 to SQLite in WAL mode. The program reads the texts as JSON from stdin, and prints the thread's path and a member's session.

@@ -1,11 +1,12 @@
-"""`./board bench pages`: the cost of reading the board, measured on a seeded one that is started for it.
+"""`./board bench pages`: measures the cost of reading the message board, on a seeded board that it starts itself.
 
-CPU time is that of the process that serves a page, as a multiple of the cost of its own /livez in the same round, which is what
-Django and the web server need for any response. So figures of two machines are comparable, and other programs may run meanwhile.
-Memory is the proportional set size: a memory page that several processes share counts once in the sum.
+CPU time is that of the process that serves a page, as a multiple of the cost of its /livez health check in the same round. That
+is what Django and the web server need for any response, so results are comparable between machines and under other load. Memory
+is the proportional set size, in which shared pages count once in the sum.
 
-Each file `pages_NAME.py` beside this one adds rows, and `--only NAME` runs it alone. It has `BOUNDS`, and one or both of
-`measure(board, rounds)`, on the seeded board, and `measure_alone(rounds)`, when that is down. Both return a list of figures.
+Each file `pages_NAME.py` in this package is a part that adds rows, and `--only NAME` runs it alone. A part defines `BOUNDS` and
+one or both of `measure(board, rounds)`, which gets the seeded board, and `measure_alone(rounds)`, which runs after that board has
+stopped. Both return a list of dictionaries of named results.
 """
 
 import argparse
@@ -53,7 +54,7 @@ class Page:
     path: str
 
 
-# None of them may be exceeded.
+# The upper bound of each result.
 BOUNDS = {
     "CPU of a list page, x /livez": 2.5,
     "CPU of an article from read-view, x /livez": 1.5,
@@ -68,10 +69,12 @@ BOUNDS = {
 }
 
 
-def some_pages(board: EmbeddedBoard) -> list[Page]:
-    """The article with the most likes, the newest articles, and its board."""
+def sample_pages(board: EmbeddedBoard) -> list[Page]:
+    """Return the pages to measure: a board's list, the most liked article, and the newest articles."""
     article = board.made("read-view", "GET", "articles?sort=liked&page_size=1")["items"][0]
-    slug = next(one["slug"] for one in board.made("article", "GET", "boards")["items"] if one["id"] == article["board_id"])
+    slug = next(
+        listed["slug"] for listed in board.made("article", "GET", "boards")["items"] if listed["id"] == article["board_id"]
+    )
     return [
         Page("a list page", "web", f"/b/{slug}"),
         Page("an article from read-view", "read-view", f"/v1/articles/{article['id']}"),
@@ -93,7 +96,7 @@ class Reader:
         return answer
 
     def cpu_ms(self, service: str, path: str, count: int) -> float:
-        """CPU time of the service's web process for one request."""
+        """Return the mean CPU time of the service's web process for one request."""
         pid = self._board.pid(service)
         before = cpu_seconds([pid])
         for _ in range(count):
@@ -102,9 +105,9 @@ class Reader:
 
 
 def costs(board: EmbeddedBoard, rounds: int) -> list[Figures]:
-    """By round: the CPU time of each page, relative to the /livez before it."""
+    """Return, for each round, the CPU time of each page relative to /livez."""
     found: list[Figures] = []
-    reader, pages = Reader(board), some_pages(board)
+    reader, pages = Reader(board), sample_pages(board)
     for number in range(rounds + 1):
         figures: Figures = {}
         for page in pages:
@@ -117,33 +120,33 @@ def costs(board: EmbeddedBoard, rounds: int) -> list[Figures]:
 
 
 def round_trips(board: EmbeddedBoard) -> Figures:
-    """Round trips to Valkey per page, while all its other clients are suspended."""
+    """Count the round trips to Valkey for each page, while Valkey's other clients are suspended."""
     reader, figures = Reader(board), Figures()
     valkey = Redis(port=board.layout.valkey_port)
     others = [name for name in board.processes() if name not in ("read-view", "valkey", *board.broker_names())]
-    pages = [page for page in some_pages(board) if page.service == "read-view"]
+    pages = [page for page in sample_pages(board) if page.service == "read-view"]
     with board.stopped(*others):
         for page in pages:
             before = valkey.info("stats")["total_reads_processed"]
             for _ in range(REQUESTS):
                 reader.get(page.service, page.path)
-            # One of them was the request for this number.
+            # Subtract the INFO request itself.
             reads = valkey.info("stats")["total_reads_processed"] - before - 1
             figures[f"round trips to Valkey for {page.name}"] = reads / REQUESTS
     return figures
 
 
 def sent_again(board: EmbeddedBoard) -> Figures:
-    """Pages that do not answer 304 to their own ETag."""
+    """Count the pages that do not answer 304 to their own ETag."""
     reader, count = Reader(board), 0
-    for page in some_pages(board):
+    for page in sample_pages(board):
         tag = reader.get(page.service, page.path).headers.get("ETag", "")
         count += reader.get(page.service, page.path, **{"If-None-Match": tag}).status_code != requests.codes.not_modified
     return {"pages that are sent again though nothing has changed": count}
 
 
 def memory(board: EmbeddedBoard) -> Figures:
-    """Memory of every process after the other measurements, and notable values."""
+    """Measure the memory of every process of the board."""
     pids = {name: process["pid"] for name, process in board.processes().items()} | {"supervisor": board.supervisor_pid()}
     found = {name: proportional_mb(pid) for name, pid in pids.items()}
     return {
@@ -153,7 +156,7 @@ def memory(board: EmbeddedBoard) -> Figures:
 
 
 def starts(board: EmbeddedBoard, count: int) -> list[Figures]:
-    """By round: the start time of a board with data, compared with one without web."""
+    """Return, for each round, the board's start time relative to a start without the web service."""
     found = []
     for _ in range(count):
         found.append({"start, x one without web": start_seconds(board) / start_seconds(board, "web")})
@@ -166,20 +169,20 @@ def start_seconds(board: EmbeddedBoard, *without: str) -> float:
     began = time.monotonic()
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
-        said = []
+        output = []
         for line in process.stdout:
-            said.append(line)
+            output.append(line)
             if line == "ready\n":
                 break
         took = time.monotonic() - began
         process.terminate()
         process.communicate(timeout=TIMEOUT_SECONDS)
-    assert said[-1] == "ready\n", "".join(said)
+    assert output[-1] == "ready\n", "".join(output)
     return took
 
 
 def parts() -> dict[str, ModuleType]:
-    """The files that add rows, by name. They are imported late, so that they can use what is here."""
+    """Import the `pages_NAME.py` modules, and return them by name. They import this module, so this cannot happen earlier."""
     paths = sorted(Path(__file__).parent.glob("pages_*.py"))
     return {path.stem.removeprefix("pages_"): importlib.import_module(f"{__package__}.{path.stem}") for path in paths}
 
@@ -202,7 +205,7 @@ def main(argv: list[str]) -> int:
         parser.error("argument --posts: a smaller and a larger number above 0 are needed")
     if options.only in parts():
         part = parts()[options.only]
-        board_table.report(TITLE, board_table.rows(one_part(part, options.rounds), part.BOUNDS), write=False)
+        board_table.report(TITLE, board_table.rows(measure_part(part, options.rounds), part.BOUNDS), write=False)
         return 0
     if options.only != "upkeep":
         bounds = BOUNDS | {name: bound for part in parts().values() for name, bound in part.BOUNDS.items()}
@@ -231,7 +234,7 @@ def reading(options: argparse.Namespace) -> list[Figures]:
     return found
 
 
-def one_part(part: ModuleType, rounds: int) -> list[Figures]:
+def measure_part(part: ModuleType, rounds: int) -> list[Figures]:
     found: list[Figures] = []
     if hasattr(part, "measure"):
         with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, embedded_board(Path(directory)) as board:

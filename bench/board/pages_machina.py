@@ -1,8 +1,8 @@
-"""Rows of `./board bench pages`: a member's page of a post with 100 comments, beside the same thread in django-machina.
+"""Part of `./board bench pages`: compares a member's page of a post with 100 comments with the django-machina forum.
 
-CPU time is that of all processes of each side, from a request to its response. They take turns. In a crowd one request follows
-the other, and web shares the services' responses; a lone reader leaves pauses; after an edit the thread is rendered again.
-For the first view all comments get new texts, so that no cache has them.
+CPU time is that of all processes of each side, from a request to its response. There are four cases. Back-to-back requests ("in a
+crowd") let the web service reuse the other services' responses. A lone reader pauses between requests. After an edit the thread
+is rendered again. For the first view all comments get new texts, so that no cache has them.
 """
 
 import json
@@ -29,7 +29,7 @@ from bench.report.table import Figures
 
 HERE = Path(__file__).parent
 REQUESTS = 20
-CROWD, ALONE, EDITED, FIRST = CASES = ("in a crowd", "alone", "after an edit", "at the first view")
+BACK_TO_BACK, ALONE, EDITED, FIRST = CASES = ("in a crowd", "alone", "after an edit", "at the first view")
 ROW = "CPU of a member's post page {}, all processes, {}"
 BOUNDS = {ROW.format(case, "x django-machina"): 1 for case in CASES}
 
@@ -56,10 +56,10 @@ class Side:
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
-    pages_post._member(board)  # The first who signs up may become staff.
-    article_id, found = pages_post._discussed_post(board), []
+    pages_post.member_session(board)  # The first who signs up may become staff.
+    article_id, found = pages_post.create_discussed_post(board), []
     pids = [board.supervisor_pid(), *(process["pid"] for process in board.processes().values())]
-    ours = Side(pids, pages_post._member(board), f"{board.urls['web']}/a/{article_id}")
+    ours = Side(pids, pages_post.member_session(board), f"{board.urls['web']}/a/{article_id}")
     article = board.made("article", "GET", f"articles/{article_id}")
     comments = board.made("comment", "GET", "comments", article_id=article_id, page_size=COMMENTS)["items"]
 
@@ -78,8 +78,13 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
     ):
         for _ in range(rounds + 1):
             edit(COMMENTS)
-            pages_post._wait_until_quiet(pids)
-            costs = {FIRST: ours.cpu_ms(count=1), ALONE: ours.cpu_ms(pause), EDITED: ours.cpu_ms(edit), CROWD: ours.cpu_ms()}
+            pages_post.wait_until_idle(pids)
+            costs = {
+                FIRST: ours.cpu_ms(count=1),
+                ALONE: ours.cpu_ms(pause),
+                EDITED: ours.cpu_ms(edit),
+                BACK_TO_BACK: ours.cpu_ms(),
+            }
             # django-machina does the same work in every case, and is measured without pauses, which is its cheapest.
             peer = theirs.cpu_ms()
             figures = {ROW.format(case, "ms"): cost for case, cost in costs.items()} | {
@@ -108,7 +113,7 @@ def _machina(directory: Path, title: str, content: str) -> Iterator[Side]:
     texts = [content, *(TEXT.format(number=number) for number in range(COMMENTS))]
     thread = json.dumps({"title": title, "texts": texts, "writer_count": WRITERS})
     path, key = json.loads(subprocess.check_output([python, "-m", "machina_site"], input=thread, text=True, env=environment))
-    session = pages_post._guest()
+    session = pages_post.guest_session()
     session.cookies.set("sessionid", key)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         address, descriptor = f"http://127.0.0.1:{listener.getsockname()[1]}{path}", listener.fileno()

@@ -1,7 +1,8 @@
-"""How much a notice to 10,000 members, who all want mail at once, delays other notifications and password mails.
+"""Part of `./board bench pages`: measures how much a staff notice to 10,000 members delays other notifications and mails.
 
-Each figure is the longest wait while the notice is being delivered, less the median wait before. The measurement ends when all
-have their notification and MAILS of them their mail; the remaining mails go at the same pace.
+Every member gets the notice by mail immediately. Each result is the longest delay during the delivery, minus the median delay
+before it. The measurement ends when all members have their notification and MAILS mails are sent; the rest would go at the same
+rate.
 """
 
 import re
@@ -38,8 +39,10 @@ users = User.objects.bulk_create(
     User(id=n, name=f"member{n}", folded_name=f"member{n}", email=f"member{n}@example.org", created_at=now()) for n in ids
 )
 Subscription.objects.bulk_create(
-    Subscription(user=one, frequency="at_once", language="en", confirmed_email=one.email, unsubscribe_key=one.name, since=now())
-    for one in users
+    Subscription(
+        user=user, frequency="at_once", language="en", confirmed_email=user.email, unsubscribe_key=user.name, since=now()
+    )
+    for user in users
 )
 """,
     "notification": """
@@ -97,7 +100,7 @@ def _delays(board: EmbeddedBoard, server: MailServer) -> Figures:
         if _count(board, f"notice:{notice}") >= MEMBERS and len(server.texts) >= MAILS:
             break
     assert _count(board, f"notice:{notice}") >= MEMBERS, "the notice has not reached everybody"
-    delays = {what: max(one[what] for one in during) - statistics.median(one[what] for one in before) for what in BOUNDS}
+    delays = {what: max(probe[what] for probe in during) - statistics.median(probe[what] for probe in before) for what in BOUNDS}
     return delays | {"mails of that notice in a second": len(server.texts) / (time.monotonic() - began)}
 
 

@@ -1,6 +1,7 @@
-"""How long a comment takes to appear in the badge of the post's author, under a steady load of comments.
+"""Part of `./board bench pages`: measures how long a comment takes to appear in the post author's notification badge.
 
-Each author has a page open, and each comment raises that author's count by one: it has appeared when their stream says as many.
+Each author has a page open under a steady load of comments. The n-th comment has appeared when the page's event stream reports n
+unseen notifications.
 """
 
 import json
@@ -21,12 +22,12 @@ from bench.report.table import Figures
 RATE, SECONDS_A_ROUND, SECONDS_MAX = 50, 4, 20
 AUTHORS, WRITERS = 8, 16
 TIMEOUT_SECONDS = 60.0
-HALF, MOST = "comment to the author's badge, p50, s", "comment to the author's badge, p99, s"
-BOUNDS = {MOST: 1.0}
+P50, P99 = "comment to the author's badge, p50, s", "comment to the author's badge, p99, s"
+BOUNDS = {P99: 1.0}
 
 
 class Author:
-    """A member with a post and an open page. `heard`: each count, and when it came."""
+    """A member with a post and an open page. `updates` collects each unseen count with its arrival time."""
 
     def __init__(self, board: RunningBoard) -> None:
         account = {"name": f"author-{secrets.token_hex(5)}", "password": secrets.token_urlsafe(12)}
@@ -39,7 +40,7 @@ class Author:
         )[0]
         browser.post(f"{url}/login", {"csrfmiddlewaretoken": token, **account}, timeout=TIMEOUT_SECONDS).raise_for_status()
         self._stream = browser.get(f"{url}/live", params={"age": 0}, stream=True, timeout=TIMEOUT_SECONDS)
-        self.heard: list[tuple[int, float]] = []
+        self.updates: list[tuple[int, float]] = []
         self.written: list[float] = []
         self.is_done = False
         threading.Thread(target=self._listen, daemon=True).start()
@@ -50,22 +51,23 @@ class Author:
                 if self.is_done:
                     return
                 if line.startswith(b"data: ") and "unseen" in (message := json.loads(line[6:])):
-                    self.heard.append((message["unseen"], time.monotonic()))
+                    self.updates.append((message["unseen"], time.monotonic()))
 
-    def waits(self) -> list[float]:
+    def delays(self) -> list[float]:
+        """Wait until the badge counts all comments, and return the delay of each in seconds."""
         expected = len(self.written)
-        wait_until(lambda: self.heard and self.heard[-1][0] >= expected, f"a badge that shows {expected}", TIMEOUT_SECONDS)
+        wait_until(lambda: self.updates and self.updates[-1][0] >= expected, f"a badge that shows {expected}", TIMEOUT_SECONDS)
         self.is_done = True
-        assert self.heard[-1][0] == len(self.written), "there are more notifications than comments"
+        assert self.updates[-1][0] == len(self.written), "there are more notifications than comments"
         numbered = enumerate(sorted(self.written), 1)
-        return [next(at for count, at in self.heard if count >= number) - began for number, began in numbered]
+        return [next(at for count, at in self.updates if count >= number) - began for number, began in numbered]
 
 
 def measure(board: RunningBoard, rounds: int) -> list[Figures]:
     authors = [Author(board) for _ in range(AUTHORS)]
     for number in range(WRITERS):
         board.person(number)
-    # What was written before, as by a seed, may still be on its way.
+    # Earlier writes, such as the seed's, may not have been consumed yet.
     wait_until(lambda: not any(board.made(name, "GET", "outbox")["unsent"] for name in ORIGINS), "empty outboxes")
     assert wait_for_groups(board.bootstrap_servers, GROUPS, TIMEOUT_SECONDS) == [], "the groups do not catch up"
 
@@ -81,5 +83,5 @@ def measure(board: RunningBoard, rounds: int) -> list[Figures]:
             writes.append(pool.submit(comment, number))
     for write in writes:
         write.result()
-    waits = sorted(wait for author in authors for wait in author.waits())
-    return [{HALF: waits[len(waits) // 2], MOST: waits[len(waits) * 99 // 100]}]
+    delays = sorted(delay for author in authors for delay in author.delays())
+    return [{P50: delays[len(delays) // 2], P99: delays[len(delays) * 99 // 100]}]

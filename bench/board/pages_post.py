@@ -1,7 +1,7 @@
-"""Rows of `./board bench pages`: what a post with 100 comments costs all processes of the board together.
+"""Part of `./board bench pages`: measures the CPU time of all processes for the page of a post with 100 comments.
 
-One request after the other is a crowd, for which web shares the services' responses; a lone reader leaves pauses. The bounds are
-a third of the cost at commit 7c3e7dc.
+Back-to-back requests let the web service reuse the other services' responses, so a lone reader who pauses is measured too. The
+bounds are a third of the cost at commit 7c3e7dc. Other benchmarks share the helpers here.
 """
 
 import re
@@ -17,7 +17,7 @@ from bench.report.table import Figures
 COMMENTS, WRITERS, REQUESTS = 100, 10, 50
 LONE_REQUESTS, LONE_PAUSE_SECONDS = 20, 0.3
 TIMEOUT_SECONDS = 60.0
-# A board that uses less of a core has caught up with what was written.
+# The board counts as idle, with all events consumed, when it uses less than this share of a core.
 QUIET_SHARE, QUIET_WAIT_SECONDS = 0.06, 180
 TEXT = "댓글 {number}: 컨슈머 그룹마다 **자기 오프셋**이 있습니다. `acks=all`은 https://example.org/{number} 에 있습니다."
 ROW = "CPU of a post with 100 comments for {reader}, all processes, {unit}"
@@ -26,23 +26,26 @@ BOUNDS = {ROW.format(reader="a guest", unit="x /livez"): 8.5, ROW.format(reader=
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
     web = board.urls["web"]
-    address, found = f"{web}/a/{_discussed_post(board)}", []
-    readers = {"a guest": _guest(), "a member": _member(board)}
+    address, found = f"{web}/a/{create_discussed_post(board)}", []
+    readers = {"a guest": guest_session(), "a member": member_session(board)}
     pids = [process["pid"] for process in board.processes().values()]
-    _wait_until_quiet(pids)
+    wait_until_idle(pids)
     for _ in range(rounds + 1):
         figures: Figures = {}
         for reader, session in readers.items():
-            livez, cost = _cpu_ms([board.pid("web")], readers["a guest"], f"{web}/livez"), _cpu_ms(pids, session, address)
+            livez, cost = (
+                request_cpu_ms([board.pid("web")], readers["a guest"], f"{web}/livez"),
+                request_cpu_ms(pids, session, address),
+            )
             figures |= {ROW.format(reader=reader, unit="x /livez"): cost / livez, ROW.format(reader=reader, unit="ms"): cost}
         found.append(figures)
-    alone = _cpu_ms(pids, readers["a member"], address, LONE_REQUESTS, LONE_PAUSE_SECONDS)
+    alone = request_cpu_ms(pids, readers["a member"], address, LONE_REQUESTS, LONE_PAUSE_SECONDS)
     # The first round fills caches and opens connections.
     return [*found[1:], {ROW.format(reader="a lone member", unit="ms"): alone}]
 
 
-def _discussed_post(board: EmbeddedBoard) -> str:
-    """Two comments in three are replies."""
+def create_discussed_post(board: EmbeddedBoard) -> str:
+    """Create a post with COMMENTS comments, two thirds of them replies, and return its id."""
     article_id, last_id = board.post()["id"], None
     for number in range(COMMENTS):
         body = {"article_id": article_id, "content": TEXT.format(number=number), "parent_id": last_id if number % 3 else None}
@@ -50,14 +53,15 @@ def _discussed_post(board: EmbeddedBoard) -> str:
     return str(article_id)
 
 
-def _guest() -> requests.Session:
+def guest_session() -> requests.Session:
     session = requests.Session()
     session.trust_env = False
     return session
 
 
-def _member(board: EmbeddedBoard) -> requests.Session:
-    session, address = _guest(), f"{board.urls['web']}/signup"
+def member_session(board: EmbeddedBoard) -> requests.Session:
+    """Sign up a new member, and return the logged-in session."""
+    session, address = guest_session(), f"{board.urls['web']}/signup"
     token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', session.get(address, timeout=TIMEOUT_SECONDS).text)
     assert token is not None, "there is no form to sign up"
     form = {"csrfmiddlewaretoken": token[1], "name": f"reader-{secrets.token_hex(4)}", "password": secrets.token_urlsafe(12)}
@@ -65,7 +69,7 @@ def _member(board: EmbeddedBoard) -> requests.Session:
     return session
 
 
-def _wait_until_quiet(pids: list[int]) -> None:
+def wait_until_idle(pids: list[int]) -> None:
     for _ in range(QUIET_WAIT_SECONDS):
         before = cpu_seconds(pids)
         time.sleep(1)
@@ -74,8 +78,8 @@ def _wait_until_quiet(pids: list[int]) -> None:
     raise AssertionError(f"the board is still busy after {QUIET_WAIT_SECONDS} s")
 
 
-def _cpu_ms(pids: list[int], session: requests.Session, address: str, count: int = REQUESTS, pause: float = 0.0) -> float:
-    """For one request, without the pause behind it."""
+def request_cpu_ms(pids: list[int], session: requests.Session, address: str, count: int = REQUESTS, pause: float = 0.0) -> float:
+    """Return the mean CPU time of `pids` for one request, not counting the pause after it."""
     used, before = 0.0, cpu_seconds(pids)
     for _ in range(count):
         session.get(address, timeout=TIMEOUT_SECONDS).raise_for_status()

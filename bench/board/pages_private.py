@@ -1,7 +1,7 @@
-"""Rows of `./board bench pages`: what private boards add to a member's pages, in CPU time of all processes.
+"""Part of `./board bench pages`: measures the CPU time that private boards add to a member's pages.
 
-The same pages are measured in turn with nothing private, and with their board for members and another one for staff. A member
-then may not read everything, so every service has to filter.
+The same pages are measured with all boards public, and with one board restricted to members and another to staff. The member then
+may not read everything, so every service has to filter.
 """
 
 import time
@@ -20,12 +20,12 @@ WARM_UP_REQUESTS = 3
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
-    pages_post._member(board)  # The first who signs up may become staff.
-    member, post = pages_post._member(board), f"/a/{pages_post._discussed_post(board)}"
+    pages_post.member_session(board)  # The first who signs up may become staff.
+    member, post = pages_post.member_session(board), f"/a/{pages_post.create_discussed_post(board)}"
     staff = {"Authorization": f"Bearer {board.staff_token()}"}
     pids = [process["pid"] for process in board.processes().values()]
-    crowd, alone = (2 * REQUESTS, 0.0), (LONE_REQUESTS, LONE_PAUSE_SECONDS)
-    cases = {POST: (post, alone), HOT_POST: (post, crowd), HOME: ("/", crowd), LIST: ("/b/free", crowd)}
+    back_to_back, alone = (2 * REQUESTS, 0.0), (LONE_REQUESTS, LONE_PAUSE_SECONDS)
+    cases = {POST: (post, alone), HOT_POST: (post, back_to_back), HOME: ("/", back_to_back), LIST: ("/b/free", back_to_back)}
 
     def costs(first_board: str, second_board: str) -> dict[str, float]:
         for board_id, reading in enumerate((first_board, second_board), 1):
@@ -33,11 +33,11 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
         time.sleep(RENEW_SECONDS)
         found = {}
         for page, (path, (count, pause)) in cases.items():
-            pages_post._cpu_ms(pids, member, board.urls["web"] + path, WARM_UP_REQUESTS, pause)
-            found[page] = pages_post._cpu_ms(pids, member, board.urls["web"] + path, count, pause)
+            pages_post.request_cpu_ms(pids, member, board.urls["web"] + path, WARM_UP_REQUESTS, pause)
+            found[page] = pages_post.request_cpu_ms(pids, member, board.urls["web"] + path, count, pause)
         return found
 
-    pages_post._wait_until_quiet(pids)
+    pages_post.wait_until_idle(pids)
     figures = []
     for _ in range(rounds):
         # The public half comes last, so that the other parts of the benchmark find nothing private.

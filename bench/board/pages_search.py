@@ -1,7 +1,7 @@
-"""Rows of `./board bench pages`: how a search's cost grows with the index, and how soon what is written is found.
+"""Part of `./board bench pages`: measures how a search's cost grows with the index, and how soon a new post is found.
 
-The cost is that of the search service alone, beside a broker that gets the events of made-up posts. Their words are drawn by
-Zipf's law, as those of real texts are.
+The cost is that of the search service alone, which indexes generated posts from a broker. Their words follow Zipf's law, as those
+of real texts do.
 """
 
 import itertools
@@ -64,8 +64,8 @@ BOUNDS = {**{GROWTH.format(name): 3 for name in QUERIES}, OF_RARE: 10, LATENCY.f
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
-    """From just before the request that writes to the response that has the post."""
-    word, took, reader = f"w{secrets.token_hex(8)}", list[float](), Board(board.urls)
+    """Measure the time from the request that writes a post to the first search response that contains it."""
+    word, delays, reader = f"w{secrets.token_hex(8)}", list[float](), Board(board.urls)
     # Id -> when it was created, and when its request began.
     unseen: dict[str, tuple[str, float]] = {}
     board.post()
@@ -76,26 +76,27 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
         post = board.post(word)
         unseen[post["id"]] = post["created_at"], began
 
-    def look() -> bool:
-        """One reader for all: one for each post would be most of the load."""
+    def poll_search() -> bool:
+        """Search once for all pending posts, because a search for each would be most of the load."""
         if waiting := unseen.copy():
             query = {"q": word, "sort": "newest", "since": min(waiting.values())[0]}
             for hit in reader.pages("search", "search", **query):
                 if hit["article_id"] in waiting:
-                    took.append(time.monotonic() - unseen.pop(hit["article_id"])[1])
-        return len(took) == RATE * SECONDS
+                    delays.append(time.monotonic() - unseen.pop(hit["article_id"])[1])
+        return len(delays) == RATE * SECONDS
 
     start = time.monotonic() + 1
     with ThreadPoolExecutor(RATE) as pool:
         written = pool.map(write, [start + number / RATE for number in range(RATE * SECONDS)])
         try:
-            wait_until(look, "all posts in the index")
+            wait_until(poll_search, "all posts in the index")
         finally:
             list(written)
-    return [{LATENCY.format(share): statistics.quantiles(took, n=100)[share - 1] for share in (50, 99)}]
+    return [{LATENCY.format(share): statistics.quantiles(delays, n=100)[share - 1] for share in (50, 99)}]
 
 
 def measure_alone(rounds: int) -> list[Figures]:
+    """Measure the CPU time of each query at both index sizes, and the cost of indexing."""
     manage = SERVICES["search"].directory / "manage.py"
     with tempfile.TemporaryDirectory(prefix="board-bench-") as name, BrokerThread({}) as broker:
         directory, servers = Path(name), broker.bootstrap_servers
@@ -121,7 +122,7 @@ def measure_alone(rounds: int) -> list[Figures]:
 
 
 def _compared(small: Figures, large: Figures) -> Figures:
-    """Each in units of its own round's /livez."""
+    """Return the growth of each query's cost between the index sizes, and its cost on the large index."""
     found = {GROWTH.format(name): large[name] / small[name] for name in QUERIES}
     return found | {f"CPU of a search for {name}, x /livez": large[name] for name in QUERIES}
 
@@ -146,7 +147,7 @@ def _posts(numbers: range) -> Iterator[tuple[str, bytes]]:
 
 
 def _costs(web: ServiceProcess) -> Figures:
-    """Of each query, relative to /livez."""
+    """Return the CPU time of each query relative to /livez."""
     assert web.process is not None
     pids, session = [web.process.pid], requests.Session()
     session.trust_env = False

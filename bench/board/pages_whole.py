@@ -1,6 +1,6 @@
-"""What the whole board takes of a small server: memory after use, CPU time while nobody uses it, and its start.
+"""Part of `./board bench pages`: measures the whole board's memory after use, its idle CPU time and its start time.
 
-Its name is the last of the files that add rows, so it finds the board as all others have used it.
+Parts run in alphabetical order, so this one comes last and sees the memory that all the others have caused.
 """
 
 import resource
@@ -14,18 +14,18 @@ from board_cli.deployment.layout import Layout
 from running_board import EmbeddedBoard, embedded_board
 
 from bench.board.pages import TIMEOUT_SECONDS
-from bench.harness.usage import cpu_seconds, family, proportional_mb
+from bench.harness.usage import cpu_seconds, process_tree, proportional_mb
 from bench.report.table import Figures
 
 LOAD_SECONDS = 10
-# Until every part has noticed that nothing happens, and one look at the idle board: a multiple of most of its intervals.
+# The time until all processes are idle, and the length of one sample, which is a multiple of most polling intervals.
 SETTLE_SECONDS, IDLE_SECONDS = 25, 24
 ROUNDS_MAX = 3
 MEMORY, IDLE = "memory of the whole board after use, MB", "CPU of the idle board, % of a core"
 START = "start, x one without fork servers, search and notification"
 BOUNDS = {MEMORY: 750, IDLE: 3, START: 1}
 UP = "import sys; from board_cli.__main__ import main; sys.exit(main())"
-UP_PLAINLY = f"""
+UP_BASELINE = f"""
 from board_cli.processes import parenthood
 from board_cli.services import SERVICES
 parenthood.can_adopt = lambda: False
@@ -35,11 +35,11 @@ del SERVICES["search"], SERVICES["notification"]
 
 
 def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
-    """Supervisor, fork server and Valkey included."""
+    """Measure memory and idle CPU time, including the supervisor, the fork server and Valkey."""
     board.must("load", "--seconds", str(LOAD_SECONDS))
     board.must("jobs")
     time.sleep(SETTLE_SECONDS)
-    pids = family(board.supervisor_pid())
+    pids = process_tree(board.supervisor_pid())
     found: list[Figures] = [{MEMORY: sum(map(proportional_mb, pids)), "processes of the board": len(pids)}]
     for _ in range(min(rounds, ROUNDS_MAX)):
         before = cpu_seconds(pids)
@@ -49,19 +49,19 @@ def measure(board: EmbeddedBoard, rounds: int) -> list[Figures]:
 
 
 def measure_alone(rounds: int) -> list[Figures]:
-    """Of a board that has run before."""
+    """Measure the restart of a board, compared with one without fork servers, search and notification."""
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
         with embedded_board(Path(directory)) as board:
             layout = board.layout
         found: list[Figures] = []
         for _ in range(min(rounds, ROUNDS_MAX)):
-            (seconds, cpu), (plain_seconds, _) = start(layout, UP), start(layout, UP_PLAINLY)
+            (seconds, cpu), (plain_seconds, _) = start(layout, UP), start(layout, UP_BASELINE)
             found.append({START: seconds / plain_seconds, "start, s": seconds, "CPU of a start and a stop, s": cpu})
     return found
 
 
 def start(layout: Layout, program: str) -> tuple[float, float]:
-    """Seconds until it is ready, and the CPU time of all its processes."""
+    """Start and stop a board. Return the seconds until it was ready, and the CPU time of all its processes."""
     command = [sys.executable, "-c", program, "up", "--data", str(layout.data), "--port-base", str(layout.port_base)]
     began, used = time.monotonic(), _children_cpu()
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as process:

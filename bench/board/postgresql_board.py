@@ -1,4 +1,4 @@
-"""A board of `./board up` whose services keep their data in PostgreSQL, and the CPU time of all of its processes.
+"""Runs the message board on PostgreSQL for the size benchmark, and reads the CPU time of all its processes.
 
 `./board up` itself always uses SQLite. Here each command runs with a `Layout` that names other databases.
 """
@@ -18,7 +18,7 @@ from board_cli.services import SERVICES
 from peers.postgresql import postgresql
 from running_board import EmbeddedBoard
 
-from bench.harness.usage import cpu_seconds, family
+from bench.harness.usage import cpu_seconds, process_tree
 
 DATABASES = [service.name for service in SERVICES.values() if service.database]
 # Runs a command of `./board`. The first argument is the URL of the server.
@@ -35,10 +35,10 @@ sys.exit(main())
 
 
 class PostgresqlBoard(EmbeddedBoard):
-    """`server` is the URL of a PostgreSQL server on this machine, without a database."""
+    """A board whose services use the local PostgreSQL server at the URL `server`, which names no database."""
 
     def __init__(self, data: Path, server: str) -> None:
-        # A comparison that began by itself would be counted as the cost of whatever is being measured.
+        # Postpone the periodic consistency check between services, whose CPU time would distort the measurement.
         super().__init__(data, environment={"BOARD_COMPARE_SECONDS": "86400"})
         self.server = server
         with self.connect("postgres") as connection:
@@ -68,7 +68,7 @@ def _with_children(pid: int) -> float:
         # If a child or a thread ends meanwhile, the sum is taken again.
         with suppress(OSError):
             ended = _of_ended_children(pid)
-            running = cpu_seconds(family(pid))
+            running = cpu_seconds(process_tree(pid))
             if ended == _of_ended_children(pid):
                 return ended + running
     raise AssertionError(f"the CPU time of process {pid} cannot be read")

@@ -1,8 +1,8 @@
-"""`./board bench size`: what requests and a purge cost on a board of a million texts on PostgreSQL, beside the seeded board.
+"""`./board bench size`: measures requests and a purge on a board of a million posts and comments on PostgreSQL.
 
-One board is measured twice: as `./board seed` leaves it, and after `bulk` has multiplied it. CPU time is that of all processes,
-PostgreSQL and Valkey included. From that of a request, what the idle board uses in the same time is subtracted, so other programs
-may run meanwhile. They do lengthen the delays of new posts during the purge, which are elapsed times.
+One board is measured twice: after `./board seed`, and after `bulk` has multiplied it. CPU time is that of all processes,
+including PostgreSQL and Valkey, and the idle board's use is subtracted from that of a request. Other programs may run meanwhile,
+but they lengthen the delays of new posts during the purge, which erases deleted texts from all files.
 """
 
 import argparse
@@ -21,9 +21,9 @@ from redis import Redis
 from waiting import wait_until
 
 from bench.board import bulk
-from bench.board.pages_post import _member
+from bench.board.pages_post import member_session
 from bench.board.postgresql_board import DATABASES, PostgresqlBoard, postgresql_board
-from bench.board.upkeep import settle
+from bench.board.upkeep import wait_for_consumers
 from bench.report import board_table
 from bench.report.table import Figures
 
@@ -40,7 +40,7 @@ REQUEST_BOUNDS = {GROWTH.format(name): 1.5 for name in ("list", "post", "search"
 PURGE_BOUNDS = {PURGE: 1, DELAY: 2, REFUSED: 0}
 
 
-def say(text: str) -> None:
+def log(text: str) -> None:
     Terminal().say(f"{time.strftime('%H:%M:%S')} {text}")
 
 
@@ -65,7 +65,7 @@ def main(argv: list[str]) -> int:
         with postgresql_board() as board:
             figures = measure(board, options)
     except PostgresMissing as missing:
-        say(f"bench: {missing}")
+        log(f"bench: {missing}")
         return 1
     bounds = {name: bound for name, bound in (REQUEST_BOUNDS | PURGE_BOUNDS).items() if name in figures}
     is_whole = options.only is None and options.posts == POSTS
@@ -74,28 +74,28 @@ def main(argv: list[str]) -> int:
 
 
 def measure(board: PostgresqlBoard, options: argparse.Namespace) -> Figures:
-    say(f"seeding the board in {board.layout.data}")
+    log(f"seeding the board in {board.layout.data}")
     seed(board)
     requests = kinds_of_request(board) if options.only != "purge" else {}
     small = costs(board, requests, options.rounds, "seeded")
-    settle(board)
+    wait_for_consumers(board)
     before = board.cpu().total() + time.process_time()
-    bulk.multiply(board, math.ceil(options.posts / count(board, "article")), say)
-    say(f"made in {board.cpu().total() + time.process_time() - before:.0f} s of CPU")
-    figures = shown(sizes(board))
+    bulk.multiply(board, math.ceil(options.posts / count(board, "article")), log)
+    log(f"made in {board.cpu().total() + time.process_time() - before:.0f} s of CPU")
+    figures = logged(sizes(board))
     for name, cost in costs(board, requests, options.rounds, "large").items():
-        figures |= shown({GROWTH.format(name): cost / small[name], f"{name}: CPU, ms": cost})
+        figures |= logged({GROWTH.format(name): cost / small[name], f"{name}: CPU, ms": cost})
     if options.only != "requests":
-        bulk.fill_log(board, say)
-        settle(board)
-        figures |= shown(purge(board) | sizes(board))
+        bulk.fill_log(board, log)
+        wait_for_consumers(board)
+        figures |= logged(purge(board) | sizes(board))
     if options.verify:
         subprocess.run(board.command("verify"), env=board.environment, check=True)
     return figures
 
 
-def shown(figures: Figures) -> Figures:
-    say("; ".join(f"{name} {value:,.2f}" for name, value in figures.items()))
+def logged(figures: Figures) -> Figures:
+    log("; ".join(f"{name} {value:,.2f}" for name, value in figures.items()))
     return figures
 
 
@@ -118,12 +118,12 @@ def newest_ids(board: PostgresqlBoard) -> list[str]:
 def seed(board: PostgresqlBoard) -> None:
     """Seed the board, and add the few comments that it lacks for COMMENTS_PER_POST."""
     done = board.run("seed")
-    # On a busy machine the command stops waiting for the consumers before they are through.
+    # On a busy machine the command may time out before the consumers have caught up.
     assert done.returncode == 0 or "are written" in done.stderr, done.stdout + done.stderr
     posts, ids = count(board, "article"), cycle(newest_ids(board))
     for _ in range(posts * COMMENTS_PER_POST - count(board, "comment")):
         board.comment(next(ids))
-    settle(board)
+    wait_for_consumers(board)
     for name in DATABASES:
         with board.connect(name) as connection:
             connection.execute("VACUUM ANALYZE")
@@ -131,10 +131,10 @@ def seed(board: PostgresqlBoard) -> None:
 
 def kinds_of_request(board: PostgresqlBoard) -> dict[str, Callable[[int], object]]:
     """Return functions that send the n-th request of their kind. Posts are read in turn, so none is cached as a hot one."""
-    member, ids = _member(board), newest_ids(board)
+    member, ids = member_session(board), newest_ids(board)
     # Comments are written below a post that is not read, so that the pages stay the same.
     discussed = board.made("read-view", "GET", "articles", page_size=REQUESTS, page=2)["items"][0]["id"]
-    slugs = [one["slug"] for one in board.made("article", "GET", "boards")["items"]]
+    slugs = [listed["slug"] for listed in board.made("article", "GET", "boards")["items"]]
 
     def get(path: str, **query: str) -> None:
         member.get(board.urls["web"] + path, params=query, timeout=TIMEOUT_SECONDS).raise_for_status()
@@ -148,7 +148,7 @@ def kinds_of_request(board: PostgresqlBoard) -> dict[str, Callable[[int], object
 
 
 def finish_background_work(board: PostgresqlBoard) -> None:
-    """Let PostgreSQL and Valkey write what was added, or that would count as the idle board's, and be subtracted."""
+    """Let PostgreSQL and Valkey finish writing, which would otherwise inflate the idle CPU time that is subtracted."""
     with board.connect("postgres") as connection:
         connection.execute("CHECKPOINT")
     with Redis(port=board.layout.valkey_port) as client:
@@ -163,15 +163,15 @@ def costs(board: PostgresqlBoard, requests: Mapping[str, Callable[[int], object]
     began, before = time.monotonic(), board.cpu()
     time.sleep(IDLE_SECONDS)
     idle = Counter({name: used / (time.monotonic() - began) for name, used in (board.cpu() - before).items()})
-    say(f"{label}, a second of the idle board: {by_process({name: used * 1000 for name, used in idle.items()})}")
+    log(f"{label}, a second of the idle board: {by_process({name: used * 1000 for name, used in idle.items()})}")
     figures: Figures = {}
     for kind, send in requests.items():
         found = [one_round(board, send, idle) for _ in range(rounds + 1)]
         # The first round fills caches and opens connections.
         median = sorted(found[1:], key=Counter.total)[rounds // 2]
-        say(f"{label}, {kind}: {by_process(median)}")
+        log(f"{label}, {kind}: {by_process(median)}")
         figures[kind] = median.total()
-    say(f"{label}, PostgreSQL's ms for each query: " + ", ".join(f"{one} {query_ms(board, one):.1f}" for one in QUERIES))
+    log(f"{label}, PostgreSQL's ms for each query: " + ", ".join(f"{query} {query_ms(board, query):.1f}" for query in QUERIES))
     return figures
 
 
@@ -187,7 +187,7 @@ def one_round(board: PostgresqlBoard, send: Callable[[int], object], idle: Mappi
     began, before = time.monotonic(), board.cpu()
     for number in range(REQUESTS):
         send(number)
-    # Asking the consumers whether they are through would cost as much as several requests, so their CPU time is watched.
+    # Querying the consumers' lag would cost as much as several requests, so wait for their CPU use to drop instead.
     for _ in range(QUIET_WAITS_MAX):
         earlier = board.cpu().total()
         time.sleep(QUIET_SECONDS)
@@ -219,16 +219,16 @@ def purge(board: PostgresqlBoard) -> Figures:
                 delays.append(seconds_until_listed(board))
             except (AssertionError, OSError) as error:
                 refused += 1
-                say(f"refused: {error}")
+                log(f"refused: {error}")
             time.sleep(BETWEEN_WRITES_SECONDS)
     # The largest tables cannot be rewritten while requests go on. The purge then does all its other work, and fails at the end.
     problem = Record(board.layout.data).history().problem
     is_only_too_large = all("quiet hour" in part or "cannot be rewritten" in part for part in problem.split("; "))
     assert command.returncode == 0 or is_only_too_large, f"the purge has failed:{board.logs()}"
     seconds = time.monotonic() - began
-    settle(board)
+    wait_for_consumers(board)
     used = {name: cpu / texts * 1000 for name, cpu in (board.cpu() - before).items()}
-    say(f"purge, for each of {texts:,} texts: {by_process(used)}")
+    log(f"purge, for each of {texts:,} texts: {by_process(used)}")
     median = {"purge: median time from write to list, s": statistics.median(delays)}
     return {PURGE: sum(used.values()), DELAY: max(delays), **median, REFUSED: refused, "purge: seconds": seconds}
 
@@ -241,5 +241,5 @@ def seconds_until_listed(board: PostgresqlBoard) -> float:
         if board.made("read-view", "GET", "articles", page_size=1, view="short")["items"][0]["id"] == article_id:
             break
     if (seconds := time.monotonic() - began) > PURGE_BOUNDS[DELAY]:
-        say(f"a post took {seconds:.1f} s to reach the list")
+        log(f"a post took {seconds:.1f} s to reach the list")
     return seconds

@@ -1,7 +1,7 @@
-"""Part of `./board bench pages`: what backup, restore, republish, purge and verify cost, on one board at two sizes.
+"""Part of `./board bench pages`: measures the commands backup, restore, republish, purge and verify at two board sizes.
 
-CPU time is that of the command and of all processes of the board, until the groups have read what the command has published.
-Memory is the peak of the command's largest process. Somebody writes two posts a second during a backup, a republish and a purge.
+CPU time is that of the command and of all the board's processes, until the consumers have read what the command published. Memory
+is the peak of the command's largest process. Two posts a second are written during a backup, a republish and a purge.
 """
 
 import random
@@ -31,11 +31,11 @@ from bench.report.table import Figures
 TITLE = "Upkeep"
 SIZES = (4_000, 40_000)
 COMMANDS = ("backup", "restore", "republish", "purge", "verify")
-WRITTEN_BESIDE = ("backup", "republish", "purge")
+WITH_CONCURRENT_WRITES = ("backup", "republish", "purge")
 BOUNDS = {
     **{f"{command}: growth of CPU per post": 1.25 for command in COMMANDS},
     **{f"{command}: growth of memory": 1.25 for command in COMMANDS if command != "verify"},
-    **{f"{command}: writes refused": 0.0 for command in WRITTEN_BESIDE},
+    **{f"{command}: writes refused": 0.0 for command in WITH_CONCURRENT_WRITES},
     "verify: CPU per post, ms": 3.8,
 }
 # One import is one transaction, and has a time limit.
@@ -44,7 +44,7 @@ BETWEEN_POSTS = timedelta(minutes=10)
 BETWEEN_WRITES_SECONDS = 0.5
 POLL_SECONDS = 0.5
 TIMEOUT_SECONDS = 3600.0
-# Runs a command, and prints its CPU time and its peak memory. Linux would count this large process's peak for a child of its own.
+# Runs a command and prints its CPU time and peak memory. A direct child would inherit the peak of this large process.
 MEASURED = """
 import resource, subprocess, sys
 subprocess.run(sys.argv[1:], stdout=sys.stderr, check=True)
@@ -54,15 +54,15 @@ print(usage.ru_utime + usage.ru_stime, usage.ru_maxrss)
 
 
 def measure(sizes: Sequence[int]) -> Figures:
-    """The figures of the larger size, and their growth from the smaller."""
+    """Return the results at the larger size, and their growth from the smaller one."""
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, embedded_board(Path(directory, "data")) as board:
         first = datetime.now(UTC).replace(microsecond=0) - BETWEEN_POSTS * (sizes[-1] + 1)
         people, found = list(log_in(board.layout, *names())), []
-        for had, size in zip((0, *sizes), sizes, strict=False):
-            for begin in range(had, size, IMPORTED_AT_ONCE):
+        for previous_size, size in zip((0, *sizes), sizes, strict=False):
+            for begin in range(previous_size, size, IMPORTED_AT_ONCE):
                 numbers = range(begin, min(size, begin + IMPORTED_AT_ONCE))
                 import_records(board.layout, records([first + BETWEEN_POSTS * number for number in numbers], people))
-            settle(board)
+            wait_for_consumers(board)
             found.append({command: cost(board, command, size) for command in COMMANDS})
     small, large = found
     figures: Figures = {}
@@ -71,13 +71,13 @@ def measure(sizes: Sequence[int]) -> Figures:
         figures |= {f"{command}: {name}": value for name, value in after.items()}
         figures[f"{command}: growth of CPU per post"] = after["CPU per post, ms"] / before["CPU per post, ms"]
         figures[f"{command}: growth of memory"] = after["memory, MB"] / before["memory, MB"]
-        if command in WRITTEN_BESIDE:
+        if command in WITH_CONCURRENT_WRITES:
             figures[f"{command}: writes refused"] += before["writes refused"]
     return figures
 
 
 def records(times: Sequence[datetime], people: list[str]) -> dict[str, list[Record]]:
-    """A post at each of these times, with the texts of `./board seed`."""
+    """Generate a post to import for each of these times. A quarter get a like, and a quarter a comment."""
     rng = random.Random(times[0].isoformat())
     made: dict[str, list[Record]] = {"articles": [], "comments": []}
     for number, when in enumerate(times):
@@ -92,8 +92,8 @@ def records(times: Sequence[datetime], people: list[str]) -> dict[str, list[Reco
     return made
 
 
-def settle(board: EmbeddedBoard) -> None:
-    """Wait until the outboxes are empty, and the groups have read everything."""
+def wait_for_consumers(board: EmbeddedBoard) -> None:
+    """Wait until the outboxes are empty and the consumer groups have no lag."""
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while any(board.made(name, "GET", "outbox")["unsent"] for name in ("article", "comment")):
         assert time.monotonic() < deadline, "the outboxes did not become empty"
@@ -102,7 +102,7 @@ def settle(board: EmbeddedBoard) -> None:
 
 
 def cost(board: EmbeddedBoard, command: str, size: int) -> Figures:
-    """Run one command on a board of `size` posts."""
+    """Run one command on a board of `size` posts, and return its duration, CPU time and memory."""
     archive = board.layout.data.with_name(f"{size}.backup")
     arguments = {"backup": [str(archive)], "restore": [str(archive), "--data", str(archive.with_suffix(".restored"))]}
     (token,) = log_in(board.layout, "writer").values()
@@ -114,11 +114,11 @@ def cost(board: EmbeddedBoard, command: str, size: int) -> Figures:
     pids = [] if command == "restore" else [board.pid(name) for name in board.processes()]
     figures: Figures = {}
     cpu_before, began = cpu_seconds(pids), time.monotonic()
-    with writing(board, headers, figures) if command in WRITTEN_BESIDE else nullcontext():
-        words = [sys.executable, "-S", "-c", MEASURED, *board.command(command, *arguments.get(command, []))]
-        cpu, kibibytes = map(float, subprocess.check_output(words, env=board.environment).split())
+    with writing(board, headers, figures) if command in WITH_CONCURRENT_WRITES else nullcontext():
+        command_line = [sys.executable, "-S", "-c", MEASURED, *board.command(command, *arguments.get(command, []))]
+        cpu, kibibytes = map(float, subprocess.check_output(command_line, env=board.environment).split())
     figures["seconds"] = time.monotonic() - began
-    settle(board)
+    wait_for_consumers(board)
     figures["CPU per post, ms"] = (cpu + cpu_seconds(pids) - cpu_before) / size * 1000
     figures["memory, MB"] = kibibytes * 1024 / 1e6
     Terminal().say(f"{command} at {size} posts: " + "; ".join(f"{name} {value:.2f}" for name, value in figures.items()))
@@ -127,7 +127,7 @@ def cost(board: EmbeddedBoard, command: str, size: int) -> Figures:
 
 @contextmanager
 def writing(board: EmbeddedBoard, headers: dict[str, str], figures: Figures) -> Iterator[None]:
-    """Somebody writes posts meanwhile; `figures` gets how that went."""
+    """Write posts in a thread while the block runs, and record the refused and the slowest writes in `figures`."""
     done, post = threading.Event(), {"board_id": "1", "title": "그 사이에 쓴 글", "content": "meanwhile"}
     figures |= {"writes refused": 0, "slowest write, s": 0}
 

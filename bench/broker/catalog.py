@@ -1,7 +1,7 @@
-"""The measurements of `./board bench`, by their names for `--only`, and the brokers of one side.
+"""Lists the broker measurements of `./board bench` by their names for `--only`, and provides the brokers for each.
 
-Owns the list of measurements, with the number of brokers and runs for each, and starting, warming up and replacing the brokers.
-The modules called here do the measuring.
+A side is either our broker or Apache Kafka. Each function here gets fresh or warmed-up brokers from its `Side`, calls the module
+that does the measuring, and returns the named results (figures). docs/benchmark-details.md describes each measurement.
 """
 
 import argparse
@@ -26,17 +26,17 @@ from bench.broker import (
 from bench.broker import measurements as measure
 from bench.harness import network
 from bench.harness.brokers import (
-    Breakable,
+    BreakableCluster,
     Broker,
+    CustomCluster,
+    KafkaBroker,
+    KafkaCluster,
     OurBroker,
     OurCluster,
-    Secured,
-    Shaped,
-    TheirBroker,
-    TheirCluster,
+    SecuredCluster,
     installed_wheel,
 )
-from bench.harness.memory import settle_disk
+from bench.harness.memory import drop_page_cache
 from bench.report.table import OURS, SHAPES, Figures
 
 MEGABYTE = 1_000_000
@@ -46,14 +46,14 @@ LARGE_TOPIC = "warm-up"
 SHORT_SESSION = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "200"}
 # Secured brokers get these shares of --warm-up and --megabytes: TLS makes both sides slower.
 SECURE_WARM_UP, SECURE_ROUND = 0.4, 0.5
-# What moves without a throttle and with one, as multiples of --megabytes.
+# The data that is reassigned without and with a throttle, as multiples of --megabytes.
 MOVED, THROTTLED = 5, 0.5
-KINDS = {1: (OurBroker, TheirBroker), 3: (OurCluster, TheirCluster)}
-Kind = type[OurBroker] | type[OurCluster] | type[TheirBroker]
+KINDS = {1: (OurBroker, KafkaBroker), 3: (OurCluster, KafkaCluster)}
+Kind = type[OurBroker] | type[OurCluster] | type[KafkaBroker]
 
 
 class Side:
-    """The brokers of one side. A failure may leave them in any state: call `end`, and the next measurement gets new ones."""
+    """Starts, warms up and reuses the brokers of one side. After a failure, call `end` so that new ones are started."""
 
     def __init__(self, kind: Kind, options: argparse.Namespace) -> None:
         self.name = kind.name
@@ -63,43 +63,43 @@ class Side:
         self._warm_for_transactions: Broker | None = None
 
     def fresh(self) -> Broker:
-        """New brokers, as a context manager. Warm ones are stopped first: the machine has no room for both."""
+        """Return new brokers as a context manager. Running ones are stopped first, because the machine cannot hold both."""
         self.end()
         return self._kind()
 
-    def with_short_session(self) -> Breakable:
+    def with_short_session(self) -> BreakableCluster:
         self.end()
-        assert issubclass(self._kind, OurCluster | TheirCluster)
+        assert issubclass(self._kind, OurCluster | KafkaCluster)
         return self._kind(SHORT_SESSION)
 
     def warm(self) -> Broker:
-        """A running broker that has already served load: a cold JVM is half as fast."""
-        if self._warm is None or isinstance(self._warm, Secured):
+        """Return running brokers that have already served load, because a cold JVM is half as fast."""
+        if self._warm is None or isinstance(self._warm, SecuredCluster):
             self.end()
             self._warm = broker = self._kind()
             broker.__enter__()
             measure.first_record(broker)
             measure.produce(broker, LARGE_TOPIC, 1000, self.options.warm_up * MEGABYTE)
-        settle_disk()
+        drop_page_cache()
         return self._warm
 
-    def secured(self) -> Secured:
-        """As `warm`, with TLS, logins and ACLs."""
-        if not isinstance(self._warm, Secured):
+    def secured(self) -> SecuredCluster:
+        """Return warmed-up brokers with TLS, logins and ACLs."""
+        if not isinstance(self._warm, SecuredCluster):
             self.end()
-            self._warm = Secured(self.name, self.options.brokers).__enter__()
+            self._warm = SecuredCluster(self.name, self.options.brokers).__enter__()
             secure.warm_up(self._warm, int(self.options.warm_up * MEGABYTE * SECURE_WARM_UP))
-        settle_disk()
+        drop_page_cache()
         return self._warm
 
-    def warm_cluster(self) -> Breakable:
-        """As `warm`, with three brokers."""
+    def warm_cluster(self) -> BreakableCluster:
+        """Return a warmed-up cluster of three brokers."""
         broker = self.warm()
-        assert isinstance(broker, OurCluster | TheirCluster)
+        assert isinstance(broker, OurCluster | KafkaCluster)
         return broker
 
-    def warm_for_transactions(self) -> Breakable:
-        """As `warm_cluster`, and it has served transactions too."""
+    def warm_for_transactions(self) -> BreakableCluster:
+        """Return a cluster that has also been warmed up with transactions."""
         broker = self.warm_cluster()
         if self._warm_for_transactions is not broker:
             transactions.warm_up(broker)
@@ -136,7 +136,7 @@ def throughput(side: Side, number: int) -> Figures:
 
 
 def group_joins(side: Side, number: int) -> Figures:
-    """Heartbeats take the time, so a cold JVM is no slower."""
+    """Measure joins on fresh brokers. The heartbeat interval dominates the time, so a cold JVM is no slower."""
     with side.fresh() as broker:
         measure.first_record(broker)
         return consumer_groups.joins(broker, f"joins-{number}")
@@ -207,25 +207,25 @@ def transactional_ids(side: Side, number: int) -> Figures:
 
 def kill(side: Side, number: int) -> Figures:
     broker = side.warm_cluster()
-    return _silence("leader killed", failover.break_leader(broker, f"kill-{number}", broker.kill, broker.start))
+    return _outage("leader killed", failover.break_leader(broker, f"kill-{number}", broker.kill, broker.start))
 
 
 def kill_controller(side: Side, number: int) -> Figures:
     broker = side.warm_cluster()
-    silence = failover.break_leader(broker, f"kill-controller-{number}", broker.kill, broker.start, controller=True)
-    return _silence("leader killed that is the controller", silence)
+    outage_seconds = failover.break_leader(broker, f"kill-controller-{number}", broker.kill, broker.start, controller=True)
+    return _outage("leader killed that is the controller", outage_seconds)
 
 
 def kill_short_session(side: Side, number: int) -> Figures:
     with side.with_short_session() as broker:
         measure.first_record(broker)
-        silence = failover.break_leader(broker, "kill", broker.kill, broker.start)
-    return _silence("leader killed, sessions of 1 s", silence)
+        outage_seconds = failover.break_leader(broker, "kill", broker.kill, broker.start)
+    return _outage("leader killed, sessions of 1 s", outage_seconds)
 
 
 def stop(side: Side, number: int) -> Figures:
     broker = side.warm_cluster()
-    return _silence("leader stopped (SIGSTOP)", failover.break_leader(broker, f"stop-{number}", broker.pause, broker.resume))
+    return _outage("leader stopped (SIGSTOP)", failover.break_leader(broker, f"stop-{number}", broker.pause, broker.resume))
 
 
 def cut_off(side: Side, number: int) -> Figures:
@@ -237,7 +237,7 @@ def cut_off(side: Side, number: int) -> Figures:
             measure.first_record(broker)
             return failover.break_leader(broker, "cut", broker.cut, broker.join)
 
-        return _silence("leader cut off (packets dropped)", network.inside(broker.switch, measured))
+        return _outage("leader cut off (packets dropped)", network.run_in_network(broker.switch, measured))
 
 
 def growth(side: Side, number: int) -> Figures:
@@ -254,7 +254,7 @@ def throttle(side: Side, number: int) -> Figures:
 
 def nine_nodes(side: Side, number: int) -> Figures:
     side.end()
-    with Shaped(side.name, len(reassignment.RACKS), controllers=3, racks=reassignment.RACKS) as broker:
+    with CustomCluster(side.name, len(reassignment.RACKS), controllers=3, racks=reassignment.RACKS) as broker:
         return reassignment.idle_memory(broker) | reassignment.rebalance(broker, "rebalanced")
 
 
@@ -263,13 +263,13 @@ def plan(side: Side, number: int) -> Figures:
 
 
 def kill_in_shapes(side: Side, number: int) -> Figures:
-    """Among combined nodes the victim is also the active controller, which is the harder case."""
+    """Kill a leader in each cluster layout. With combined nodes it is also the active controller, which is the harder case."""
     side.end()
     figures: Figures = {}
     for shape, (controllers, count) in SHAPES.items():
-        with Shaped(side.name, count, controllers=controllers) as broker:
-            silence = failover.break_leader(broker, "kill", broker.nodes.kill, None, controller=not controllers)
-        figures |= _silence(f"leader killed, {shape}", silence)
+        with CustomCluster(side.name, count, controllers=controllers) as broker:
+            outage_seconds = failover.break_leader(broker, "kill", broker.nodes.kill, None, controller=not controllers)
+        figures |= _outage(f"leader killed, {shape}", outage_seconds)
     return figures
 
 
@@ -278,7 +278,7 @@ def secured(side: Side, number: int) -> Figures:
     figures = secure.throughput(broker, number, int(side.options.megabytes * MEGABYTE * SECURE_ROUND))
     if side.options.brokers == 1:
         figures |= secure.cost_of_acls(broker, number) | secure.logins(broker, number)
-        # Once: later readers would find the memory that the first have freed.
+        # Only in the first round, because later rounds would reuse the memory that it has freed.
         figures |= secure.stalled_readers(broker) if number == 0 else {}
     return figures
 
@@ -288,7 +288,7 @@ def stored_data(side: Side, number: int) -> Figures:
     return maintenance.longest_waits()
 
 
-def _silence(what: str, seconds: float) -> Figures:
+def _outage(what: str, seconds: float) -> Figures:
     return {f"{what}, s without acknowledgement": seconds}
 
 
@@ -300,24 +300,24 @@ def once(options: argparse.Namespace, side: str) -> int:
     return 1
 
 
-def ours_alone(options: argparse.Namespace, side: str) -> int:
-    """For a bound that needs no comparison."""
+def ours_every_round(options: argparse.Namespace, side: str) -> int:
+    """Skip Apache Kafka, for figures whose bound is absolute."""
     return int(options.rounds) if side == OURS else 0
 
 
 def ours_once(options: argparse.Namespace, side: str) -> int:
-    """For what takes minutes; and for the growth of memory, which says nothing about a JVM whose heap has a fixed size."""
+    """Run once on our side only, for slow measurements and for memory growth, which a JVM's fixed heap would hide."""
     return int(side == OURS)
 
 
 def kills(options: argparse.Namespace, side: str) -> int:
-    """How many brokers to kill: a quarter for Apache Kafka, which takes much longer."""
+    """Return how many leaders to kill. Apache Kafka gets a quarter as many, because its failover takes much longer."""
     return int(options.kills if side == OURS else max(1, options.kills // 4))
 
 
 @dataclass(frozen=True)
 class Measurement:
-    """A function above, and how often it runs on a side. The figures of one measurement have adjacent rows."""
+    """A measuring function, the number of its rounds on a side, and the cluster sizes that it supports."""
 
     run: Callable[[Side, int], Figures]
     times: Callable[[argparse.Namespace, str], int] = every_round
@@ -345,7 +345,7 @@ MEASUREMENTS = {
     "kill-coordinator": Measurement(kill_coordinator, kills, (3,)),
     "transactional-ids": Measurement(transactional_ids, ours_once, (3,)),
     "group-joins": Measurement(group_joins),
-    "large-requests": Measurement(many_partitions, ours_alone),
+    "large-requests": Measurement(many_partitions, ours_every_round),
     "maintenance": Measurement(stored_data, ours_once, (1,)),
     "kill": Measurement(kill, kills, (3,)),
     "kill-controller": Measurement(kill_controller, kills, (3,)),
@@ -353,7 +353,7 @@ MEASUREMENTS = {
     "growth": Measurement(growth, once, (3,)),
     "kill-short-session": Measurement(kill_short_session, kills, (3,)),
     "nine-nodes": Measurement(nine_nodes, once, (3,)),
-    "plan": Measurement(plan, ours_alone, (3,)),
+    "plan": Measurement(plan, ours_every_round, (3,)),
     "kill-in-shapes": Measurement(kill_in_shapes, kills, (3,)),
     "cut-off": Measurement(cut_off, once, (3,)),
     "secure": Measurement(secured),

@@ -1,6 +1,6 @@
-"""How soon a consumer group of 100 members settles after a join, and whether the other members go on reading meanwhile.
+"""Measures how fast a consumer group of 100 members rebalances after a join (KIP-848), and whether the others keep reading.
 
-Both brokers have their default settings, which are equal: a heartbeat every 5 s. All members are librdkafka's, in this process.
+Both brokers use their default heartbeat interval of 5 s. All members are librdkafka consumers in this process.
 """
 
 import statistics
@@ -23,30 +23,30 @@ NAME = "join to 100 members"
 
 
 class Member:
-    """A consumer, with what it owns and what it has given up."""
+    """A consumer that tracks its assigned and revoked partitions, and the longest gap between its records."""
 
     def __init__(self, broker: Broker, topic: str) -> None:
         self.owned: set[int] = set()
         self.revoked: set[int] = set()
-        self.last_record_s = self.longest_silence_s = 0.0
+        self.last_record_s = self.longest_gap_s = 0.0
         settings = {"group.id": topic, "group.protocol": "consumer", "auto.offset.reset": "earliest", "log_level": 0}
         self._consumer = Consumer({**client_settings(broker), **settings})
         self._consumer.subscribe([topic], on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._revoked)
 
     def _assigned(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        self.owned |= {one.partition for one in partitions}
+        self.owned |= {topic_partition.partition for topic_partition in partitions}
 
     def _revoked(self, consumer: Consumer, partitions: list[TopicPartition]) -> None:
-        self.owned -= {one.partition for one in partitions}
-        self.revoked |= {one.partition for one in partitions}
+        self.owned -= {topic_partition.partition for topic_partition in partitions}
+        self.revoked |= {topic_partition.partition for topic_partition in partitions}
 
     def poll(self) -> None:
         if self._consumer.consume(100, 0):
             now = time.monotonic()
-            self.longest_silence_s, self.last_record_s = max(self.longest_silence_s, now - self.last_record_s), now
+            self.longest_gap_s, self.last_record_s = max(self.longest_gap_s, now - self.last_record_s), now
 
-    def watch(self) -> None:
-        self.revoked, self.longest_silence_s, self.last_record_s = set(), 0.0, time.monotonic()
+    def reset_counters(self) -> None:
+        self.revoked, self.longest_gap_s, self.last_record_s = set(), 0.0, time.monotonic()
 
     def close(self) -> None:
         self._consumer.close()
@@ -62,10 +62,10 @@ class Group:
         self._admin = AdminClient(client_settings(broker))
         self._produced_s = self._described_s = 0.0
 
-    def run_until(self, holds: Callable[[], bool]) -> float:
-        """Returns when it held."""
+    def run_until(self, condition: Callable[[], bool]) -> float:
+        """Keep producing and polling until `condition` is true, and return that time. Raises TimeoutError."""
         deadline = time.monotonic() + TIMEOUT_S
-        while not holds():
+        while not condition():
             if time.monotonic() > deadline:
                 raise TimeoutError(f"the group has not settled in {TIMEOUT_S} s")
             if time.monotonic() >= self._produced_s + RECORD_EVERY_S:
@@ -83,13 +83,13 @@ class Group:
         self.run_until(lambda: time.monotonic() >= end)
 
     def is_balanced(self) -> bool:
-        """Every partition has one owner, and every member its share."""
+        """Return whether every partition has exactly one owner, and every member has its share."""
         owned = sorted(partition for member in self.members for partition in member.owned)
         share = self._partitions // len(self.members)
         return owned == list(range(self._partitions)) and all(len(member.owned) >= share for member in self.members)
 
     def is_stable(self) -> bool:
-        """By the broker's word: also the members that keep their partitions have heard of the new epoch."""
+        """Return whether the broker reports the group as Stable, which needs all members to have the new epoch."""
         if time.monotonic() < self._described_s + DESCRIBE_EVERY_S:
             return False
         self._described_s = time.monotonic()
@@ -101,10 +101,10 @@ class Group:
 
 
 def joins(broker: Broker, topic: str, members: int = MEMBERS) -> Figures:
-    """The times are the means of three joins, one after the other."""
+    """Let three members join one after the other, and return the mean rebalance times."""
     partitions = (members + len(DELAYS_S)) * PARTITIONS_EACH
     create_topic(broker, topic, partitions=partitions)
-    settled, stable, silences, paused = [], [], [], 0
+    settled, stable, gaps, paused = [], [], [], 0
     with ExitStack() as stack:
         group = stack.enter_context(closing(Group(broker, topic, partitions)))
         group.members += [stack.enter_context(closing(Member(broker, topic))) for _ in range(members)]
@@ -113,17 +113,17 @@ def joins(broker: Broker, topic: str, members: int = MEMBERS) -> Figures:
             group.run_for(delay)
             before = {member: set(member.owned) for member in group.members}
             for member in before:
-                member.watch()
+                member.reset_counters()
             began = time.monotonic()
             group.members.append(stack.enter_context(closing(Member(broker, topic))))
             settled.append(group.run_until(group.is_balanced) - began)
             stable.append(group.run_until(group.is_stable) - began)
             keepers = [member for member, owned in before.items() if member.owned == owned]
             paused += sum(bool(member.revoked) for member in keepers)
-            silences += [max(member.longest_silence_s, time.monotonic() - member.last_record_s) for member in keepers]
+            gaps += [max(member.longest_gap_s, time.monotonic() - member.last_record_s) for member in keepers]
     return {
         f"{NAME}, s until all partitions have their new owners": statistics.mean(settled),
         f"{NAME}, s until the group is Stable": statistics.mean(stable),
         f"{NAME}, members that keep their partitions and pause": paused,
-        f"{NAME}, their longest wait for a record (4 a second), s": max(silences),
+        f"{NAME}, their longest wait for a record (4 a second), s": max(gaps),
     }

@@ -1,6 +1,6 @@
-"""Failover: how long a broken cluster acknowledges nothing, and the cost of a thousand partitions.
+"""Measures failover: how long writes pause when a partition's leader fails, and what a thousand partitions cost.
 
-All acknowledged records are read again at the end; a missing one ends the run.
+After a failure, all acknowledged records are read again, and a missing one fails the measurement.
 """
 
 import os
@@ -21,7 +21,7 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
     TopicData,
 )
 
-from bench.harness.brokers import Breakable, Broker
+from bench.harness.brokers import BreakableCluster, Broker
 from bench.harness.usage import cpu_seconds
 from bench.report.table import Figures
 
@@ -31,7 +31,7 @@ QUIET_SECONDS = 1.0
 PARTITIONS_OF_GROWTH = 1000
 IDLE_SECONDS = 10.0
 NODES = (1, 2, 3)
-# Settings of producers that meet a failure.
+# Producer settings that keep the client's own backoff out of the measured failover time.
 QUICK_RETRIES: dict[str, object] = {
     # Connected to all from the start. Otherwise a client that knows only the stopped broker asks it again after its
     # requests have timed out, which takes another 10 s.
@@ -46,7 +46,7 @@ T = TypeVar("T")
 
 
 def controller_of(broker: Broker) -> int:
-    """The leader of the quorum, as reported by any broker."""
+    """Return the node id of the active controller."""
 
     def ask() -> int:
         with Connections(broker.bootstrap_servers, "bench") as connections:
@@ -54,16 +54,16 @@ def controller_of(broker: Broker) -> int:
             answer = connections.any().ask(DescribeQuorumRequest(topics=topics), DescribeQuorumResponse)
             return answer.topics[0].partitions[0].leader_id
 
-    return wait_for(ask, lambda leader: leader > 0)
+    return poll_until(ask, lambda leader: leader > 0)
 
 
-def wait_for(look: Callable[[], T], good: Callable[[T], bool]) -> T:
-    """Call `look` until its result is good, and return that; failures are retried."""
+def poll_until(probe: Callable[[], T], accept: Callable[[T], bool]) -> T:
+    """Call `probe` every 50 ms until `accept` approves its result, and return that. Kafka errors are retried."""
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while time.monotonic() < deadline:
         try:
-            found = look()
-            if good(found):
+            found = probe()
+            if accept(found):
                 return found
         except (KafkaException, Failure):
             pass
@@ -77,17 +77,17 @@ def create_led_by(broker: Broker, topic: str, leader: int) -> None:
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
     for future in admin.create_topics([NewTopic(topic, 1, replica_assignment=[replicas])]).values():
         future.result()
-    wait_for(lambda: state_of(broker, topic), lambda state: state[0] == leader and len(state[1]) == len(NODES))
+    poll_until(lambda: leader_and_isr(broker, topic), lambda state: state[0] == leader and len(state[1]) == len(NODES))
 
 
-def state_of(broker: Broker, topic: str) -> tuple[int, list[int]]:
-    """Leader and ISR of a topic's first partition."""
+def leader_and_isr(broker: Broker, topic: str) -> tuple[int, list[int]]:
+    """Return the leader and the in-sync replicas of a topic's first partition."""
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0})
     partition = admin.list_topics(topic, timeout=5).topics[topic].partitions[0]
     return partition.leader, list(partition.isrs)
 
 
-class Stream:
+class SteadyProducer:
     """A producer that sends single records at a steady rate and records the time of each acknowledgement."""
 
     def __init__(self, broker: Broker, topic: str) -> None:
@@ -130,13 +130,13 @@ class Stream:
         self._stop.set()
         self._thread.join()
 
-    def silence_after(self, moment: float) -> float:
-        """Seconds from a moment to the next acknowledgement."""
+    def gap_after(self, moment: float) -> float:
+        """Return the seconds from `moment` to the next acknowledgement, or infinity if there is none yet."""
         later = [at for at in list(self.acknowledged.values()) if at > moment]
         return min(later) - moment if later else float("inf")
 
 
-def count_again(broker: Broker, topic: str, expected: dict[bytes, float]) -> None:
+def verify_acknowledged(broker: Broker, topic: str, expected: dict[bytes, float]) -> None:
     """Read all acknowledged records. Raises RuntimeError if one is missing."""
     settings = {"group.id": "again", "enable.auto.commit": False}
     consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "log_level": 0, **settings})
@@ -155,46 +155,54 @@ def count_again(broker: Broker, topic: str, expected: dict[bytes, float]) -> Non
 
 
 def break_leader(
-    broker: Broker, topic: str, harm: Callable[[int], None], mend: Callable[[int], None] | None, *, controller: bool = False
+    broker: Broker,
+    topic: str,
+    inject_fault: Callable[[int], None],
+    recover: Callable[[int], None] | None,
+    *,
+    controller: bool = False,
 ) -> float:
-    """Seconds without an acknowledgement after `harm` was done to the leader. `mend` repairs it, if it is needed again."""
+    """Call `inject_fault` with the node id of a leader under load, and return the longest gap between acknowledgements.
+
+    `recover`, if given, repairs that node afterwards. With `controller`, the leader is also the active controller.
+    """
     active = controller_of(broker)
     victim = active if controller else next(node for node in NODES if node != active)
     create_led_by(broker, topic, victim)
-    stream = Stream(broker, topic)
+    producer = SteadyProducer(broker, topic)
     try:
-        wait_for(lambda: len(stream.acknowledged), lambda count: count > RATE)
+        poll_until(lambda: len(producer.acknowledged), lambda count: count > RATE)
         moment = time.monotonic()
-        harm(victim)
-        wait_for(lambda: stream.silence_after(moment), lambda silence: silence < TIMEOUT_SECONDS)
+        inject_fault(victim)
+        poll_until(lambda: producer.gap_after(moment), lambda gap: gap < TIMEOUT_SECONDS)
         time.sleep(QUIET_SECONDS)
     finally:
-        stream.end()
-        if mend is not None:
-            mend(victim)
-    if stream.failures:
-        raise RuntimeError(f"{broker.name}: {len(stream.failures)} records failed: {stream.failures[0]}")
-    if mend is not None:
-        wait_for(lambda: state_of(broker, topic), lambda state: len(state[1]) == len(NODES))
-    count_again(broker, topic, stream.acknowledged)
-    # Acknowledgements sent just before the kill may arrive just after it; silence counts from the last of these.
-    times = sorted(at for at in stream.acknowledged.values() if at > moment - 0.1)
+        producer.end()
+        if recover is not None:
+            recover(victim)
+    if producer.failures:
+        raise RuntimeError(f"{broker.name}: {len(producer.failures)} records failed: {producer.failures[0]}")
+    if recover is not None:
+        poll_until(lambda: leader_and_isr(broker, topic), lambda state: len(state[1]) == len(NODES))
+    verify_acknowledged(broker, topic, producer.acknowledged)
+    # Acknowledgements sent just before the kill may arrive just after it, so the gap starts at the last of these.
+    times = sorted(at for at in producer.acknowledged.values() if at > moment - 0.1)
     return max((b - a for a, b in pairwise(times)), default=float("inf"))
 
 
-def growth(broker: Breakable, number: int) -> Figures:
-    """A thousand partitions: creating them, idling, and moving the leaders of a third."""
+def growth(broker: BreakableCluster, number: int) -> Figures:
+    """Measure creating 1,000 partitions, their idle CPU time, and the failover of the third that one broker leads."""
     admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
     topic = f"growth-{number}"
     began = time.monotonic()
     for future in admin.create_topics([NewTopic(topic, PARTITIONS_OF_GROWTH, 3)], operation_timeout=60).values():
         future.result(TIMEOUT_SECONDS)
 
-    def led(lacking: int = 0) -> bool:
+    def all_have_leaders(dead_node: int = 0) -> bool:
         partitions = admin.list_topics(topic, timeout=30).topics[topic].partitions.values()
-        return len(partitions) == PARTITIONS_OF_GROWTH and all(p.leader > 0 and p.leader != lacking for p in partitions)
+        return len(partitions) == PARTITIONS_OF_GROWTH and all(p.leader > 0 and p.leader != dead_node for p in partitions)
 
-    wait_for(led, bool)
+    poll_until(all_have_leaders, bool)
     created = time.monotonic() - began
     time.sleep(QUIET_SECONDS * 3)
     cpu = cpu_seconds(broker.pids)
@@ -204,7 +212,7 @@ def growth(broker: Breakable, number: int) -> Figures:
     victim = next(node for node in NODES if node != active)
     moment = time.monotonic()
     broker.kill(victim)
-    wait_for(lambda: led(victim), bool)
+    poll_until(lambda: all_have_leaders(victim), bool)
     moved = time.monotonic() - moment
     broker.start(victim)
     return {

@@ -1,4 +1,4 @@
-"""A topic with `flush.messages=1`: how many records a second are acknowledged to producers that wait for each one."""
+"""Measures a topic with `flush.messages=1` (fsync for every record), with producers that wait for each acknowledgement."""
 
 import os
 import time
@@ -7,7 +7,7 @@ from confluent_kafka import KafkaError, Producer
 
 from bench.broker.measurements import SINGLE_BYTES, TIMEOUT_SECONDS, create_topic, delete_topic, percentile
 from bench.harness.brokers import Broker
-from bench.harness.processes import together, wait_for_start
+from bench.harness.processes import client_processes, wait_for_start
 from bench.report.table import Figures
 
 PROCESSES = (1, 8)
@@ -16,23 +16,25 @@ WARM_UP_SECONDS = 2.0
 
 
 def flush_each_record(broker: Broker, topic: str, seconds: float) -> Figures:
-    """One producer process, then eight, all writing to one partition."""
+    """Measure the rate and the latency of one producer process and then of eight, all writing to one partition."""
     figures: Figures = {}
     for processes in PROCESSES:
         name = f"{topic}-{processes}"
         create_topic(broker, name, partitions=1, settings={"flush.messages": "1"})
-        with together(processes, _produce, broker.bootstrap_servers, name, seconds) as jobs:
+        with client_processes(processes, _produce, broker.bootstrap_servers, name, seconds) as jobs:
             pass
         delete_topic(broker, name)
-        waits = [job.result() for job in jobs]
+        by_process = [job.result() for job in jobs]
         who = "1 producer" if processes == 1 else f"{processes} producers"
-        figures[f"flush.messages=1, {who}, records/s"] = sum(len(some) / sum(some) for some in waits)
-        figures[f"flush.messages=1, {who}, p99, ms"] = percentile([wait for some in waits for wait in some], 0.99) * 1000
+        figures[f"flush.messages=1, {who}, records/s"] = sum(len(latencies) / sum(latencies) for latencies in by_process)
+        figures[f"flush.messages=1, {who}, p99, ms"] = (
+            percentile([wait for latencies in by_process for wait in latencies], 0.99) * 1000
+        )
     return figures
 
 
 def _produce(bootstrap_servers: str, topic: str, seconds: float) -> list[float]:
-    """In a client process: the seconds until each record was acknowledged."""
+    """Run one producer process, and return the latency of each record in seconds."""
     producer = Producer({"bootstrap.servers": bootstrap_servers, "acks": "all", "linger.ms": 0})
     _one_by_one(producer, topic, 0)
     wait_for_start()
@@ -41,7 +43,7 @@ def _produce(bootstrap_servers: str, topic: str, seconds: float) -> list[float]:
 
 
 def _one_by_one(producer: Producer, topic: str, seconds: float) -> list[float]:
-    """Send one record, and more until the time is over. Raises RuntimeError if one fails."""
+    """Send records one at a time for `seconds`, at least one, and return their latencies. Raises RuntimeError if one fails."""
     value = os.urandom(SINGLE_BYTES)
     outcomes: list[KafkaError | None] = []
     waits: list[float] = []

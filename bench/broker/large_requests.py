@@ -1,7 +1,7 @@
-"""How long another client waits while a broker serves requests for thousands of partitions, or decompresses a large batch.
+"""Measures how long a broker stalls other clients while it serves requests for thousands of partitions, or a huge batch.
 
-The large requests are made by hand and all go to the first broker, which leads every partition:
-no client library would split them.
+The requests are built by hand so that no client library splits them. They all go to the first broker, which leads every
+partition.
 """
 
 import time
@@ -33,37 +33,40 @@ from tinykraft_wire.record.builder import build_batch
 from tinykraft_wire.record.compression import ZSTD
 from tinykraft_wire.record.records import Record
 
-from bench.broker.failover import wait_for
+from bench.broker.failover import poll_until
 from bench.broker.measurements import TIMEOUT_SECONDS
 from bench.harness.brokers import Broker
-from bench.harness.other_client import OtherClient
+from bench.harness.latency_probe import LatencyProbe
+from bench.harness.stored_files import now_ms
 from bench.report.table import Figures
 
 TOPICS, PARTITIONS = 1000, 5
 NAMES = [f"many-{number}" for number in range(TOPICS)]
 # One compressed batch, which has 100 MB of records.
 LARGE_TOPIC, LARGE_RECORDS, LARGE_RECORD_BYTES = "compacted", 1000, 100_000
-# What a broker does after its response, such as removing logs, counts too.
+# The probe continues for this long, to cover work that follows the response, such as removing logs.
 AFTER_SECONDS = 0.5
 TIMEOUT_MS = int(TIMEOUT_SECONDS * 1000)
-# The last versions that name topics.
+# The last API versions that identify topics by name instead of by id.
 PRODUCE_VERSION, FETCH_VERSION, OFFSETS_VERSION = 12, 12, 9
 LATEST, TOPIC_RESOURCE = -1, 2
 
 
 def longest_waits(broker: Broker) -> Figures:
-    """The longest wait of the other client during each kind of request."""
-    addresses = [(host, int(port)) for host, _, port in (one.rpartition(":") for one in broker.bootstrap_servers.split(","))]
-    with closing(OtherClient()) as other, closing(Asker(addresses)) as asker:
-        for name, work in asker.kinds():
-            with other.beside(name, addresses[0]):
+    """Return the probe's longest response time during each kind of large request."""
+    addresses = [
+        (host, int(port)) for host, _, port in (server.rpartition(":") for server in broker.bootstrap_servers.split(","))
+    ]
+    with closing(LatencyProbe()) as probe, closing(RawClient(addresses)) as client:
+        for name, work in client.kinds():
+            with probe.measuring(name, addresses[0]):
                 work()
                 time.sleep(AFTER_SECONDS)
-        return other.figures
+        return probe.figures
 
 
-class Asker:
-    """The client with the large requests. A request that fails for any partition is a RuntimeError."""
+class RawClient:
+    """Sends hand-built requests to the first of `addresses`. An error code anywhere in a response raises RuntimeError."""
 
     def __init__(self, addresses: list[tuple[str, int]]) -> None:
         self.connection = Connection(*addresses[0], "large", TIMEOUT_SECONDS)
@@ -74,9 +77,9 @@ class Asker:
         self.connection.close()
 
     def kinds(self) -> Iterator[tuple[str, Callable[[], None]]]:
-        """The name of each kind of request, and a function that sends it. What comes between them is not measured."""
+        """Yield the name of each kind of request and a function that sends it. Set-up between the yields is not measured."""
         yield "CreateTopics", partial(self.create, NAMES, PARTITIONS)
-        small = build_batch([Record(0, _now_ms(), b"key", b"value")])
+        small = build_batch([Record(0, now_ms(), b"key", b"value")])
         yield "Produce", partial(self.produce, NAMES, PARTITIONS, small)
         yield "Fetch", self._fetch
         yield "Metadata and Describe requests", self._describe
@@ -84,7 +87,7 @@ class Asker:
         yield "OffsetCommit and OffsetFetch", partial(self._commit, self._group())
         yield "DeleteRecords", partial(self.delete_records, NAMES, PARTITIONS, 1)
         self.create([LARGE_TOPIC], 1, {"cleanup.policy": "compact"})
-        large = build_batch([Record(0, _now_ms(), b"key", bytes(LARGE_RECORD_BYTES))] * LARGE_RECORDS, codec=ZSTD)
+        large = build_batch([Record(0, now_ms(), b"key", bytes(LARGE_RECORD_BYTES))] * LARGE_RECORDS, codec=ZSTD)
         yield "a batch of 100 MB, decompressed", partial(self._produce_and_search, large)
         yield "DeleteTopics", partial(self.delete, NAMES)
 
@@ -95,7 +98,7 @@ class Asker:
         return answer
 
     def create(self, names: list[str], count: int, settings: dict[str, str] | None = None) -> None:
-        """Returns when the last partition is open."""
+        """Create topics with `count` partitions each, and wait until the last one is ready."""
         places = [create_topics.CreatableReplicaAssignment(partition_index=n, broker_ids=self._replicas) for n in range(count)]
         configs = [create_topics.CreatableTopicConfig(name=name, value=value) for name, value in (settings or {}).items()]
         topics = [
@@ -104,7 +107,7 @@ class Asker:
         ]
         self.ask(create_topics.CreateTopicsRequest(topics=topics, timeout_ms=TIMEOUT_MS), create_topics.CreateTopicsResponse)
         last = _offsets_request(names[-1:], count, LATEST)
-        wait_for(lambda: _first_error(self.connection.ask(last, list_offsets.ListOffsetsResponse)), lambda code: not code)
+        poll_until(lambda: _first_error(self.connection.ask(last, list_offsets.ListOffsetsResponse)), lambda code: not code)
 
     def produce(self, names: list[str], count: int, batch: bytes) -> None:
         data = [produce.PartitionProduceData(index=index, records=batch) for index in range(count)]
@@ -140,15 +143,11 @@ class Asker:
             self.ask(_offsets_request(names, count, timestamp), list_offsets.ListOffsetsResponse)
 
     def _group(self) -> str:
-        """A group whose coordinator is the first broker, and is ready."""
+        """Return a group id whose coordinator is the first broker, once that coordinator has loaded."""
         request = find_coordinator.FindCoordinatorRequest(coordinator_keys=[f"group-{number}" for number in range(50)])
-        found = wait_for(
-            lambda: self.connection.ask(request, find_coordinator.FindCoordinatorResponse), lambda one: not _first_error(one)
-        )
-        group = next(one.key for one in found.coordinators if one.node_id == self._replicas[0])
-        wait_for(
-            lambda: self.connection.ask(_committed(group), offset_fetch.OffsetFetchResponse), lambda one: not _first_error(one)
-        )
+        found = poll_until(lambda: self.connection.ask(request, find_coordinator.FindCoordinatorResponse), _has_no_error)
+        group = next(coordinator.key for coordinator in found.coordinators if coordinator.node_id == self._replicas[0])
+        poll_until(lambda: self.connection.ask(_committed(group), offset_fetch.OffsetFetchResponse), _has_no_error)
         return group
 
     def _commit(self, group: str) -> None:
@@ -179,12 +178,12 @@ def _committed(group: str) -> Request:
 
 
 def _first_error(part: Any) -> int:
-    """The first error code anywhere in a response; 0 when there is none."""
+    """Return the first error code anywhere in a response, or 0 if there is none."""
     if code := getattr(part, "error_code", 0):
         return int(code)
     lists = (getattr(part, field.name) or () for field in getattr(part, "FIELDS", ()) if field.kind == "array")
     return next(filter(None, (_first_error(item) for items in lists for item in items)), 0)
 
 
-def _now_ms() -> int:
-    return int(time.time() * 1000)
+def _has_no_error(response: Response) -> bool:
+    return not _first_error(response)

@@ -1,7 +1,8 @@
-"""How long another client waits while a broker maintains a segment of 1 GiB, a million offsets or 100,000 producers.
+"""Measures how long a broker stalls other clients during maintenance of 1 GiB of log, a million offsets or 100,000 producers.
 
-Each scenario has brokers of its own, whose logs are written while they are stopped (`stored_files`). A row ends when the result
-of its work can be seen, and the broker is idle again where that result comes before the end of the work.
+Each scenario has its own brokers, whose logs are written directly while they are stopped (`stored_files`). Each `probe.measuring`
+block is one row of the result. It ends when the effect of the work is visible and, if the work continues after that, when the
+broker is idle again.
 """
 
 import socket
@@ -39,8 +40,8 @@ from tinykraft_wire.protocol.messages.incremental_alter_configs import (
 from tinykraft_wire.protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from tinykraft_wire.record.builder import build_batch
 
-from bench.broker.large_requests import NAMES, PARTITIONS, Asker
-from bench.harness.other_client import OtherClient
+from bench.broker.large_requests import NAMES, PARTITIONS, RawClient
+from bench.harness.latency_probe import LatencyProbe
 from bench.harness.stored_files import PRODUCERS, SmallBatches, now_ms, write_internal_topic, write_segments
 from bench.report.table import Figures
 
@@ -54,7 +55,7 @@ MONTH_MS = 30 * 24 * 3600 * 1000
 GROUPS_PER_REQUEST = 5000
 TOPIC_RESOURCE, BROKER_RESOURCE = 2, 4
 GROUP_KEY, TRANSACTION_KEY = 0, 1
-# The interval of the producers' expiry is no setting, and ten minutes are too long to wait.
+# Starts a broker that checks for expired producers every 3 s. The usual ten minutes cannot be configured.
 START = """
 import sys
 from tinykraft.cli.main import main
@@ -70,7 +71,7 @@ ONE_REPLICA = {
 
 
 class Node:
-    """One broker that can be stopped and started on the same directory. `asker` is connected to it while it runs."""
+    """One broker that can be restarted on the same directory. Inside `running`, `client` is connected to it."""
 
     def __init__(self, directory: Path) -> None:
         self.data = directory / "data"
@@ -104,56 +105,56 @@ class Node:
     def running(self, settings: dict[str, str] | None = None) -> Iterator[None]:
         with self.started(settings) as process:
             self.wait_until_ready(process)
-            with closing(Asker([self.address])) as self.asker:
+            with closing(RawClient([self.address])) as self.client:
                 yield
 
     def create_internal_topic(self, key_type: int) -> None:
         request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=["any"])
-        _until(lambda: not self.asker.connection.ask(request, FindCoordinatorResponse).coordinators[0].error_code)
+        _until(lambda: not self.client.connection.ask(request, FindCoordinatorResponse).coordinators[0].error_code)
 
     def configure(self, resource_type: int, name: str, setting: str, value: str) -> None:
         resource = AlterConfigsResource(
             resource_type=resource_type, resource_name=name, configs=[AlterableConfig(name=setting, value=value)]
         )
-        self.asker.ask(IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse)
+        self.client.ask(IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse)
 
     def count_groups(self) -> int | None:
-        """None while the coordinator loads."""
-        response = self.asker.connection.ask(ListGroupsRequest(), ListGroupsResponse)
+        """Return the number of groups, or None while the coordinator is loading."""
+        response = self.client.connection.ask(ListGroupsRequest(), ListGroupsResponse)
         return None if response.error_code else len(response.groups)
 
 
 def longest_waits() -> Figures:
-    """The longest wait of the other client during each kind of maintenance."""
+    """Run all scenarios, and return the probe's longest response time during each kind of maintenance."""
     batches = SmallBatches()
-    scenarios: list[Callable[[Node, OtherClient], None]] = [
+    scenarios: list[Callable[[Node, LatencyProbe], None]] = [
         partial(large_segment, batches=batches),
         partial(recovery, batches=batches),
-        *(partial(one, groups=groups) for groups in (MANY_GROUPS, FEW_GROUPS) for one in (deleted_offsets, expired_offsets)),
+        *(partial(run, groups=groups) for groups in (MANY_GROUPS, FEW_GROUPS) for run in (deleted_offsets, expired_offsets)),
         transactional_ids,
         many_files,
     ]
-    with closing(OtherClient()) as other:
-        follower(other, batches)
+    with closing(LatencyProbe()) as probe:
+        follower(probe, batches)
         for scenario in scenarios:
             with tempfile.TemporaryDirectory(prefix="board-bench-") as directory:
-                scenario(Node(Path(directory)), other)
-        return other.figures
+                scenario(Node(Path(directory)), probe)
+        return probe.figures
 
 
-def follower(other: OtherClient, batches: SmallBatches) -> None:
-    """The worst truncation: broker 2 has restarted cleanly, so it has no checkpoint in memory, and replays the whole segment."""
+def follower(probe: LatencyProbe, batches: SmallBatches) -> None:
+    """Measure the worst truncation: after a clean restart, broker 2 has no checkpoint in memory and replays the whole segment."""
     with Cluster(3) as cluster:
         addresses = [(HOST, cluster.brokers[node_id].port) for node_id in (1, 2)]
-        with closing(Asker(addresses)) as asker:
-            asker.create(["big"], 1)
+        with closing(RawClient(addresses)) as client:
+            client.create(["big"], 1)
         cluster.stop(2)
         cluster.stop(1)
         ahead, behind = (cluster.brokers[node_id].data / "big-0" for node_id in (2, 1))
         batches.write(behind, batches.count - 4)
         batches.write(ahead, batches.count)
         cluster.start(2)
-        with other.beside("a follower's truncation in a segment of 1 GiB", addresses[1]):
+        with probe.measuring("a follower's truncation in a segment of 1 GiB", addresses[1]):
             cluster.start(1)
             _until(lambda: cluster.isr_of("big", 0) == [1, 2])
             _until_idle(cluster.brokers[2].pid)
@@ -161,93 +162,93 @@ def follower(other: OtherClient, batches: SmallBatches) -> None:
             raise RuntimeError("the follower has not truncated its log")
 
 
-def large_segment(node: Node, other: OtherClient, batches: SmallBatches) -> None:
+def large_segment(node: Node, probe: LatencyProbe, batches: SmallBatches) -> None:
     directory = node.data / "big-0"
     with node.running():
-        node.asker.create(["big"], 1)
+        node.client.create(["big"], 1)
     batches.write(directory, batches.count)
     settings = {"log.retention.check.interval.ms": "1000", "log.cleaner.backoff.ms": "1000", "log.segment.delete.delay.ms": "0"}
     with node.running(settings):
-        with other.beside("a roll with a snapshot of 100,000 producers", node.address):
+        with probe.measuring("a roll with a snapshot of 100,000 producers", node.address):
             node.configure(TOPIC_RESOURCE, "big", "segment.ms", "1")
-            node.asker.produce(["big"], 1, build_batch([(b"k", b"v")], now_ms()))
+            node.client.produce(["big"], 1, build_batch([(b"k", b"v")], now_ms()))
             _until(lambda: len(list(directory.glob("*.log"))) > 1)
             _until_idle(node.pid)
-        with other.beside("the compaction of a segment of 1 GiB", node.address):
+        with probe.measuring("the compaction of a segment of 1 GiB", node.address):
             node.configure(TOPIC_RESOURCE, "big", "cleanup.policy", "compact")
             _until_busy(node.pid)
             time.sleep(COMPACTION_SECONDS)
             node.configure(TOPIC_RESOURCE, "big", "cleanup.policy", "delete")
-        with other.beside("the retention of a segment of 1 GiB", node.address):
+        with probe.measuring("the retention of a segment of 1 GiB", node.address):
             node.configure(TOPIC_RESOURCE, "big", "retention.bytes", "1")
             _until(lambda: not list(directory.glob(f"{0:020}.*")))
             _until_idle(node.pid)
-        with other.beside("the expiry of 100,000 producers", node.address):
+        with probe.measuring("the expiry of 100,000 producers", node.address):
             node.configure(BROKER_RESOURCE, "", "producer.id.expiration.ms", "1")
             # Asked sooner, DescribeProducers would list them all, and that is not what this row measures.
             time.sleep(6)
         request = DescribeProducersRequest(topics=[TopicRequest(name="big", partition_indexes=[0])])
-        if node.asker.ask(request, DescribeProducersResponse).topics[0].partitions[0].active_producers:
+        if node.client.ask(request, DescribeProducersResponse).topics[0].partitions[0].active_producers:
             raise RuntimeError("the producers have not expired")
         node.configure(BROKER_RESOURCE, "", "producer.id.expiration.ms", str(MONTH_MS // 30))
         node.configure(TOPIC_RESOURCE, "big", "retention.bytes", "-1")
     batches.write(directory, batches.count)
-    with node.running(settings), other.beside("the deletion of a topic with 1 GiB and 100,000 producers", node.address):
-        node.asker.delete(["big"])
+    with node.running(settings), probe.measuring("the deletion of a topic with 1 GiB and 100,000 producers", node.address):
+        node.client.delete(["big"])
         _until(lambda: not list(node.data.glob("big-0*")))
         _until_idle(node.pid)
 
 
-def recovery(node: Node, other: OtherClient, batches: SmallBatches) -> None:
-    """The broker serves no clients yet, so the other one asks its controller, as the other voters would."""
+def recovery(node: Node, probe: LatencyProbe, batches: SmallBatches) -> None:
+    """Measure crash recovery. The broker serves no clients yet, so the probe uses the controller listener, as voters do."""
     with node.running():
-        node.asker.create(["big"], 1)
+        node.client.create(["big"], 1)
     batches.write(node.data / "big-0", batches.count)
     (node.data / CLEAN_SHUTDOWN).unlink()
     with node.started() as process:
         _until(lambda: _listens(node.controller_address), pause_seconds=0.01)
-        with other.beside("the recovery of a segment of 1 GiB after a crash", node.controller_address):
+        with probe.measuring("the recovery of a segment of 1 GiB after a crash", node.controller_address):
             node.wait_until_ready(process)
 
 
-def deleted_offsets(node: Node, other: OtherClient, groups: int) -> None:
-    """The topic takes half of the offsets with it, and DeleteGroups the rest."""
+def deleted_offsets(node: Node, probe: LatencyProbe, groups: int) -> None:
+    """Measure loading the offsets, deleting a topic that has half of them, and DeleteGroups for the rest."""
     what, names = f"a million offsets in {groups:,} groups", _store_offsets(node, groups, expired=0)
     with node.running():
-        with other.beside(f"loading and listing {what}", node.address):
+        with probe.measuring(f"loading and listing {what}", node.address):
             _until(lambda: node.count_groups() == groups)
-        with other.beside(f"the deletion of a topic, with {what}", node.address):
-            node.asker.delete(["a"])
+        with probe.measuring(f"the deletion of a topic, with {what}", node.address):
+            node.client.delete(["a"])
             _until_idle(node.pid)
-        with other.beside(f"DeleteGroups, with {what}", node.address):
+        with probe.measuring(f"DeleteGroups, with {what}", node.address):
             for first in range(0, groups, GROUPS_PER_REQUEST):
-                node.asker.ask(DeleteGroupsRequest(groups_names=names[first : first + GROUPS_PER_REQUEST]), DeleteGroupsResponse)
+                node.client.ask(DeleteGroupsRequest(groups_names=names[first : first + GROUPS_PER_REQUEST]), DeleteGroupsResponse)
 
 
-def expired_offsets(node: Node, other: OtherClient, groups: int) -> None:
-    """Half of the groups expire, and the rest is unloaded, as when the broker loses all partitions of the offsets topic."""
+def expired_offsets(node: Node, probe: LatencyProbe, groups: int) -> None:
+    """Measure the expiry of half of the groups, and unloading the rest, as when the broker stops being their coordinator."""
     what = f"a million offsets in {groups:,} groups"
     _store_offsets(node, groups, expired=groups // 2)
     with node.running({"offsets.retention.check.interval.ms": "10000"}):
-        with other.beside(f"the expiry of offsets, with {what}", node.address):
+        with probe.measuring(f"the expiry of offsets, with {what}", node.address):
             _until(lambda: node.count_groups() == groups // 2, pause_seconds=3)
-        with other.beside(f"unloading, with {what}", node.address):
-            node.asker.delete([CONSUMER_OFFSETS])
+        with probe.measuring(f"unloading, with {what}", node.address):
+            node.client.delete([CONSUMER_OFFSETS])
             _until_idle(node.pid)
 
 
 def _store_offsets(node: Node, groups: int, *, expired: int) -> list[str]:
-    """The names of the groups. The offsets of the first `expired` ones are a month old."""
+    """Write a million committed offsets, and return the group names. Those of the first `expired` groups are a month old."""
     names, topics = [f"group-{number}" for number in range(groups)], ["a", "b"]
     with node.running():
-        node.asker.create(topics, 1)
+        node.client.create(topics, 1)
         node.create_internal_topic(GROUP_KEY)
     write_internal_topic(node.data, CONSUMER_OFFSETS, _offset_records(names, topics, expired))
     return names
 
 
 def _offset_records(groups: list[str], topics: list[str], expired: int) -> Iterator[tuple[str, list[KeyValue]]]:
-    """The topics have fewer partitions than there are offsets, which only a commit would notice."""
+    """Yield each group with its offset records. They name partitions that do not exist, which only a commit would check."""
     indexes = [index.to_bytes(4, "big") for index in range(OFFSETS // len(groups) // len(topics))]
     for number, group in enumerate(groups):
         value = OffsetCommitValue(offset=1000, commit_timestamp=now_ms() - (MONTH_MS if number < expired else 0))
@@ -256,60 +257,61 @@ def _offset_records(groups: list[str], topics: list[str], expired: int) -> Itera
         yield group, [(key[:-4] + index, encoded) for key, encoded in samples for index in indexes]
 
 
-def transactional_ids(node: Node, other: OtherClient) -> None:
+def transactional_ids(node: Node, probe: LatencyProbe) -> None:
     with node.running():
         node.create_internal_topic(TRANSACTION_KEY)
     names = [f"transactional-{number}" for number in range(PRODUCERS)]
     value = transaction_records.encode_value(TransactionMetadata(1, 0, updated_ms=now_ms() - MONTH_MS), 2)
-    write_internal_topic(node.data, TRANSACTION_STATE, ((one, [(transaction_records.encode_key(one), value)]) for one in names))
+    records = ((name, [(transaction_records.encode_key(name), value)]) for name in names)
+    write_internal_topic(node.data, TRANSACTION_STATE, records)
     sample = DescribeTransactionsRequest(transactional_ids=names[::200])
 
     def all_answer(code: ErrorCode) -> bool:
-        states = node.asker.connection.ask(sample, DescribeTransactionsResponse).transaction_states
-        return all(one.error_code == code for one in states)
+        states = node.client.connection.ask(sample, DescribeTransactionsResponse).transaction_states
+        return all(state.error_code == code for state in states)
 
     with node.running({"transaction.remove.expired.transaction.cleanup.interval.ms": "12000"}):
-        with other.beside("loading 100,000 transactional ids", node.address):
+        with probe.measuring("loading 100,000 transactional ids", node.address):
             _until(lambda: all_answer(ErrorCode.NONE))
-        with other.beside("the expiry of 100,000 transactional ids", node.address):
+        with probe.measuring("the expiry of 100,000 transactional ids", node.address):
             _until(lambda: all_answer(ErrorCode.TRANSACTIONAL_ID_NOT_FOUND))
             _until_idle(node.pid)
 
 
-def many_files(node: Node, other: OtherClient) -> None:
+def many_files(node: Node, probe: LatencyProbe) -> None:
     directories = {name: node.data / f"{name}-0" for name in ("retained", "trimmed")}
     with node.running():
-        node.asker.create(list(directories), 1)
+        node.client.create(list(directories), 1)
     for directory in directories.values():
         write_segments(directory, SEGMENTS)
     settings = {"log.retention.check.interval.ms": "1000", "log.segment.delete.delay.ms": "0"}
     with node.running(settings | {"metadata.log.max.snapshot.interval.ms": "2000"}):
-        with other.beside("the retention of 1,000 segments", node.address):
+        with probe.measuring("the retention of 1,000 segments", node.address):
             node.configure(TOPIC_RESOURCE, "retained", "retention.ms", "1")
             _until(lambda: len(list(directories["retained"].glob("*.log*"))) == 1)
-        with other.beside("DeleteRecords of 1,000 segments", node.address):
-            node.asker.delete_records(["trimmed"], 1, SEGMENTS - 1)
+        with probe.measuring("DeleteRecords of 1,000 segments", node.address):
+            node.client.delete_records(["trimmed"], 1, SEGMENTS - 1)
             _until(lambda: len(list(directories["trimmed"].glob("*.log*"))) == 1)
-        node.asker.create(NAMES, PARTITIONS)
+        node.client.create(NAMES, PARTITIONS)
         _until_idle(node.pid)
-        with other.beside("a metadata snapshot of 5,000 partitions", node.address):
+        with probe.measuring("a metadata snapshot of 5,000 partitions", node.address):
             before = set(node.data.glob("__cluster_metadata-0/*.checkpoint"))
             node.configure(TOPIC_RESOURCE, "retained", "retention.ms", "2")
             _until(lambda: set(node.data.glob("__cluster_metadata-0/*.checkpoint")) - before)
 
 
 def _listens(address: tuple[str, int]) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(address) == 0
+    with socket.socket() as connection:
+        return connection.connect_ex(address) == 0
 
 
 def _log_bytes(directory: Path) -> int:
     return sum(path.stat().st_size for path in directory.glob("*.log"))
 
 
-def _until(holds: Callable[[], Any], pause_seconds: float = 0.5) -> None:
+def _until(condition: Callable[[], Any], pause_seconds: float = 0.5) -> None:
     deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not holds():
+    while not condition():
         if time.monotonic() > deadline:
             raise TimeoutError(f"the broker did not finish its work in {TIMEOUT_SECONDS:g} s")
         time.sleep(pause_seconds)

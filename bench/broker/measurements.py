@@ -1,4 +1,4 @@
-"""The measurements, one function each: they take a running broker and return named figures.
+"""The basic broker measurements (start, memory, throughput, latency), and client helpers that the others share.
 
 The client is confluent-kafka (librdkafka) on both sides, so differences come from the broker. Values are random and not
 compressed. The consumer counts all produced records.
@@ -38,7 +38,7 @@ LARGE_FETCHES = {"queued.max.messages.kbytes": 1024 * 1024, "max.partition.fetch
 
 
 def first_record(broker: Broker) -> Figures:
-    """Seconds from the start of the process to the first acknowledged record."""
+    """Measure the seconds from the start of the process to the first acknowledged record."""
     deadline = time.monotonic() + TIMEOUT_SECONDS
     # While the cluster is forming, a broker may answer that the topic is unknown, and the client accepts that.
     while (error := _produce_one(broker)) is not None:
@@ -79,7 +79,7 @@ def memory_after_load(broker: Broker) -> Figures:
 
 
 def produce(broker: Broker, topic: str, record_bytes: int, total_bytes: int) -> Figures:
-    """Throughput with 128 kB batches, acks=all, 1,000 records in a row per partition."""
+    """Measure produce throughput and CPU time with 128 kB batches and acks=all."""
     create_topic(broker, topic)
     failures: list[KafkaError] = []
 
@@ -117,7 +117,7 @@ def send(
 
 
 def consume(broker: Broker, topic: str, expected: int, record_bytes: int) -> Figures:
-    """Throughput from offset 0 by manual assignment; every record is counted."""
+    """Measure consume throughput and CPU time, reading from offset 0 by manual assignment."""
     consumer = Consumer({**client_settings(broker), **CONSUMER, **LARGE_FETCHES})
     cpu, began = cpu_seconds(broker.pids), time.monotonic()
     read_all(consumer, topic, expected)
@@ -140,7 +140,7 @@ def read_all(consumer: Consumer, topic: str, expected: int) -> None:
 
 
 def single_records(broker: Broker, topic: str, seconds: float) -> Figures:
-    """One record at a time, 250 a second: latency to the acknowledgement, and from producer to consumer."""
+    """Send 250 single records a second, and measure the latency to the acknowledgement and to a consumer."""
     create_topic(broker, topic)
     received: dict[bytes, float] = {}
     stop, ready = threading.Event(), threading.Event()
@@ -199,7 +199,7 @@ def create_topic(broker: Broker, topic: str, *, partitions: int = PARTITIONS, se
 
 
 def delete_topic(broker: Broker, topic: str) -> None:
-    """Free its disk space: seven rounds with three brokers write 100 GB."""
+    """Delete a topic to free its disk space; seven rounds with three brokers write 100 GB."""
     admin = AdminClient({**client_settings(broker), "log_level": 0})
     admin.delete_topics([topic])[topic].result()
 

@@ -1,4 +1,4 @@
-"""Producing with several client processes at once: their total throughput, and the latency of acknowledgements meanwhile."""
+"""Measures the total throughput and the acknowledgement latency of several producer processes that run at once."""
 
 import time
 
@@ -6,8 +6,8 @@ from confluent_kafka import KafkaError, Message, Producer
 
 from bench.broker.measurements import PRODUCER, TIMEOUT_SECONDS, create_topic, delete_topic, percentile, send
 from bench.harness.brokers import Broker
-from bench.harness.memory import resident_free_memory, settle_disk
-from bench.harness.processes import together, wait_for_start
+from bench.harness.memory import drop_page_cache, resident_free_memory
+from bench.harness.processes import client_processes, wait_for_start
 from bench.report.table import Figures
 
 PROCESSES = (1, 4, 8)
@@ -16,28 +16,28 @@ RECORD_BYTES = 1000
 BUFFER_KILOBYTES = 32768
 # The memory of eight clients with full buffers, and some to spare.
 CLIENTS_BYTES = 1_500_000_000
-# One record of this many is timed.
-TIMED = 16
+# The latency of every 16th record is sampled.
+SAMPLE_EVERY = 16
 
 
 def produce_at_once(broker: Broker, topic: str, total_bytes: int) -> Figures:
-    """The same number of bytes from one client process, from four, and from eight."""
+    """Produce `total_bytes` from one client process, then from four, then from eight."""
     figures: Figures = {}
     with resident_free_memory(total_bytes * broker.replication_factor + CLIENTS_BYTES):
         for processes in PROCESSES:
-            settle_disk()
+            drop_page_cache()
             figures |= _produce_from(processes, broker, f"{topic}-{processes}", total_bytes // RECORD_BYTES // processes)
     return figures
 
 
 def _produce_from(processes: int, broker: Broker, topic: str, count: int) -> Figures:
     create_topic(broker, topic)
-    with together(processes, _produce, broker.bootstrap_servers, topic, count) as jobs:
+    with client_processes(processes, _produce, broker.bootstrap_servers, topic, count) as jobs:
         pass
     delete_topic(broker, topic)
-    shares = [job.result() for job in jobs]
-    seconds = max(ended for _, ended, _ in shares) - min(began for began, _, _ in shares)
-    waits = [wait for _, _, some in shares for wait in some]
+    results = [job.result() for job in jobs]
+    seconds = max(ended for _, ended, _ in results) - min(began for began, _, _ in results)
+    waits = [wait for _, _, sampled in results for wait in sampled]
     who = "1 process" if processes == 1 else f"{processes} processes"
     return {
         f"produce 1 kB from {who}, MB/s": count * processes * RECORD_BYTES / 1e6 / seconds,
@@ -46,17 +46,17 @@ def _produce_from(processes: int, broker: Broker, topic: str, count: int) -> Fig
 
 
 def _produce(bootstrap_servers: str, topic: str, count: int) -> tuple[float, float, list[float]]:
-    """Start and end by the clock that all processes share, and the latencies of some acknowledgements in milliseconds."""
+    """Run one producer process. Return its monotonic start and end times, and sampled latencies in milliseconds."""
     waits: list[float] = []
     failures: list[KafkaError] = []
-    told = 0
+    reports = 0
 
     def delivered(error: KafkaError | None, message: Message) -> None:
-        nonlocal told
-        told += 1
+        nonlocal reports
+        reports += 1
         if error is not None:
             failures.append(error)
-        elif told % TIMED == 0:
+        elif reports % SAMPLE_EVERY == 0:
             waits.append((message.latency() or 0.0) * 1000)
 
     producer = Producer({"bootstrap.servers": bootstrap_servers, **PRODUCER, "queue.buffering.max.kbytes": BUFFER_KILOBYTES})

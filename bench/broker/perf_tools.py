@@ -1,4 +1,4 @@
-"""Kafka's own measuring tools, kafka-producer-perf-test and kafka-consumer-perf-test, against either side.
+"""Runs Kafka's own kafka-producer-perf-test and kafka-consumer-perf-test against either broker, and parses their output.
 
 Each runs in a separate JVM with the flags of its script. They count a MB as 1,048,576 bytes; the figures here are in 1,000,000.
 """
@@ -16,7 +16,7 @@ from bench.report.table import Figures
 RECORD_BYTES = 1000
 MEBIBYTE = 1.048576
 HEAP = "-Xmx512M"
-# What they print has decimal points then.
+# This makes the tools print decimal points in every locale.
 LANGUAGE = "-Duser.language=en"
 PRODUCED = re.compile(r"^(?P<records>\d+) records sent, .*\((?P<speed>[\d.]+) MB/sec\).* (?P<p99>\d+) ms 99th", re.MULTILINE)
 
@@ -25,7 +25,7 @@ def perf_tools(broker: Broker, topic: str, total_bytes: int) -> Figures:
     create_topic(broker, topic)
     count = total_bytes // RECORD_BYTES
     common = ["--bootstrap-server", broker.bootstrap_servers, "--topic", topic, "--num-records", str(count)]
-    settings = [word for one in ("acks=all", "linger.ms=5", "batch.size=131072") for word in ("--command-property", one)]
+    settings = [word for setting in ("acks=all", "linger.ms=5", "batch.size=131072") for word in ("--command-property", setting)]
     produced = _run("ProducerPerformance", *common, "--record-size", str(RECORD_BYTES), "--throughput", "-1", *settings)
     figures = parse_produced(produced, count)
     # By default it gives up after 10 s, in which the first group may not have formed.
@@ -45,7 +45,7 @@ def _run(tool: str, *arguments: str) -> str:
 
 
 def parse_produced(output: str, expected: int) -> Figures:
-    """Figures from the summary line of the producer's tool. Raises RuntimeError if it is missing or has too few records."""
+    """Parse the summary line of the producer tool. Raises RuntimeError if it is missing or has the wrong record count."""
     lines = list(PRODUCED.finditer(output))
     if not lines or int(lines[-1]["records"]) != expected:
         raise RuntimeError(f"kafka-producer-perf-test did not report {expected} records: {output.strip()[-200:]}")
@@ -56,10 +56,10 @@ def parse_produced(output: str, expected: int) -> Figures:
 
 
 def parse_consumed(output: str, expected: int) -> Figures:
-    """Figures from the consumer's tool: a line of names, and one of values. It may read some more records than requested."""
+    """Parse the consumer tool's header line and value line. Raises RuntimeError if it read fewer records than expected."""
     lines = [line.split(", ") for line in output.splitlines() if ", " in line]
     values = dict(zip(*lines[-2:], strict=False)) if len(lines) > 1 else {}
     if int(values.get("data.consumed.in.nMsg", 0)) < expected:
         raise RuntimeError(f"kafka-consumer-perf-test did not report {expected} records: {output.strip()[-200:]}")
-    # Without the time in which the group forms.
+    # This column excludes the time of the group's first rebalance.
     return {"kafka-consumer-perf-test 1 kB, MB/s": float(values["fetch.MB.sec"]) * MEBIBYTE}

@@ -1,4 +1,4 @@
-"""The effect of readers on other clients: those that read old records from disk, and those that never read their responses."""
+"""Measures how a broker copes with cold readers, which read old records from disk, and stalled readers, which never read."""
 
 import os
 import socket
@@ -13,7 +13,7 @@ from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.headers import RequestHeader, encode_request_header
 from tinykraft_wire.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 
-from bench.broker.failover import state_of
+from bench.broker.failover import leader_and_isr
 from bench.broker.measurements import (
     CONSUMER,
     PARTITIONS,
@@ -25,29 +25,29 @@ from bench.broker.measurements import (
     read_all,
 )
 from bench.harness.brokers import Broker, client_settings
-from bench.harness.processes import together, wait_for_start
+from bench.harness.processes import client_processes, wait_for_start
 from bench.harness.usage import resident_mb
 from bench.report.table import Figures
 
 COLD_READERS, STALLED_READERS = 3, 200
 ASKED_BYTES = 50_000_000
-# The last version that names topics.
+# The last version that identifies topics by name instead of by id.
 FETCH_VERSION = 12
 STALL_SECONDS = 30.0
 READ_BYTES = 1 << 20
 
 
 def cold_readers(broker: Broker, topic: str, number: int) -> Figures:
-    """Acknowledgements of a steady writer while others read `topic`, which is on the disk alone, until one has all of it."""
+    """Measure a steady writer's latency while other processes read the uncached `topic`, until the first has finished."""
     writer = SteadyWriter(broker, f"beside-{number}")
     # In threads of this process, readers would keep the writer waiting for the interpreter lock.
-    with together(COLD_READERS, _read, broker.bootstrap_servers, topic) as readers:
+    with client_processes(COLD_READERS, _read, broker.bootstrap_servers, topic) as readers:
         p99 = writer.p99_ms_until(readers)
     return {f"acknowledged p99 with {COLD_READERS} cold readers, ms": p99}
 
 
 class SteadyWriter:
-    """Writes single records to a new topic."""
+    """Writes single records to a new topic at a fixed rate, to measure the acknowledgement latency."""
 
     def __init__(self, broker: Broker, topic: str) -> None:
         create_topic(broker, topic)
@@ -57,18 +57,18 @@ class SteadyWriter:
             _acknowledged_ms(self._producer, topic, count)  # warms connections up
 
     def p99_ms_until(self, jobs: Sequence[Future[Any]]) -> float:
-        """Of the acknowledgements until one of the jobs is done."""
-        took: list[float] = []
+        """Write until one of the jobs is done, and return the 99th percentile of the latency."""
+        latencies: list[float] = []
         due = time.monotonic()
-        while not took or not any(job.done() for job in jobs):
+        while not latencies or not any(job.done() for job in jobs):
             due += 1 / SINGLE_RATE
-            took.append(_acknowledged_ms(self._producer, self._topic, len(took)))
+            latencies.append(_acknowledged_ms(self._producer, self._topic, len(latencies)))
             time.sleep(max(0.0, due - time.monotonic()))
-        return percentile(took, 0.99)
+        return percentile(latencies, 0.99)
 
 
 def _acknowledged_ms(producer: Producer, topic: str, number: int) -> float:
-    """Write one record; the time until it is acknowledged. Raises RuntimeError if it fails."""
+    """Write one record, and return the milliseconds until it is acknowledged. Raises RuntimeError if it fails."""
     outcome: list[KafkaError | None] = []
     began = time.monotonic()
     producer.produce(topic, os.urandom(SINGLE_BYTES), partition=number % PARTITIONS, on_delivery=lambda e, _: outcome.append(e))
@@ -80,7 +80,7 @@ def _acknowledged_ms(producer: Producer, topic: str, number: int) -> float:
 
 
 def _read(bootstrap_servers: str, topic: str) -> None:
-    """In a client process: from offset 0 to the end."""
+    """Run one reader process, which reads the topic from offset 0 to its end."""
     with closing(Consumer({"bootstrap.servers": bootstrap_servers, **CONSUMER})) as consumer:
         ends = [consumer.get_watermark_offsets(TopicPartition(topic, index), TIMEOUT_SECONDS)[1] for index in range(PARTITIONS)]
         wait_for_start()
@@ -88,15 +88,15 @@ def _read(bootstrap_servers: str, topic: str) -> None:
 
 
 def stalled_readers(broker: Broker, topic: str) -> Figures:
-    """Memory of the first partition's leader, while many clients request much data without reading it; then each reads on."""
-    leader, _ = state_of(broker, topic)
+    """Measure the leader's memory growth while many clients fetch without reading. Then check that each gets its response."""
+    leader, _ = leader_and_isr(broker, topic)
     # Addresses and processes are in the order of the node ids, which begin at 1.
     host, _, port = broker.bootstrap_servers.split(",")[leader - 1].rpartition(":")
     pids = [broker.pids[leader - 1]]
     before = resident_mb(pids)
-    with ExitStack() as crowd:
+    with ExitStack() as stack:
         clients = [
-            crowd.enter_context(socket.create_connection((host, int(port)), TIMEOUT_SECONDS)) for _ in range(STALLED_READERS)
+            stack.enter_context(socket.create_connection((host, int(port)), TIMEOUT_SECONDS)) for _ in range(STALLED_READERS)
         ]
         for client in clients:
             client.sendall(_request(topic))

@@ -1,4 +1,4 @@
-"""Clusters that grow: moving replicas with and without a throttle, rebalancing, and the time to plan that.
+"""Measures partition reassignment: moving replicas with and without a throttle, rebalancing, and planning a rebalance.
 
 Both sides are driven by the same requests and by the same `tinykraft rebalance`.
 """
@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from operator import attrgetter
 from pathlib import Path
 
 from confluent_kafka import Producer
@@ -29,11 +30,11 @@ from tinykraft_wire.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResponse,
 )
 
-from bench.broker.failover import wait_for
+from bench.broker.failover import poll_until
 from bench.broker.measurements import IDLE_SETTLE_SECONDS, PARTITIONS, PRODUCER, TIMEOUT_SECONDS, delete_topic, send
 from bench.broker.readers import SteadyWriter
 from bench.harness.brokers import Broker
-from bench.harness.memory import resident_free_memory, settle_disk
+from bench.harness.memory import drop_page_cache, resident_free_memory
 from bench.harness.usage import resident_mb
 from bench.report.table import Figures
 
@@ -51,7 +52,7 @@ def move(broker: Broker, topic: str, total_bytes: int) -> Figures:
     _fill(broker, topic, [[1], [2], [3]], total_bytes)
     writer = SteadyWriter(broker, f"beside-{topic}")
     with resident_free_memory(2 * total_bytes), ThreadPoolExecutor(1) as pool:
-        settle_disk()
+        drop_page_cache()
         moving = pool.submit(_seconds_to_move, broker, topic, [[2], [3], [1]])
         p99 = writer.p99_ms_until([moving])
     delete_topic(broker, topic)
@@ -87,7 +88,7 @@ def rebalance(broker: Broker, topic: str) -> Figures:
     _create(broker, topic, before)
     _tinykraft(broker, "rebalance")
     with Connections(broker.bootstrap_servers, "bench") as connections:
-        after = wait_for(lambda: _assignment(connections, topic), lambda found: all(len(one) == 3 for one in found))
+        after = poll_until(lambda: _assignment(connections, topic), lambda found: all(len(replicas) == 3 for replicas in found))
     if any(len({RACKS[node_id - 1] for node_id in replicas}) < 3 for replicas in after):
         raise RuntimeError(f"{broker.name}: a partition has lost a rack: {after}")
     held = Counter(node_id for replicas in after for node_id in replicas)
@@ -102,7 +103,7 @@ def rebalance(broker: Broker, topic: str) -> Figures:
 
 
 def planning_time() -> Figures:
-    """The planner alone: partitions of random sizes with three replicas, in three racks that grow from three brokers to four."""
+    """Time the planner alone, for partitions of random sizes in three racks that each grow from three brokers to four."""
     rng = random.Random(0)
     brokers = [planner.Broker(node_id, RACKS[node_id % 3]) for node_id in range(12)]
     partitions = [
@@ -124,7 +125,7 @@ def _create(broker: Broker, topic: str, assignment: Assignment) -> None:
     admin.create_topics([new])[topic].result(TIMEOUT_SECONDS)
     for address in broker.bootstrap_servers.split(","):
         with Connections(address, "bench") as connections:
-            wait_for(lambda: _assignment(connections, topic), bool)
+            poll_until(lambda: _assignment(connections, topic), bool)
 
 
 def _fill(broker: Broker, topic: str, assignment: Assignment, total_bytes: int) -> None:
@@ -136,16 +137,16 @@ def _fill(broker: Broker, topic: str, assignment: Assignment, total_bytes: int) 
 
 
 def _seconds_to_move(broker: Broker, topic: str, target: Assignment) -> float:
-    """From the request until the metadata has the target. Raises RuntimeError unless all bytes have arrived."""
+    """Reassign the topic, and return the seconds until the metadata shows `target`. Raises RuntimeError if data is lost."""
     partitions = [ReassignablePartition(partition_index=index, replicas=replicas) for index, replicas in enumerate(target)]
     request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions)])
     with Connections(broker.bootstrap_servers, "bench") as connections:
         size = _stored_bytes(broker, topic, _assignment(connections, topic))
         began = time.monotonic()
         response = connections.any().ask(request, AlterPartitionReassignmentsResponse)
-        for one in (response, *(partition for result in response.responses for partition in result.partitions)):
-            check(one.error_code, topic, one.error_message)
-        wait_for(lambda: _assignment(connections, topic), lambda found: found == target)
+        for part in (response, *(partition for result in response.responses for partition in result.partitions)):
+            check(part.error_code, topic, part.error_message)
+        poll_until(lambda: _assignment(connections, topic), lambda found: found == target)
         seconds = time.monotonic() - began
     if (arrived := _stored_bytes(broker, topic, target)) != size:
         raise RuntimeError(f"{broker.name}: {arrived} of {size} bytes have arrived")
@@ -154,17 +155,17 @@ def _seconds_to_move(broker: Broker, topic: str, target: Assignment) -> float:
 
 def _assignment(connections: Connections, topic: str) -> Assignment:
     partitions = connections.metadata([topic]).topics[0].partitions
-    return [list(one.replica_nodes) for one in sorted(partitions, key=lambda one: one.partition_index)]
+    return [list(partition.replica_nodes) for partition in sorted(partitions, key=attrgetter("partition_index"))]
 
 
 def _stored_bytes(broker: Broker, topic: str, assignment: Assignment) -> int:
-    """The size of the first replicas of all partitions."""
+    """Return the total log size of the first replica of each partition."""
     total = 0
     with Connections(broker.bootstrap_servers, "bench") as connections:
         for index, replicas in enumerate(assignment):
             request = DescribeLogDirsRequest(topics=[DescribableLogDirTopic(topic=topic, partitions=[index])])
             (directory,) = connections.node(replicas[0]).ask(request, DescribeLogDirsResponse).results
-            total += sum(partition.partition_size for one in directory.topics for partition in one.partitions)
+            total += sum(partition.partition_size for stored in directory.topics for partition in stored.partitions)
     return total
 
 

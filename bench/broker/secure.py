@@ -1,4 +1,4 @@
-"""Brokers with TLS, SCRAM and ACLs: throughput, what many ACLs cost, a crowd that logs in, and readers that stall."""
+"""Measures brokers with TLS, SCRAM and ACLs: throughput, the cost of many ACLs, a burst of logins, and stalled readers."""
 
 import statistics
 import time
@@ -19,8 +19,8 @@ from waiting import wait_until
 
 from bench.broker import measurements as measure
 from bench.broker.readers import ASKED_BYTES, FETCH_VERSION, STALLED_READERS, SteadyWriter, large_fetch
-from bench.harness.brokers import USER, Secured, client_settings
-from bench.harness.processes import together, wait_for_start
+from bench.harness.brokers import USER, SecuredCluster, client_settings
+from bench.harness.processes import client_processes, wait_for_start
 from bench.harness.usage import cpu_seconds, resident_mb
 from bench.report.table import Figures
 
@@ -31,8 +31,8 @@ LOGINS, LOGINS_AT_ONCE = 500, 50
 STALL_SECONDS = 3.0
 
 
-def warm_up(broker: Secured, total_bytes: int) -> None:
-    """A JVM compiles each path by itself."""
+def warm_up(broker: SecuredCluster, total_bytes: int) -> None:
+    """Exercise every measured code path once, because a JVM compiles each one separately."""
     measure.produce(broker, LARGE_TOPIC, 1000, total_bytes)
     measure.consume(broker, LARGE_TOPIC, total_bytes // 2000, 1000)
     if broker.replication_factor == 1:
@@ -40,14 +40,14 @@ def warm_up(broker: Secured, total_bytes: int) -> None:
         _cpu_of_requests(broker, LARGE_TOPIC)
 
 
-def throughput(broker: Secured, number: int, total_bytes: int) -> Figures:
+def throughput(broker: SecuredCluster, number: int, total_bytes: int) -> Figures:
     topic = f"bench-kilobyte-{number}"
     figures = measure.produce(broker, topic, 1000, total_bytes) | measure.consume(broker, topic, total_bytes // 1000, 1000)
     return {f"SASL_SSL, {name}": value for name, value in figures.items()}
 
 
-def cost_of_acls(broker: Secured, number: int) -> Figures:
-    """With a record in each request, where authorisation weighs most. Without them it is measured before and after."""
+def cost_of_acls(broker: SecuredCluster, number: int) -> Figures:
+    """Measure the extra CPU time with many ACLs, on one-record requests. The baseline is measured before and after."""
     topic = f"bench-acls-{number}"
     measure.create_topic(broker, topic)
     # Of 100 users, the writer among them; half of them prefixes, and all close to the topic's name.
@@ -65,8 +65,8 @@ def cost_of_acls(broker: Secured, number: int) -> Figures:
     return {f"SASL_SSL, cost of {ACLS:,} ACLs, % of a request's CPU": (with_them / without - 1) * 100}
 
 
-def _cpu_of_requests(broker: Secured, topic: str) -> float:
-    """The median of short turns. One request at a time: how many arrive together would change the cost of each."""
+def _cpu_of_requests(broker: SecuredCluster, topic: str) -> float:
+    """Return the median CPU time of a series of requests. They are sent one at a time, because batching would change the cost."""
     one_by_one = {"acks": "all", "linger.ms": 0, "batch.num.messages": 1, "max.in.flight": 1}
     producer = Producer(client_settings(broker) | one_by_one)
     errors: list[KafkaError | None] = []
@@ -81,12 +81,12 @@ def _cpu_of_requests(broker: Secured, topic: str) -> float:
     return statistics.median(used)
 
 
-def logins(broker: Secured, number: int) -> Figures:
-    """Acknowledgements of a steady writer, while another process opens connections: each a handshake, a login and a request."""
+def logins(broker: SecuredCluster, number: int) -> Figures:
+    """Measure a steady writer's latency while another process opens connections, each with a TLS handshake and a login."""
     writer = SteadyWriter(broker, f"bench-logins-{number}")
-    with together(1, _log_in, _address(broker), broker.nodes.client(USER).java) as crowd:
+    with client_processes(1, _log_in, _address(broker), broker.nodes.client(USER).java) as login_jobs:
         began = time.monotonic()
-        p99 = writer.p99_ms_until(crowd)
+        p99 = writer.p99_ms_until(login_jobs)
         seconds = time.monotonic() - began
     return {
         f"SASL_SSL, acknowledged p99 while {LOGINS} clients log in, ms": p99,
@@ -95,9 +95,9 @@ def logins(broker: Secured, number: int) -> Figures:
 
 
 def _log_in(address: tuple[str, int], properties: dict[str, str]) -> None:
-    """In a client process."""
+    """Open LOGINS connections from a separate process."""
     security = ClientSecurity.of(properties)
-    _logged_in(address, security).close()  # The password is salted once, or that would set the pace.
+    _logged_in(address, security).close()  # Caches the salted password, whose hashing would dominate the time.
     wait_for_start()
     with ThreadPoolExecutor(LOGINS_AT_ONCE) as pool:
         connections = list(pool.map(lambda _: _logged_in(address, security), range(LOGINS)))
@@ -105,12 +105,12 @@ def _log_in(address: tuple[str, int], properties: dict[str, str]) -> None:
         connection.close()
 
 
-def stalled_readers(broker: Secured) -> Figures:
-    """Memory while many clients request much data without reading it; then the first and the last read on."""
+def stalled_readers(broker: SecuredCluster) -> Figures:
+    """Measure memory growth while many clients fetch without reading. Then check the responses of the first and the last."""
     security = broker.nodes.client(USER).for_tinykraft
     before = resident_mb(broker.pids)
-    with ExitStack() as crowd:
-        clients = [crowd.enter_context(closing(_logged_in(_address(broker), security))) for _ in range(STALLED_READERS)]
+    with ExitStack() as stack:
+        clients = [stack.enter_context(closing(_logged_in(_address(broker), security))) for _ in range(STALLED_READERS)]
         asked = [client.begin(large_fetch(LARGE_TOPIC), version_max=FETCH_VERSION) for client in clients]
         time.sleep(STALL_SECONDS)
         used = resident_mb(broker.pids) - before
@@ -121,13 +121,13 @@ def stalled_readers(broker: Secured) -> Figures:
     return {f"SASL_SSL, memory for {STALLED_READERS} clients that do not read, MB": used}
 
 
-def _address(broker: Secured) -> tuple[str, int]:
+def _address(broker: SecuredCluster) -> tuple[str, int]:
     host, _, port = broker.bootstrap_servers.rpartition(":")
     return host, int(port)
 
 
 def _logged_in(address: tuple[str, int], security: ClientSecurity) -> BlockingConnection:
-    """Our client gives a handshake five seconds. Then it tries again, as the clients of applications do."""
+    """Return an authenticated connection. A handshake that times out after five seconds is retried, as real clients do."""
     deadline = time.monotonic() + measure.TIMEOUT_SECONDS
     while True:
         try:

@@ -1,6 +1,6 @@
-"""Share consumers: how many records of 1 kB a group of Java clients acquires and acknowledges in a second (ShareRates.java).
+"""Measures how many 1 kB records per second a share group of Java consumers acquires and acknowledges (ShareRates.java).
 
-Not kafka-share-consumer-perf-test, whose time is mostly the five seconds until a member's second heartbeat.
+kafka-share-consumer-perf-test is not used, because its time is mostly the five seconds until a member's second heartbeat.
 """
 
 import subprocess
@@ -22,7 +22,7 @@ ONE, FOUR = "share group of 1 consumer, records/s", "share group of 4 consumers,
 
 
 class Group(NamedTuple):
-    """`figure` is None for one that only warms up the client and the broker."""
+    """A share group's size and the name of its result. `figure` is None for the group that only warms up client and broker."""
 
     figure: str | None
     consumers: int

@@ -1,7 +1,7 @@
-"""`./board bench since COMMIT`: what a Produce and a Fetch on a plain listener cost here, compared with an earlier commit.
+"""`./board bench since COMMIT`: compares the cost of a Produce and a Fetch on a plaintext listener with an earlier commit.
 
-Calls of functions are counted, which gives the same on a busy machine; the bound is on them. CPU time is measured too, in short
-turns of both brokers. With --single-records it compares the latency of single records on three brokers instead.
+The bound is on the number of function calls, which does not depend on the machine's load. CPU time is measured too, alternating
+between both brokers. With --single-records it compares the latency of single records on three brokers instead.
 """
 
 import argparse
@@ -34,13 +34,13 @@ from bench.harness.usage import cpu_seconds
 from bench.report.table import MISSED, ratios, spread
 
 TOPIC = "bench"
-# The last version of both APIs that names topics.
+# The last version of both APIs that identifies topics by name instead of by id.
 VERSION = 12
 REQUESTS, TURNS = 500, 21
 LATENCY_TURNS, LATENCY_SECONDS = 7, 3.0
 LOSS_PERCENT_MAX = 3.0
 TIMEOUT_SECONDS = 60.0
-# `tinykraft start`, which begins to count at a signal and prints the count at the next.
+# Runs `tinykraft start`. SIGUSR1 starts cProfile, and the next SIGUSR1 prints the number of function calls.
 COUNTING_BROKER = """
 import cProfile, signal, sys
 from tinykraft.cli import start
@@ -62,7 +62,7 @@ start.main(sys.argv[2:])
 """
 BATCH = build_batch([Record(0, 1, None, bytes(100))])
 console = Console(highlight=False, markup=False)
-Ask = Callable[[Connection], None]
+SendRequest = Callable[[Connection], None]
 
 
 def produce(connection: Connection) -> None:
@@ -78,19 +78,19 @@ def fetch(connection: Connection) -> None:
 
 
 @dataclass
-class Counted:
-    """A running broker. Its figures are for one request, the smallest there is: there a fixed cost weighs most."""
+class ProfiledBroker:
+    """A running broker whose cost per request is measured. The requests are minimal, so that fixed costs show most."""
 
     process: "subprocess.Popen[str]"
     connection: Connection
 
-    def microseconds(self, ask: Ask) -> float:
+    def microseconds(self, ask: SendRequest) -> float:
         before = cpu_seconds([self.process.pid])
         for _ in range(REQUESTS):
             ask(self.connection)
         return (cpu_seconds([self.process.pid]) - before) * 1e6 / REQUESTS
 
-    def calls(self, ask: Ask) -> float:
+    def calls(self, ask: SendRequest) -> float:
         self._switch()
         self.microseconds(ask)
         return int(self._switch()) / REQUESTS
@@ -102,7 +102,7 @@ class Counted:
 
 
 @contextmanager
-def broker_of(tree: Path) -> Iterator[Counted]:
+def broker_of(tree: Path) -> Iterator[ProfiledBroker]:
     (port,) = free_ports(1)
     environment = os.environ | {"PYTHONPATH": os.pathsep.join(str(tree / source) for source in SOURCES)}
     with tempfile.TemporaryDirectory(prefix="board-bench-") as directory, Path(directory, "log").open("w") as log:
@@ -116,13 +116,13 @@ def broker_of(tree: Path) -> Iterator[Counted]:
                     raise RuntimeError(f"the broker of {tree} did not start: {Path(log.name).read_text()[-1000:]}")
                 replace_topic(f"{HOST}:{port}", TOPIC, 1, {})
                 with closing(Connection(HOST, port, "bench", TIMEOUT_SECONDS)) as connection:
-                    yield Counted(process, connection)
+                    yield ProfiledBroker(process, connection)
             finally:
                 process.kill()
 
 
-def compare(old: Counted, new: Counted, ask: Ask) -> bool:
-    """Print two rows; whether the bound holds."""
+def compare(old: ProfiledBroker, new: ProfiledBroker, ask: SendRequest) -> bool:
+    """Print the calls and the CPU time of one request on both brokers, and return whether the bound is met."""
     turns = [(old.microseconds(ask), new.microseconds(ask)) for _ in range(TURNS)]
     before, after = old.calls(ask), new.calls(ask)
     loss = (after / before - 1) * 100
@@ -135,12 +135,15 @@ def compare(old: Counted, new: Counted, ask: Ask) -> bool:
 
 
 def compare_single_records(commit: str, earlier: Earlier) -> None:
-    """Print the rows of `single-records`, from turns of two clusters that run side by side."""
+    """Print the latencies of single records, alternating between an old and a new cluster that run side by side."""
     with ExitStack() as stack:
         with earlier():
             old = stack.enter_context(OurCluster())
         new = stack.enter_context(OurCluster())
-        turns = [[single_records(one, f"single-{turn}", LATENCY_SECONDS) for one in (old, new)] for turn in range(LATENCY_TURNS)]
+        turns = [
+            [single_records(cluster, f"single-{turn}", LATENCY_SECONDS) for cluster in (old, new)]
+            for turn in range(LATENCY_TURNS)
+        ]
     console.width = max(console.width, 100)
     console.print(f"{'':30}{commit[:8]:>22}{'here':>22}{'ratio':>22}")
     for name in turns[0][0]:

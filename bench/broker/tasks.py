@@ -1,4 +1,4 @@
-"""`./board bench tasks`: Celery on our broker beside Celery on Valkey, in alternating rounds. About two minutes.
+"""`./board bench tasks`: compares Celery on our broker with Celery on Valkey, in alternating rounds. Takes two minutes.
 
 Each side has one server, which writes to its log without fsync of each write, and two prefork workers of two processes that
 acknowledge late and prefetch 64 tasks each. A dead worker's task is measured on our side alone: with Valkey it waits for the
@@ -35,12 +35,12 @@ BACKLOG = 4000
 PACED, PACE_PER_S = 200, 45
 KILLS = 3
 RATE, LATENCY = f"tasks/s at prefetch {PREFETCH}", f"latency p50 at {PACE_PER_S} tasks/s, ms"
-HEALING = "from kill -9 until the task begins elsewhere, s"
-RATE_RATIO_MIN, LATENCY_RATIO_MAX, HEALING_MAX_S = 1.0, 1.5, 1.0
+REDELIVERY = "from kill -9 until the task begins elsewhere, s"
+RATE_RATIO_MIN, LATENCY_RATIO_MAX, REDELIVERY_MAX_S = 1.0, 1.5, 1.0
 
 
-class Start(NamedTuple):
-    """Of one task."""
+class TaskStart(NamedTuple):
+    """When a task was sent and when it began, and the process group of the worker that ran it."""
 
     sent_at: float
     began_at: float
@@ -48,7 +48,7 @@ class Start(NamedTuple):
 
 
 class Side:
-    """One server with its workers."""
+    """One message broker (ours or Valkey) with its Celery workers. Tasks record their starts in a journal file."""
 
     def __init__(self, url: str, server_pid: int, directory: Path, stack: ExitStack) -> None:
         self._url, self._server_pid, self._directory, self._stack = url, server_pid, directory, stack
@@ -76,7 +76,7 @@ class Side:
         self._app.send_task("note", (str(journal), time.monotonic(), seconds), queue=queue, ignore_result=True)
 
     def backlog(self) -> dict[str, float]:
-        """Empty tasks wait in a queue, and then the workers are told to take that one in place of their own."""
+        """Measure throughput: fill a queue with empty tasks, then switch the workers to that queue."""
         journal, control = self._journal(), self._app.control
         began = time.monotonic()
         for _ in range(BACKLOG):
@@ -98,15 +98,16 @@ class Side:
         }
 
     def paced(self) -> dict[str, float]:
-        """From before the call that sends a task to the first line of its function."""
+        """Measure latency at a low rate, from the call that sends a task to the first line of its function."""
         journal = self._journal()
         for _ in range(PACED):
             self._send(journal)
             time.sleep(1 / PACE_PER_S)
-        percentiles = statistics.quantiles([(one.began_at - one.sent_at) * 1000 for one in starts(journal, PACED)], n=100)
+        percentiles = statistics.quantiles([(start.began_at - start.sent_at) * 1000 for start in starts(journal, PACED)], n=100)
         return {LATENCY: percentiles[49], LATENCY.replace("p50", "p99"): percentiles[98]}
 
-    def healing_s(self) -> float:
+    def redelivery_s(self) -> float:
+        """Kill the worker that runs a task, and return the seconds until the task starts on another worker."""
         journal = self._journal()
         self._send(journal, seconds=2)
         (first,) = starts(journal, 1)
@@ -120,13 +121,13 @@ class Side:
         return again.began_at - killed_at
 
 
-def starts(journal: Path, expected: int) -> list[Start]:
+def starts(journal: Path, expected: int) -> list[TaskStart]:
     def have_begun() -> bool:
-        time.sleep(0.2)  # the looking must cost the workers little
+        time.sleep(0.2)  # Poll rarely, to leave the CPU to the workers.
         return journal.read_bytes().count(b"\n") >= expected
 
     wait_until(have_begun, f"{expected} tasks to begin")
-    return [Start(*map(float, line.split())) for line in journal.read_text().splitlines()]
+    return [TaskStart(*map(float, line.split())) for line in journal.read_text().splitlines()]
 
 
 def kill(process: subprocess.Popen[bytes]) -> None:
@@ -160,18 +161,18 @@ def main(arguments: list[str]) -> int:
             for number, side in enumerate(sides):
                 for name, value in (side.paced() | side.backlog()).items():
                     figures[name][number].append(value)
-        healing_s = max(sides[0].healing_s() for _ in range(KILLS))
+        redelivery_s = max(sides[0].redelivery_s() for _ in range(KILLS))
     medians = {name: (statistics.median(ours), statistics.median(theirs)) for name, (ours, theirs) in figures.items()}
     ratios = {name: ours / theirs for name, (ours, theirs) in medians.items()}
     bounds = {
         RATE: (f"≥ {RATE_RATIO_MIN:g} ×", ratios[RATE] >= RATE_RATIO_MIN),
         LATENCY: (f"≤ {LATENCY_RATIO_MAX:g} ×", ratios[LATENCY] <= LATENCY_RATIO_MAX),
-        HEALING: (f"≤ {HEALING_MAX_S:g} s", healing_s <= HEALING_MAX_S),
+        REDELIVERY: (f"≤ {REDELIVERY_MAX_S:g} s", redelivery_s <= REDELIVERY_MAX_S),
     }
     verdicts = {name: f"{bound}: {'holds' if holds else 'MISSED'}" for name, (bound, holds) in bounds.items()}
     lines = [f"| median of {rounds} rounds | ours | Valkey | ratio | bound |", "|---|---:|---:|---:|---|"]
     for name, (ours, theirs) in medians.items():
         lines.append(f"| {name} | {rounded(ours)} | {rounded(theirs)} | {rounded(ratios[name])} | {verdicts.get(name, '')} |")
-    lines.append(f"| {HEALING}, worst of {KILLS} | {rounded(healing_s)} | | | {verdicts[HEALING]} |")
+    lines.append(f"| {REDELIVERY}, worst of {KILLS} | {rounded(redelivery_s)} | | | {verdicts[REDELIVERY]} |")
     sys.stdout.write("\n".join(lines) + "\n")
     return 0 if all(holds for _, holds in bounds.values()) else 1

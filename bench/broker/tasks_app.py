@@ -1,4 +1,4 @@
-"""The Celery application that `tasks.py` measures. Its task notes when it was sent, when it began, and in which worker."""
+"""The Celery application that `tasks.py` measures. Its task appends its send time, start time and worker to a file."""
 
 import os
 import time

@@ -1,6 +1,7 @@
-"""Transactions: how many a producer commits, how fast `read_committed` reads, a killed coordinator, and the memory of ids.
+"""Measures Kafka transactions: commit rate, `read_committed` throughput, coordinator failover, and memory per transactional id.
 
-librdkafka speaks the older protocol, and the Java client (Commits.java) version 2. What was committed is read again and counted.
+librdkafka uses the older transaction protocol, and the Java client (Commits.java) uses version 2. The committed records are read
+again and counted.
 """
 
 import os
@@ -21,7 +22,7 @@ from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.find_coordinator import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
-from bench.broker.failover import NODES, QUICK_RETRIES, QUIET_SECONDS, state_of, wait_for
+from bench.broker.failover import NODES, QUICK_RETRIES, QUIET_SECONDS, leader_and_isr, poll_until
 from bench.broker.measurements import (
     CONSUMER,
     IDLE_SETTLE_SECONDS,
@@ -34,14 +35,14 @@ from bench.broker.measurements import (
     percentile,
     read_all,
 )
-from bench.harness.brokers import Breakable, Broker
+from bench.harness.brokers import BreakableCluster, Broker
 from bench.harness.memory import resident_free_memory
 from bench.harness.usage import cpu_seconds, resident_mb
 from bench.report.table import Figures
 
 JAVA_SOURCE = Path(__file__).with_name("Commits.java")
 RECORDS, RECORD_BYTES = 100, 100
-# Of the transactions that are written to be read.
+# The size of the transactions in the `read_committed` measurement.
 LARGE_RECORDS, LARGE_RECORD_BYTES = 1000, 1000
 ABORT_EVERY, READINGS = 10, 5
 # The first transactions of a producer open its connections.
@@ -94,7 +95,7 @@ class Committer:
 
 
 def warm_up(broker: Broker) -> None:
-    """Thousands of transactions of each protocol, so that a JVM has compiled what they run."""
+    """Commit thousands of transactions with each protocol, so that a JVM has compiled that code."""
     topic = "transactions-warm-up"
     create_topic(broker, topic)
     with ThreadPoolExecutor(WARM_UP_PRODUCERS) as pool:
@@ -105,7 +106,7 @@ def warm_up(broker: Broker) -> None:
 
 
 def commits(broker: Broker, topic: str, seconds: float) -> Figures:
-    """One producer commits one transaction after the other: first librdkafka, then the Java client."""
+    """Measure one producer that commits transactions back to back, first with librdkafka and then with the Java client."""
     create_topic(broker, topic)
     committer = Committer(broker, topic, topic)
     cpu = cpu_seconds(broker.pids)
@@ -138,7 +139,7 @@ def _commit_figures(client: str, times: list[tuple[float, float]]) -> Figures:
 
 
 def read_committed(broker: Broker, topic: str, total_bytes: int) -> Figures:
-    """Committed bytes per second, from a log without aborted transactions and from one with a tenth aborted."""
+    """Measure the committed bytes read per second, without aborted transactions and with a tenth aborted."""
     figures, value = {}, os.urandom(LARGE_RECORD_BYTES)
     for name, aborts in [("read_committed 1 kB, MB/s", False), ("read_committed 1 kB, a tenth aborted, MB/s", True)]:
         own = f"{topic}-{aborts}".lower()
@@ -158,7 +159,7 @@ def read_committed(broker: Broker, topic: str, total_bytes: int) -> Figures:
 
 
 def _read_committed(broker: Broker, topic: str, expected: int) -> float:
-    """Seconds to read so many records. Raises RuntimeError if there are fewer or more."""
+    """Return the seconds that it takes to read `expected` records. Raises RuntimeError if there are fewer or more."""
     settings = {"bootstrap.servers": broker.bootstrap_servers, "isolation.level": "read_committed"}
     consumer = Consumer({**settings, **CONSUMER, **LARGE_FETCHES})
     try:
@@ -172,8 +173,8 @@ def _read_committed(broker: Broker, topic: str, expected: int) -> float:
         consumer.close()
 
 
-def kill_coordinator(broker: Breakable, topic: str) -> Figures:
-    """The longest time between two commits of a producer whose coordinator is killed. It also leads one of its partitions."""
+def kill_coordinator(broker: BreakableCluster, topic: str) -> Figures:
+    """Kill a producer's coordinator, which also leads one of its partitions, and measure the longest gap between commits."""
     create_topic(broker, topic)
     committer = Committer(broker, topic, topic, QUICK_RETRIES)
     victim = _coordinators(broker, [topic])[0].node_id
@@ -181,17 +182,17 @@ def kill_coordinator(broker: Breakable, topic: str) -> Figures:
     with ThreadPoolExecutor(1) as pool:
         job = pool.submit(committer.commit_until, stop.is_set)
         try:
-            wait_for(lambda: job.done() or len(committer.commits) > COMMITS_BEFORE_KILL, bool)
+            poll_until(lambda: job.done() or len(committer.commits) > COMMITS_BEFORE_KILL, bool)
             moment = time.monotonic()
             broker.kill(victim)
-            # Two: the first may have been decided before the kill, and the second waits for its markers.
-            wait_for(lambda: job.done() or sum(began > moment for began, _ in committer.commits) >= 2, bool)
+            # Wait for two commits: the first may have been decided before the kill, and the second waits for its markers.
+            poll_until(lambda: job.done() or sum(began > moment for began, _ in committer.commits) >= 2, bool)
             time.sleep(QUIET_SECONDS)
         finally:
             stop.set()
     broker.start(victim)
     job.result()
-    wait_for(lambda: state_of(broker, topic), lambda state: len(state[1]) == len(NODES))
+    poll_until(lambda: leader_and_isr(broker, topic), lambda state: len(state[1]) == len(NODES))
     _read_committed(broker, topic, RECORDS * len(committer.commits))
     gaps = [after - before for (_, before), (_, after) in pairwise(committer.commits) if after > moment]
     return {"coordinator killed, s without a commit": max(gaps)}
@@ -203,15 +204,15 @@ def _coordinators(broker: Broker, transactional_ids: list[str]) -> list[Coordina
             request = FindCoordinatorRequest(key_type=TRANSACTION_KEY, coordinator_keys=transactional_ids)
             return connections.any().ask(request, FindCoordinatorResponse).coordinators
 
-    return wait_for(ask, lambda found: all(one.error_code == ErrorCode.NONE for one in found))
+    return poll_until(ask, lambda found: all(coordinator.error_code == ErrorCode.NONE for coordinator in found))
 
 
 def memory_of_ids(broker: Broker) -> Figures:
-    """What the memory of a broker grows by when 100,000 transactional ids of 40 characters get their producer ids."""
+    """Measure a broker's memory growth when 100,000 transactional ids of 40 characters are initialised."""
     by_address: dict[tuple[str, int], list[str]] = defaultdict(list)
     for first in range(0, IDS, IDS_PER_REQUEST):
-        for one in _coordinators(broker, [f"bench-{number:034}" for number in range(first, first + IDS_PER_REQUEST)]):
-            by_address[one.host, one.port].append(one.key)
+        for coordinator in _coordinators(broker, [f"bench-{number:034}" for number in range(first, first + IDS_PER_REQUEST)]):
+            by_address[coordinator.host, coordinator.port].append(coordinator.key)
     time.sleep(IDLE_SETTLE_SECONDS)
     before = resident_mb(broker.pids)
     shares = [
@@ -230,6 +231,8 @@ def _init_all(address: tuple[str, int], transactional_ids: list[str]) -> None:
     try:
         for name in transactional_ids:
             request = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=60_000)
-            wait_for(lambda request=request: connection.ask(request, InitProducerIdResponse).error_code, lambda error: error == 0)
+            poll_until(
+                lambda request=request: connection.ask(request, InitProducerIdResponse).error_code, lambda error: error == 0
+            )
     finally:
         connection.close()

@@ -1,6 +1,6 @@
-"""The two sides of the comparison behind one interface: start, bootstrap servers, CPU seconds, memory, failures, stop.
+"""Starts and stops the brokers that a benchmark measures, ours or Apache Kafka's, behind one interface.
 
-One broker each, or three with replication factor 3, acks=all and min.insync.replicas=2.
+Each class is a context manager. Clusters use replication factor 3 and min.insync.replicas=2.
 """
 
 import atexit
@@ -26,7 +26,7 @@ READY_TIMEOUT_SECONDS = 30.0
 STOP_TIMEOUT_SECONDS = 15.0
 # Settings of three brokers.
 REPLICATED = {"default.replication.factor": "3", "min.insync.replicas": "2"}
-# Of the clients of secured brokers. It is no super user, so the ACLs decide.
+# The login of clients of secured brokers. It is not a super user, so the ACLs are checked.
 USER = "bench"
 SECURITY = Security("SASL_SSL", "SCRAM-SHA-512", users={USER: "all topic bench-*; read group bench"})
 
@@ -101,14 +101,14 @@ class OurBroker:
 
 @cache
 def installed_wheel() -> Path:
-    """The interpreter of a new environment that has only the broker's wheel, compiled to bytecode as pip does by default."""
+    """Install the broker's wheel, with bytecode, in a new virtual environment, and return that environment's interpreter."""
     directory = Path(tempfile.mkdtemp(prefix="board-bench-wheel-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     return wheels.install(directory, "--compile", *wheels.build(directory, "broker"))
 
 
-class Breakable(Broker, Protocol):
-    """Several brokers, each of which can be stopped and restarted."""
+class BreakableCluster(Broker, Protocol):
+    """A cluster whose brokers can be killed, suspended and restarted individually."""
 
     def kill(self, node_id: int) -> None: ...
 
@@ -120,7 +120,7 @@ class Breakable(Broker, Protocol):
 
 
 class OurCluster:
-    """Three of them."""
+    """Three of our brokers, each in its own process."""
 
     name = "ours"
     replication_factor = 3
@@ -158,8 +158,8 @@ class OurCluster:
         self.cluster.start(node_id)
 
 
-class TheirBroker:
-    """Apache Kafka with its defaults."""
+class KafkaBroker:
+    """One Apache Kafka broker with its shipped defaults."""
 
     name = "Apache Kafka"
     count = 1
@@ -194,8 +194,8 @@ class TheirBroker:
         self.kafka.__exit__(kind, error, trace)
 
 
-class TheirCluster(TheirBroker):
-    """Three of them."""
+class KafkaCluster(KafkaBroker):
+    """Three Apache Kafka brokers with their shipped defaults."""
 
     count = 3
 
@@ -215,8 +215,8 @@ class TheirCluster(TheirBroker):
         self.kafka.start(node_id)
 
 
-class Shaped:
-    """A cluster of either side with the same settings. With `controllers`, its brokers do not vote."""
+class CustomCluster:
+    """`count` brokers of the side `name`. With `controllers`, that many separate nodes form the controller quorum."""
 
     def __init__(
         self, name: str, count: int, *, controllers: int = 0, racks: Sequence[str] | None = None, security: Security | None = None
@@ -237,7 +237,7 @@ class Shaped:
 
     @property
     def pids(self) -> list[int]:
-        return self.nodes.pids if isinstance(self.nodes, ApacheKafka) else [one.pid for one in self.nodes.brokers.values()]
+        return self.nodes.pids if isinstance(self.nodes, ApacheKafka) else [broker.pid for broker in self.nodes.brokers.values()]
 
     def __enter__(self) -> Self:
         self.started_at = time.monotonic()
@@ -248,15 +248,15 @@ class Shaped:
         self.nodes.__exit__(kind, error, trace)
 
 
-class Secured(Shaped):
-    """Brokers with `SECURITY` on every listener."""
+class SecuredCluster(CustomCluster):
+    """Brokers with TLS, SCRAM logins and ACLs on every listener."""
 
     def __init__(self, name: str, count: int) -> None:
         super().__init__(name, count, security=SECURITY)
 
 
 def client_settings(broker: Broker) -> dict[str, Any]:
-    """With these, confluent-kafka reaches the brokers."""
-    if isinstance(broker, Secured):
+    """Return the confluent-kafka settings for connecting to these brokers."""
+    if isinstance(broker, SecuredCluster):
         return broker.nodes.client(USER).confluent_kafka
     return {"bootstrap.servers": broker.bootstrap_servers}

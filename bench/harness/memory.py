@@ -1,4 +1,4 @@
-"""Gives each measurement the same memory: an empty page cache, and free pages that are as fast as those of a real machine.
+"""Prepares the machine's memory so that both sides of a benchmark start alike: empty page cache, resident free pages.
 
 A virtual machine may return its free memory to the host (Linux's free page reporting, two seconds after it is freed). The next
 write to such a page costs several times as much, so a broker that fills the page cache seems slow whenever the machine has just
@@ -12,11 +12,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-# One page of so many bytes stays in use, so that no free block is large enough to be returned.
+# One page in each stride stays in use, so that no free block is large enough to be returned to the host.
 STRIDE_BYTES = 1 << 20
 
 
-def settle_disk() -> None:
+def drop_page_cache() -> None:
     """Write back and drop the page cache, so that neither side pays for the other's data."""
     os.sync()
     with suppress(OSError):
@@ -25,7 +25,7 @@ def settle_disk() -> None:
 
 @contextmanager
 def resident_free_memory(size_bytes: int) -> Iterator[None]:
-    """Write to so much memory and free nearly all of it. It stays with this machine until the block ends."""
+    """Touch `size_bytes` of memory and free nearly all of it, so that the host cannot reclaim it until the block ends."""
     strides = range(0, size_bytes, STRIDE_BYTES)
     with mmap.mmap(-1, len(strides) * STRIDE_BYTES, flags=mmap.MAP_PRIVATE | getattr(mmap, "MAP_POPULATE", 0)) as memory:
         for start in strides:

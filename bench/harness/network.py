@@ -1,8 +1,8 @@
-"""Three brokers with separate networks, joined by a switch that can drop all packets from and to one of them.
+"""Runs three brokers in separate network namespaces, joined by a Linux bridge that can drop all packets of one of them.
 
-The connections of a killed broker are closed, and for a suspended one the kernel still acknowledges packets. Here no packet
-arrives. Needs Linux, root, and iproute2. The networks are namespaces without a name: they end with the threads and
-processes in them, so nothing has to be cleaned up.
+This simulates a network partition. It differs from killing a broker, which closes its connections, and from suspending one, whose
+kernel still acknowledges packets. It needs Linux, root and iproute2. The namespaces are anonymous, so they disappear with their
+last thread or process.
 """
 
 import ctypes
@@ -31,12 +31,12 @@ DROPPING, FORWARDING = "0", "3"
 T = TypeVar("T")
 
 
-class NoNetworks(Exception):
-    """This machine cannot create networks; the message says why."""
+class NamespacesUnavailable(Exception):
+    """This machine cannot create network namespaces; the message says why."""
 
 
-def inside(namespace: int, action: Callable[[], T]) -> T:
-    """Run `action` in a network, with its threads, processes and connections. The caller's thread stays outside."""
+def run_in_network(namespace: int, action: Callable[[], T]) -> T:
+    """Run `action` in a new thread that has joined the network namespace, and return its result or raise its error."""
     done: list[T] = []
     failed: list[BaseException] = []
 
@@ -47,7 +47,7 @@ def inside(namespace: int, action: Callable[[], T]) -> T:
         except BaseException as error:  # noqa: BLE001 - raised below
             failed.append(error)
 
-    # Nobody waits for it when the bench is interrupted.
+    # A daemon thread, so that Ctrl-C does not have to wait for it.
     thread = threading.Thread(target=run, daemon=True)
     thread.start()
     thread.join()
@@ -57,7 +57,7 @@ def inside(namespace: int, action: Callable[[], T]) -> T:
 
 
 def new_network() -> int:
-    """A descriptor of a new network with only a loopback interface. Raises NoNetworks if the system refuses."""
+    """Create a network namespace with only loopback, and return its file descriptor. Raises NamespacesUnavailable."""
     made: list[int] = []
     refused: list[OSError] = []
 
@@ -72,13 +72,13 @@ def new_network() -> int:
     thread.start()
     thread.join()
     if refused:
-        raise NoNetworks(f"a network namespace needs Linux and root: {refused[0].strerror}")
-    inside(made[0], lambda: _ip("link", "set", "lo", "up"))
+        raise NamespacesUnavailable(f"a network namespace needs Linux and root: {refused[0].strerror}")
+    run_in_network(made[0], lambda: _ip("link", "set", "lo", "up"))
     return made[0]
 
 
 def _system_call(name: str, *arguments: int) -> None:
-    """os.unshare and os.setns, which Python has from 3.12 on."""
+    """Call `unshare` or `setns` in libc; the `os` module has them only from Python 3.12 on."""
     function = getattr(ctypes.CDLL(None, use_errno=True), name, None)
     if function is None:
         raise OSError(0, f"the system has no {name}")
@@ -91,12 +91,12 @@ def _ip(*arguments: str) -> None:
 
 
 def _run(*command: str) -> None:
-    """Run a command. Raises NoNetworks if the tool is not installed or fails."""
+    """Run an iproute2 command. Raises NamespacesUnavailable if it is not installed or fails."""
     if shutil.which(command[0]) is None:
-        raise NoNetworks(f"{command[0]} (iproute2) is not installed")
+        raise NamespacesUnavailable(f"{command[0]} (iproute2) is not installed")
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
-        raise NoNetworks(f"{' '.join(command)}: {done.stderr.strip()}")
+        raise NamespacesUnavailable(f"{' '.join(command)}: {done.stderr.strip()}")
 
 
 def address(node_id: int) -> str:
@@ -104,7 +104,7 @@ def address(node_id: int) -> str:
 
 
 class SwitchedCluster:
-    """`name`: the side, as in `brokers`. Start and use it `inside` the network of its `switch`."""
+    """Three brokers of the side `name` on a bridge. Start and use them through `run_in_network(cluster.switch, ...)`."""
 
     replication_factor = len(NODES)
 
@@ -145,7 +145,7 @@ class SwitchedCluster:
         self.started_at = time.monotonic()
         with ThreadPoolExecutor(len(NODES)) as starts:
             # Raises what one of them has raised.
-            list(starts.map(lambda one: inside(self._networks[one], self._nodes[one].start), NODES))
+            list(starts.map(lambda peer_id: run_in_network(self._networks[peer_id], self._nodes[peer_id].start), NODES))
 
     def _connect(self, node_id: int) -> None:
         """Connect a new network to the switch."""
@@ -158,10 +158,10 @@ class SwitchedCluster:
             _ip("address", "add", f"{address(node_id)}/24", "dev", "cable")
             _ip("link", "set", "cable", "up")
 
-        inside(network, configure)
+        run_in_network(network, configure)
 
     def _node(self, node_id: int) -> BrokerProcess | KafkaNode:
-        """The broker of one node; both sides accept the same settings."""
+        """Create a broker without starting it; both sides accept the same settings."""
         directory = self.directory / str(node_id)
         clients = f"PLAINTEXT://{address(node_id)}:{CLIENT_PORT}"
         settings = REPLICATED | {
@@ -170,7 +170,7 @@ class SwitchedCluster:
             "listeners": f"{clients},CONTROLLER://{address(node_id)}:{CONTROLLER_PORT}",
             "advertised.listeners": clients,
             "controller.listener.names": "CONTROLLER",
-            "controller.quorum.voters": ",".join(f"{one}@{address(one)}:{CONTROLLER_PORT}" for one in NODES),
+            "controller.quorum.voters": ",".join(f"{peer_id}@{address(peer_id)}:{CONTROLLER_PORT}" for peer_id in NODES),
             "log.dirs": str(directory / "data"),
         }
         if self.name == "ours":
@@ -180,7 +180,7 @@ class SwitchedCluster:
         return node
 
     def cut(self, node_id: int) -> None:
-        """Let the switch drop all packets from and to this broker; no connection is closed by that."""
+        """Drop all packets from and to this broker, without closing its connections."""
         _run("bridge", "link", "set", "dev", f"port{node_id}", "state", DROPPING)
 
     def join(self, node_id: int) -> None:

@@ -1,4 +1,4 @@
-"""Clients in processes of their own, which connect first and then start together."""
+"""Runs benchmark clients in separate processes, which connect first and then start at the same time behind a barrier."""
 
 import multiprocessing
 from collections.abc import Callable, Iterator
@@ -17,8 +17,11 @@ _start: Barrier
 
 
 @contextmanager
-def together(count: int, client: Callable[..., T], *arguments: object) -> Iterator[list[Future[T]]]:
-    """Run `client` in `count` processes. The block begins when all have called `wait_for_start`; its end raises their errors."""
+def client_processes(count: int, client: Callable[..., T], *arguments: object) -> Iterator[list[Future[T]]]:
+    """Run `client(*arguments)` in `count` processes, and yield their futures once all have called `wait_for_start`.
+
+    Leaving the block waits for the processes, and raises the error of a failed one.
+    """
     # Not forked: the clients in this process have threads.
     context = multiprocessing.get_context("spawn")
     start = context.Barrier(count + 1, timeout=START_SECONDS)

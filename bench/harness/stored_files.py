@@ -31,7 +31,7 @@ def now_ms() -> int:
 
 
 class SmallBatches:
-    """A full segment of batches of one record, from `PRODUCERS` idempotent producers in turn, each with a key of its own.
+    """Builds a full segment of one-record batches from `PRODUCERS` idempotent producers, each with its own key.
 
     The producers repeat their sequence number, so no checksum has to be computed twice; only a leader's append checks sequences.
     """
@@ -53,7 +53,7 @@ class SmallBatches:
         self.count = SEGMENT_BYTES // self._batch_bytes
 
     def write(self, directory: Path, count: int) -> None:
-        """Replace the log of a partition by so many batches, with the indexes and the snapshot that a clean stop leaves."""
+        """Replace a partition's log by `count` batches, with the indexes and producer snapshot of a clean shutdown."""
         _empty(directory)
         with _file(directory, 0, LOG).open("wb") as file:
             for first in range(0, count, PRODUCERS):
@@ -78,7 +78,7 @@ class SmallBatches:
 
 
 def write_segments(directory: Path, count: int) -> None:
-    """Replace the log of a partition by so many segments of one record."""
+    """Replace a partition's log by `count` segments of one record each."""
     _empty(directory)
     for offset in range(count):
         _file(directory, offset, LOG).write_bytes(build_batch([(b"k", b"v")], now_ms(), base_offset=offset, leader_epoch=0))

@@ -1,6 +1,7 @@
-"""From measured figures to the rows of a table: medians, quartiles, ratios and bounds.
+"""Turns the figures of the broker benchmarks into table rows with medians, quartiles, ratios and verdicts.
 
-Owns the bounds. Nothing here measures or prints.
+A figure is a named result of a measurement, such as "produce 1 kB, MB/s". This module also defines the goals (bounds) that the
+figures must meet.
 """
 
 import statistics
@@ -14,7 +15,8 @@ MISSED, FAILED = "MISSED", "FAILED"
 REASON_LENGTH = 160
 Figures = dict[str, float]
 Bounds = dict[str, tuple[str, float, bool]]
-# Figure, its bound or aim, and whether more is better. A bound with `aim` is a goal, not a promise.
+# Bounds on the ratio to Apache Kafka, by number of brokers and figure: "must" or "aim", the limit, and whether more is better.
+# Missing an aim does not fail the run.
 BOUNDS: dict[int, Bounds] = {
     1: {
         "start to first acknowledged record, s": ("must", 0.1, False),
@@ -50,7 +52,7 @@ BOUNDS: dict[int, Bounds] = {
         "produce 1 kB from 8 processes, MB/s": ("must", 1.5, True),
         "acknowledged p99 to 8 processes, ms": ("must", 1.0, False),
         "flush.messages=1, 8 producers, records/s": ("aim", 3.0, True),
-        # No more than Kafka's. Both are the client's own time-out of 60 s, and it looks for time-outs once a second.
+        # Both sides take the client's timeout of 60 s, which it checks once a second; hence the 2 % of tolerance.
         "leader stopped (SIGSTOP), s without acknowledgement": ("must", 1.02, False),
         "1,000 partitions created, s": ("must", 1.0, False),
         "2 GB moved, s": ("must", 1.0, False),
@@ -101,7 +103,7 @@ ABSOLUTE = {
         **{f"leader killed, {shape}, s without acknowledgement": 1.0 for shape in SHAPES},
     },
 }
-# The figures of `other_client` begin alike, and have one bound.
+# All figures of `LatencyProbe` have this prefix and share one bound.
 LONGEST_WAIT, LONGEST_WAIT_MS = "longest wait beside", 100.0
 # For these the worst value counts, not the median.
 WORST = frozenset(name for name in ABSOLUTE[3] if "killed" in name)
@@ -115,7 +117,7 @@ class Outcome:
     failures: list[str] = field(default_factory=list)
 
     def values(self, name: str) -> list[float]:
-        return [one[name] for one in self.figures if name in one]
+        return [run[name] for run in self.figures if name in run]
 
 
 # By the measurement's name, then by side.
@@ -123,34 +125,34 @@ Results = dict[str, dict[str, Outcome]]
 
 
 def reason(error: BaseException) -> str:
-    """The first line of an error, shortened for the table."""
+    """Return the first line of an error, shortened to fit a table cell."""
     first = str(error).partition("\n")[0].replace("|", "/")
     return f"{type(error).__name__}: {first}"[:REASON_LENGTH]
 
 
 def rows(results: Results, brokers: int) -> list[tuple[str, ...]]:
-    """The rows under HEADER. A measurement that failed on a side, even once, has another row with the reason."""
-    made: list[tuple[str, ...]] = []
+    """Return the table's rows, with the columns of HEADER. A measurement that failed gets an extra row with the reason."""
+    table_rows: list[tuple[str, ...]] = []
     for measurement, sides in results.items():
         ours, theirs = sides[OURS], sides.get(THEIRS, Outcome())
         for name in dict.fromkeys(chain.from_iterable([*ours.figures, *theirs.figures])):
-            made.append(_row(name, ours, theirs, brokers))
+            table_rows.append(_row(name, ours, theirs, brokers))
         if ours.failures or theirs.failures:
             reasons = [f"{side}: {why}" for side, outcome in sides.items() for why in dict.fromkeys(outcome.failures)]
-            made.append((measurement, _failed(ours), _failed(theirs), "-", "; ".join(reasons), FAILED))
-    return made
+            table_rows.append((measurement, _failed(ours), _failed(theirs), "-", "; ".join(reasons), FAILED))
+    return table_rows
 
 
 def _row(name: str, ours: Outcome, theirs: Outcome, brokers: int) -> tuple[str, ...]:
-    mine, other = ours.values(name), theirs.values(name)
-    if not mine:
-        return name, "failed", spread(other), "-", "", ""
-    shown = max(mine) if name in WORST else statistics.median(mine)
-    left = spread(mine, worst=name in WORST)
-    if not other:
+    our_values, their_values = ours.values(name), theirs.values(name)
+    if not our_values:
+        return name, "failed", spread(their_values), "-", "", ""
+    shown = max(our_values) if name in WORST else statistics.median(our_values)
+    left = spread(our_values, worst=name in WORST)
+    if not their_values:
         return name, left, "failed" if theirs.failures else "-", "-", *verdict(name, shown, None, brokers)
-    found = ratios(mine, other)
-    right = spread(other, worst=name in WORST)
+    found = ratios(our_values, their_values)
+    right = spread(their_values, worst=name in WORST)
     # An absolute bound needs no ratio, and one to a value near zero, such as the growth of memory, would mean nothing.
     ratio = "-" if name in ABSOLUTE[brokers] else spread(found)
     return name, left, right, ratio, *verdict(name, shown, statistics.median(found), brokers)
@@ -161,11 +163,11 @@ def _failed(outcome: Outcome) -> str:
     return f"{times} of {times + len(outcome.figures)} failed" if times else "-"
 
 
-def ratios(mine: Sequence[float], other: Sequence[float]) -> list[float]:
-    """Rounds alternate, so they are compared in pairs; with more rounds on one side, medians are compared."""
-    if len(mine) == len(other):
-        return [a / b if b else float("inf") for a, b in zip(mine, other, strict=True)]
-    return ratios([statistics.median(mine)], [statistics.median(other)])
+def ratios(our_values: Sequence[float], their_values: Sequence[float]) -> list[float]:
+    """Divide our values by theirs, round by round. If the sides ran different numbers of rounds, divide the medians."""
+    if len(our_values) == len(their_values):
+        return [a / b if b else float("inf") for a, b in zip(our_values, their_values, strict=True)]
+    return ratios([statistics.median(our_values)], [statistics.median(their_values)])
 
 
 def rounded(value: float) -> str:
@@ -176,7 +178,7 @@ def rounded(value: float) -> str:
 
 
 def spread(values: Sequence[float], *, worst: bool = False) -> str:
-    """The median, with the quartiles in brackets when there are several values; `worst` adds the greatest."""
+    """Format the median, with the quartiles in brackets if there are several values. `worst` adds the maximum."""
     if len(values) == 1:
         return rounded(values[0])
     low, middle, high = statistics.quantiles(values, n=4, method="inclusive")
@@ -184,7 +186,7 @@ def spread(values: Sequence[float], *, worst: bool = False) -> str:
 
 
 def verdict(name: str, value: float, ratio: float | None, brokers: int) -> tuple[str, str]:
-    """The bound of a figure in words, and whether it holds."""
+    """Return the text of a figure's bound and whether it is met, or two empty strings if it has no bound."""
     bound = LONGEST_WAIT_MS if name.startswith(LONGEST_WAIT) else ABSOLUTE[brokers].get(name)
     if bound is not None:
         return f"must be <= {bound:g}", "holds" if value <= bound else MISSED

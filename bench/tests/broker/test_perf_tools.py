@@ -1,4 +1,4 @@
-"""What Kafka's measuring tools write, in the form that 4.3.1 gives it."""
+"""Tests the parsing of the output of Kafka's producer and consumer performance tools, on samples from Kafka 4.3.1."""
 
 import pytest
 
@@ -16,24 +16,24 @@ CONSUMED = "2026-12-24 12:04:38:924, 2026-12-24 12:04:50:102, 7.6294, 0.6825, 80
 GAVE_UP = "WARNING: Exiting before consuming the expected number of records: timeout (10000 ms) exceeded.\n"
 
 
-def test_the_producer_sums_up_in_its_last_line() -> None:
+def test_producer_figures_come_from_the_last_summary_line() -> None:
     assert parse_produced(PRODUCED, 8000) == {
         "kafka-producer-perf-test 1 kB, MB/s": pytest.approx(104.8576),
         "kafka-producer-perf-test 1 kB, acknowledged p99, ms": 751,
     }
 
 
-def test_the_consumer_is_measured_without_the_forming_of_its_group() -> None:
+def test_consumer_throughput_excludes_the_rebalance_time() -> None:
     assert parse_consumed(NAMES + CONSUMED, 8000) == {"kafka-consumer-perf-test 1 kB, MB/s": pytest.approx(209.7152)}
 
 
 @pytest.mark.parametrize("output", ["", PRODUCED.splitlines()[0], PRODUCED])
-def test_a_producer_that_sent_less_is_an_error(output: str) -> None:
+def test_producer_output_with_too_few_records_raises(output: str) -> None:
     with pytest.raises(RuntimeError, match="did not report 9000 records"):
         parse_produced(output, 9000)
 
 
 @pytest.mark.parametrize("output", ["", NAMES, NAMES + GAVE_UP + CONSUMED])
-def test_a_consumer_that_got_less_is_an_error(output: str) -> None:
+def test_consumer_output_with_too_few_records_raises(output: str) -> None:
     with pytest.raises(RuntimeError, match="did not report 9000 records"):
         parse_consumed(output, 9000)

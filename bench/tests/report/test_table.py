@@ -1,4 +1,4 @@
-"""Medians, quartiles and ratios, and what a table says about a measurement that failed."""
+"""Tests how benchmark results become table rows: medians, quartiles, ratios to Apache Kafka, bounds and failures."""
 
 import pytest
 
@@ -22,31 +22,32 @@ KILLED = "leader killed, s without acknowledgement"
 
 
 def outcome(name: str, *values: float, failures: tuple[str, ...] = ()) -> Outcome:
+    """Return the outcome of one side, with one round for each value of the figure `name`."""
     return Outcome([{name: value} for value in values], list(failures))
 
 
-def test_a_spread_is_the_median_with_the_quartiles() -> None:
+def test_spread_shows_the_median_and_the_quartiles() -> None:
     assert spread([5, 1, 4, 2, 3]) == "3 (2 to 4)"
     assert spread([1, 2]) == "1.50 (1.25 to 1.75)"
     assert spread([7]) == "7"
     assert spread([1, 1, 9], worst=True) == "1 (1 to 5), worst 9"
 
 
-def test_a_result_has_three_significant_digits() -> None:
+def test_results_are_rounded_to_three_significant_digits() -> None:
     values = (205604.69, 311.34, 99.96, 37.86, 22.0, 1.257, 0.994, 0.004, -12.26, float("inf"))
     assert " ".join(map(rounded, values)) == "206,000 311 100 37.9 22 1.26 0.99 0.00 -12.3 inf"
 
 
-def test_rounds_are_compared_one_by_one() -> None:
+def test_ratios_are_computed_round_by_round() -> None:
     """The machine was slow in the second round, for both."""
     assert ratios([10, 100], [5, 50]) == [2, 2]
 
 
-def test_what_was_done_more_often_on_one_side_is_compared_by_its_median() -> None:
+def test_ratio_uses_medians_when_the_numbers_of_rounds_differ() -> None:
     assert ratios([1, 2, 30], [4]) == [0.5]
 
 
-def test_a_ratio_to_nothing_is_no_error() -> None:
+def test_ratio_to_zero_is_infinite() -> None:
     assert ratios([1], [0]) == [float("inf")]
 
 
@@ -65,13 +66,13 @@ def test_a_row_has_both_sides_and_their_ratio() -> None:
     )
 
 
-def test_an_absolute_bound_has_no_ratio() -> None:
+def test_row_with_an_absolute_bound_has_no_ratio() -> None:
     name = "memory for 200 clients that do not read, MB"
     results = {"stalled-readers": {OURS: outcome(name, 0.87), THEIRS: outcome(name, -0.07)}}
     assert rows(results, 1) == [(name, "0.87", "-0.07", "-", "must be <= 64", "holds")]
 
 
-def test_the_worst_kill_counts() -> None:
+def test_failover_verdict_uses_the_worst_round_instead_of_the_median() -> None:
     results = {"kill": {OURS: outcome(KILLED, 0.1, 0.1, 0.1, 1.5), THEIRS: outcome(KILLED, 10)}}
     (row,) = rows(results, 3)
     assert row[1].endswith("worst 1.50")
@@ -86,7 +87,7 @@ def test_the_worst_kill_counts() -> None:
         (outcome("x", 1, failures=("no",)), outcome("x", 2), ("1", "2"), ("1 of 2 failed", "-")),
     ],
 )
-def test_a_failure_on_one_side_leaves_the_other(
+def test_failure_on_one_side_adds_a_row_and_keeps_the_successful_results(
     ours: Outcome, theirs: Outcome, cells: tuple[str, str], times: tuple[str, str]
 ) -> None:
     figure, failure = rows({"measurement": {OURS: ours, THEIRS: theirs}}, 1)
@@ -95,14 +96,14 @@ def test_a_failure_on_one_side_leaves_the_other(
     assert failure[-2] == f"{OURS if ours.failures else THEIRS}: no"
 
 
-def test_what_failed_on_both_sides_has_a_row_too() -> None:
+def test_measurement_that_failed_on_both_sides_has_a_row_with_both_reasons() -> None:
     results = {"cut-off": {OURS: Outcome(failures=["needs root"]), THEIRS: Outcome(failures=["needs root"])}}
     assert rows(results, 3) == [
         ("cut-off", "1 of 1 failed", "1 of 1 failed", "-", "ours: needs root; Apache Kafka: needs root", FAILED)
     ]
 
 
-def test_our_side_alone_has_no_ratio_and_only_its_own_bounds() -> None:
+def test_run_without_kafka_has_no_ratios_and_checks_only_absolute_bounds() -> None:
     results = {"all": {OURS: Outcome([{"memory idle, MB": 70, "produce 1 kB, MB/s": 100}])}}
     assert rows(results, 1) == [
         ("memory idle, MB", "70", "-", "-", "must be <= 60", MISSED),
@@ -110,14 +111,14 @@ def test_our_side_alone_has_no_ratio_and_only_its_own_bounds() -> None:
     ]
 
 
-def test_an_aim_that_is_missed_is_no_failure() -> None:
+def test_missed_aim_is_reported_as_not_reached() -> None:
     assert verdict("produce 100 B, MB/s", 50, 0.5, 1) == ("aim >= 1 x", "not reached")
 
 
-def test_a_reason_fits_into_a_cell() -> None:
+def test_failure_reason_is_one_short_line_without_table_separators() -> None:
     assert reason(RuntimeError("a | b\nmore")) == "RuntimeError: a / b"
     assert len(reason(RuntimeError("x" * 1000))) == REASON_LENGTH
 
 
-def test_every_longest_wait_has_one_bound() -> None:
+def test_longest_wait_over_100_ms_misses_the_shared_bound() -> None:
     assert verdict("longest wait beside Fetch, ms", 101, None, 3) == ("must be <= 100", MISSED)

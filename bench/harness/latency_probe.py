@@ -1,4 +1,4 @@
-"""A client in a process of its own that asks a broker for its API versions again and again, and notes its longest wait."""
+"""Measures how long a busy broker stalls other clients: a separate process sends ApiVersions requests in a loop."""
 
 import time
 from collections.abc import Iterator
@@ -15,17 +15,17 @@ PAUSE_SECONDS, TIMEOUT_SECONDS = 0.002, 120.0
 Address = tuple[str, int]
 
 
-class OtherClient:
-    """A client process that measures how long a broker keeps it waiting. `figures` gets a row for each `beside` block."""
+class LatencyProbe:
+    """Controls the probing process. Each `measuring` block adds its longest response time to `figures`."""
 
     def __init__(self) -> None:
         self.figures: Figures = {}
         context = get_context("spawn")
-        self._pipe, its_pipe = context.Pipe()
-        self._process = context.Process(target=_ask_on_demand, args=(its_pipe,))
+        self._pipe, child_pipe = context.Pipe()
+        self._process = context.Process(target=_ask_on_demand, args=(child_pipe,))
         self._process.start()
-        its_pipe.close()
-        # It has finished its imports, so a block is watched from its start.
+        child_pipe.close()
+        # Wait until the process has finished its imports, so that it covers the first block from its start.
         self._pipe.recv()
 
     def close(self) -> None:
@@ -33,8 +33,8 @@ class OtherClient:
         self._process.join()
 
     @contextmanager
-    def beside(self, name: str, address: Address) -> Iterator[None]:
-        """Measure the longest wait at this broker while the block runs."""
+    def measuring(self, name: str, address: Address) -> Iterator[None]:
+        """Record the longest response time of the broker at `address` while the block runs."""
         self._pipe.send(address)
         yield
         self._pipe.send(None)
@@ -42,7 +42,7 @@ class OtherClient:
 
 
 def _ask_on_demand(pipe: Pipe) -> None:
-    """In the other process. An address in the pipe begins a measurement, and the next message ends it."""
+    """Run the probing process. An address from the pipe starts a measurement, and the next message ends it."""
     request = ApiVersionsRequest(client_software_name="bench", client_software_version="1")
     pipe.send(None)
     while True:
