@@ -1,10 +1,10 @@
-"""Builds a distribution that needs other members of this repository, without naming them to a package index (ADR 0037).
+"""Builds a distribution that bundles other members (Python projects) of this repository, instead of requiring them (ADR 0037).
 
-Whoever owns one of our names at an index would supply the code. So `[tool.bundle] dependencies` of a pyproject.toml lists members
-by path, beside ordinary requirements. The wheel carries a copy of those members in a directory of its own, which a .pth file adds
-to the end of `sys.path`, and requires what they require. No two distributions own the same module's file.
+If we required them by name, whoever owns that name at a package index could supply the code. So `[tool.bundle] dependencies` in a
+pyproject.toml lists members by path, beside ordinary requirements. The wheel contains a copy of those members in a private
+directory, which a .pth file appends to `sys.path`, and inherits their requirements. No two distributions install the same file.
 
-The setup.py of such a member is a link to this file. setuptools runs it in the directory of the project that is built.
+The setup.py of each such member is a symbolic link to this file. setuptools runs it in the directory of the project being built.
 """
 
 import base64
@@ -31,7 +31,7 @@ MEMBER = re.compile(r"(?P<path>\.[^\[]*)(\[(?P<extras>.*)\])?")
 
 @dataclass
 class Bundle:
-    """What a project takes from the members that it needs."""
+    """The requirements and files that a project takes from the members that it depends on."""
 
     requirements: set[str] = field(default_factory=set)
     # Path in the bundle's directory -> content.
@@ -43,7 +43,7 @@ class Bundle:
 
 
 def collect(project: Path) -> Bundle:
-    """The bundle of the project in this directory, which is in a checkout or an unpacked source distribution."""
+    """Return the bundle of the project in this directory, which is in a checkout or an unpacked source distribution."""
     if (project / SDIST_REQUIREMENTS).is_file():
         return Bundle(set((project / SDIST_REQUIREMENTS).read_text("utf-8").splitlines()), files_in(project / SDIST_FILES))
     bundle = Bundle()
@@ -56,19 +56,19 @@ def collect(project: Path) -> Bundle:
 
 
 def name_in(requirement: str) -> str:
-    """The distribution's name, in the one spelling that an index compares (PEP 503)."""
+    """Return the normalised distribution name (PEP 503) of a requirement."""
     return re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", requirement.strip())[0]).lower()
 
 
 def add(bundle: Bundle, project: Path, extras: list[str]) -> None:
-    """Add what the project needs, and what the members among that need."""
+    """Add the project's requirements and members to the bundle, recursively."""
     manifest = tomllib.loads((project / "pyproject.toml").read_text("utf-8"))
     bundle.names.add(name_in(manifest["project"]["name"]))
     tool = manifest.get("tool", {})
     if "board" in tool:
         bundle.files |= service_files(project)
     needed = [*manifest["project"].get("dependencies", []), *tool.get("bundle", {}).get("dependencies", [])]
-    needed += [one for extra in extras for one in manifest["project"]["optional-dependencies"][extra]]
+    needed += [requirement for extra in extras for requirement in manifest["project"]["optional-dependencies"][extra]]
     for requirement in needed:
         member = MEMBER.fullmatch(requirement)
         if member is None:
@@ -80,12 +80,12 @@ def add(bundle: Bundle, project: Path, extras: list[str]) -> None:
         for directory in found:
             bundle.sources.add(directory / "src")
             add(bundle, directory, member["extras"].split(",") if member["extras"] else [])
-    # A wheel is the same for all extras, so it carries their members always. What those require, the extra names.
+    # One wheel serves all extras, so it always contains their members. Each extra lists its members' requirements itself.
     bundle.sources |= {(project / path / "src").resolve() for path in tool.get("bundle", {}).get("for-extras", [])}
 
 
 def service_files(service: Path) -> dict[str, bytes]:
-    """What `board up` needs of a service besides its package: manage.py, and the manifest with the package's name."""
+    """Return the files that `board up` needs besides a service's package: manage.py and the service's manifest."""
     packages = [settings.parent.name for settings in service.glob("src/*/settings.py")]
     if len(packages) != 1:
         raise SystemExit(f"{service}: there must be one package with settings, src/PACKAGE/settings.py")
@@ -95,7 +95,7 @@ def service_files(service: Path) -> dict[str, bytes]:
 
 
 def files_in(directory: Path) -> dict[str, bytes]:
-    """All files by their relative path, except what Python, setuptools and editors leave there."""
+    """Return the contents of all files by relative path, without caches, build metadata and editor backups."""
     paths = [path.relative_to(directory) for path in sorted(directory.rglob("*")) if path.is_file()]
     left_over = re.compile(r"__pycache__|.*\.egg-info|\..*|.*~")
     return {path.as_posix(): (directory / path).read_bytes() for path in paths if not any(map(left_over.fullmatch, path.parts))}
@@ -121,12 +121,12 @@ def extend_wheel(command: Command, files: dict[str, bytes], paths: list[str]) ->
 
 
 def bundle_directory(command: Command) -> str:
-    """Named after the distribution, so that no other one owns it."""
+    """Return the name of the directory for bundled members, which is unique to the distribution."""
     return f"{command.distribution.get_name().replace('-', '_')}_bundle"
 
 
 class Wheel(bdist_wheel):
-    """Carries copies of the members."""
+    """Builds a wheel that contains copies of the members."""
 
     def run(self) -> None:
         super().run()
@@ -135,7 +135,7 @@ class Wheel(bdist_wheel):
 
 
 class EditableWheel(editable_wheel):
-    """Points to the members in the checkout."""
+    """Builds an editable wheel that points to the members in the checkout."""
 
     def run(self) -> None:
         super().run()
@@ -143,7 +143,7 @@ class EditableWheel(editable_wheel):
 
 
 class SourceDistribution(sdist):
-    """Carries all that the wheel is built from."""
+    """Builds a source distribution that contains the bundle, so that a wheel can be built without the checkout."""
 
     def make_release_tree(self, base_dir: str, files: list[str]) -> None:
         super().make_release_tree(base_dir, [name for name in files if name != "setup.py"])  # it may be a link
@@ -157,7 +157,7 @@ class SourceDistribution(sdist):
 
 
 if __name__ == "__main__":
-    # In a directory build/ that stays, modules that have been deleted since would get into the next wheel.
+    # A persistent build/ directory would put modules that have since been deleted into the next wheel.
     with tempfile.TemporaryDirectory() as build_base:
         setup(
             install_requires=sorted(collect(Path()).requirements),

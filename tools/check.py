@@ -1,7 +1,4 @@
-"""`./board check`: lint, format, types, layers and Django's deployment checks, each by its own tool, and one line for each.
-
-As many run at once as there are cores.
-"""
+"""`./board check`: runs ruff, djade, mypy, import-linter and Django's deployment checks in parallel, with one line for each."""
 
 import os
 import subprocess
@@ -26,14 +23,14 @@ PLAIN = (
     "playground/src",
     "cli/src",
 )
-# What has Django in it is checked by itself: the services are separate programs, each with a settings module of its own.
+# Django packages get one mypy run each, because each service has its own settings module.
 DJANGO = {
     "libs/servicekit/src libs/events/src/board_rules": "sample_service.settings",
     **{f"services/{service.name}/src": f"{service.package}.settings" for service in SERVICES.values()},
 }
 TEMPLATES = sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("services/*/src/*/*/templates/**/*.html"))
 SETTINGS = {
-    # They are loaded, the database is never opened.
+    # The settings need a database URL, but the database is never opened.
     "DATABASE_URL": "sqlite:////dev/null",
     # Where the sample service of servicekit's tests is.
     "PYTHONPATH": str(ROOT / "libs/servicekit/tests"),
@@ -51,7 +48,7 @@ class Step:
 
 def django_types(path: str, settings_module: str) -> Step:
     environment = {**SETTINGS, "DJANGO_SETTINGS_MODULE": settings_module}
-    # Django's types depend on the settings: in one cache, each package would throw away what the one before it found.
+    # Django's types depend on the settings, so each package would invalidate a shared mypy cache.
     options = ("--config-file", "services/mypy.ini", "--cache-dir", f".mypy_cache/{settings_module}")
     return Step(f"types of {path} (mypy --strict)", ("mypy", *options, *path.split()), environment)
 
@@ -64,7 +61,7 @@ def deployment(service: Service) -> Step:
 
 
 def layers() -> str:
-    """.importlinter with the packages of all services."""
+    """Return the configuration in .importlinter, with the packages of all services filled in."""
     packages = "".join(f"    {service.package}\n" for service in SERVICES.values())
     return (ROOT / ".importlinter").read_text("utf-8").replace("    {services}\n", packages)
 

@@ -32,7 +32,7 @@ KIT, WEB, READING = "libs/servicekit/src/servicekit", "services/web/src/board_we
 WITHOUT_POSTGRESQL = ("-k", "not postgresql")
 
 
-def below(directory: str, names: str) -> list[str]:
+def paths_in(directory: str, names: str) -> list[str]:
     return [f"{directory}/{name}" for name in names.split()]
 
 
@@ -43,30 +43,30 @@ TARGETS = {
         next(suite.arguments for suite in SUITES if suite.name == "broker"),
     ),
     "servicekit": (
-        below(KIT, "outbox/* inbox/* rest/identity.py rest/revocations.py rest/service_key.py"),
-        below("libs/servicekit/tests", "outbox inbox consuming/test_inbox_letters.py")
-        + below("libs/servicekit/tests/rest", "test_identity.py test_revocations.py test_service_key.py"),
+        paths_in(KIT, "outbox/* inbox/* rest/identity.py rest/revocations.py rest/service_key.py"),
+        paths_in("libs/servicekit/tests", "outbox inbox consuming/test_inbox_letters.py")
+        + paths_in("libs/servicekit/tests/rest", "test_identity.py test_revocations.py test_service_key.py"),
     ),
     "article": (
-        [READING, *below("services/article/src/article", "audiences.py boards.py moderation.py services.py writers.py")],
+        [READING, *paths_in("services/article/src/article", "audiences.py boards.py moderation.py services.py writers.py")],
         ["services/article/tests", *WITHOUT_POSTGRESQL],
     ),
     "comment": (
-        [READING, *below("services/comment/src/comment", "articles.py moderation.py services.py")],
+        [READING, *paths_in("services/comment/src/comment", "articles.py moderation.py services.py")],
         ["services/comment/tests", *WITHOUT_POSTGRESQL],
     ),
     "rules": ([READING], ["libs/events/tests/test_reading_policy.py"]),
-    "popular": ([READING], [*below("services/popular/tests", "test_lease.py test_private.py"), *WITHOUT_POSTGRESQL]),
+    "popular": ([READING], [*paths_in("services/popular/tests", "test_lease.py test_private.py"), *WITHOUT_POSTGRESQL]),
     "read-view": ([READING], ["services/read-view/tests/test_private.py", *WITHOUT_POSTGRESQL]),
     "web": (
         [
             READING,
-            *below(KIT, "rest/revocations.py"),
-            *below(WEB, "accounts/admission.py accounts/standing.py clients/reader.py console/access.py ui/reading.py"),
+            *paths_in(KIT, "rest/revocations.py"),
+            *paths_in(WEB, "accounts/admission.py accounts/standing.py clients/reader.py console/access.py ui/reading.py"),
         ],
         [
-            *below("services/web/tests", "accounts ui/test_reading.py pages/test_access.py"),
-            *below("services/web/tests", "console/test_access.py console/test_pages.py moderation/test_standing_pages.py"),
+            *paths_in("services/web/tests", "accounts ui/test_reading.py pages/test_access.py"),
+            *paths_in("services/web/tests", "console/test_access.py console/test_pages.py moderation/test_standing_pages.py"),
             *WITHOUT_POSTGRESQL,
         ],
     ),
@@ -79,7 +79,7 @@ Tests = dict[str, float]
 
 
 def copy_tree(tree: Path) -> None:
-    """Brings the copy up to date. Unchanged files keep their times, and so their bytecode."""
+    """Update the copy of the repository. Unchanged files keep their modification times, so their bytecode stays valid."""
     command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     names = {name for name in subprocess.check_output(command, cwd=ROOT, text=True).split("\0") if (ROOT / name).is_file()}
     for stale in [path for path in tree.rglob("*.py") if str(path.relative_to(tree)) not in names]:
@@ -135,7 +135,7 @@ class Pytest:
         self._replies.close()
 
 
-class Judge:
+class MutantRunner:
     """Runs mutants against the tests that one set of pytest arguments collects."""
 
     def __init__(self, name: str, tree: Path, patterns: list[str], arguments: list[str]) -> None:
@@ -160,7 +160,7 @@ class Judge:
         self._pytest.close()
 
     def verdict(self, mutant: Mutant, budget: float) -> dict[str, str]:
-        """`outcome` is in CAUGHT only if the same tests in the same order pass without the mutant."""
+        """Run the tests that cover a mutant. It counts as caught only if the same tests pass without it, in the same order."""
         path = self._tree / mutant.file
         function, lines = place_of(mutant, path.read_text("utf-8"))
         contexts = self._contexts(str(path))
@@ -187,7 +187,7 @@ class Judge:
         return {"outcome": "not executed"}
 
     def _select(self, names: set[str], file: str, budget: float) -> tuple[Tests, bool]:
-        """The nearest and fastest of these tests that fit into `budget` CPU seconds, and whether that is all of them."""
+        """Return the nearest and fastest tests that fit into `budget` CPU seconds, and whether that is all of them."""
         known = names & self._seconds.keys()
         tests, spent = Tests(), 0.0
         for name in sorted(known, key=lambda name: ("postgresql" in name, distance(name, file), self._seconds[name], name)):
@@ -213,7 +213,7 @@ class Judge:
 
 
 def distance(test: str, file: str) -> int:
-    """0 for the tests of the module itself, 1 for those of its package, 2 for all others."""
+    """Return 0 for a test of the mutated module itself, 1 for a test of its package, and 2 for any other."""
     test_file, source = Path(test.partition("::")[0]), Path(file)
     if test_file.parent.name not in source.parts[3:] and test_file.parent.name != "tests":
         return 2
@@ -221,7 +221,7 @@ def distance(test: str, file: str) -> int:
 
 
 def place_of(mutant: Mutant, source: str) -> tuple[int | None, range]:
-    """The first line of the outermost function whose body has the mutant, if there is one, and the lines of its statement."""
+    """Return the first line of the outermost function that contains the mutant (or None), and the lines of its statement."""
     first = mutant.locate(source)
     last = first + max(len(mutant.before), 1) - 1
     function, lines = None, range(first, last + 1)
@@ -240,6 +240,7 @@ def read_mutants(directory: Path) -> list[Mutant]:
 
 
 def run_draw(directory: Path, count: int, seed: int, budget: float) -> None:
+    """Draw `count` mutants, test each one, and print the survivors. The journal in `directory` lets a stopped run resume."""
     tree, journal = directory / "tree", directory / "verdicts.jsonl"
     if not tree.exists():
         copy_tree(tree)
@@ -252,8 +253,8 @@ def run_draw(directory: Path, count: int, seed: int, budget: float) -> None:
     with contextlib.ExitStack() as stack:
 
         @cache
-        def judge(name: str) -> Judge:
-            return stack.enter_context(contextlib.closing(Judge(name, tree, *TARGETS[name])))
+        def runner(name: str) -> MutantRunner:
+            return stack.enter_context(contextlib.closing(MutantRunner(name, tree, *TARGETS[name])))
 
         for mutant in mutants:
             known = verdicts.get(mutant.id)
@@ -261,7 +262,7 @@ def run_draw(directory: Path, count: int, seed: int, budget: float) -> None:
                 continue
             replies = []
             for name in [name for name, (patterns, _) in TARGETS.items() if mutant.is_in(patterns)]:
-                replies.append(judge(name).verdict(mutant, budget))
+                replies.append(runner(name).verdict(mutant, budget))
                 if replies[-1]["outcome"] in CAUGHT:
                     break
             best = max(replies, key=lambda reply: (reply["outcome"] in CAUGHT, reply["outcome"]))
@@ -275,17 +276,17 @@ def run_draw(directory: Path, count: int, seed: int, budget: float) -> None:
 
 
 def retry(directory: Path, ids: list[str], arguments: list[str]) -> bool:
-    """Whether the tests that pytest collects with `arguments` catch all these mutants."""
+    """Return whether the tests that pytest collects with `arguments` catch all these mutants."""
     known = {mutant.id: mutant for mutant in read_mutants(directory)}
     if unknown := [name for name in ids if name not in known]:
         sys.exit(f"{directory}/mutants.json has no mutant {', '.join(unknown)}")
     mutants, tree, caught = [known[name] for name in ids], ROOT / "dist/mutants/retry/tree", 0
     copy_tree(tree)
     (tree.parent / "retry.json").unlink(missing_ok=True)
-    with contextlib.closing(Judge("retry", tree, [mutant.file for mutant in mutants], arguments)) as judge:
+    with contextlib.closing(MutantRunner("retry", tree, [mutant.file for mutant in mutants], arguments)) as runner:
         for mutant in mutants:
             try:
-                reply = judge.verdict(mutant, float("inf"))
+                reply = runner.verdict(mutant, float("inf"))
             except LookupError as error:
                 reply = {"outcome": str(error)}
             caught += reply["outcome"] in CAUGHT

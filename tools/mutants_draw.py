@@ -1,4 +1,4 @@
-"""Draws mutants uniformly from all that mutmut's operators, and the removal of a statement, can make of some files."""
+"""Randomly draws mutants (small code changes) for `mutants.py`, by mutmut's operators or by removing a statement."""
 
 import random
 from collections.abc import Iterator
@@ -7,13 +7,13 @@ from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any
 
-# What may be replaced by `pass` inside a function.
+# The libcst statement types that may be replaced by `pass` inside a function.
 REMOVABLE = ("Assign", "AnnAssign", "AugAssign", "Expr", "Return", "Raise", "Break", "Continue", "Del", "Assert")
 
 
 @dataclass(frozen=True)
 class Mutant:
-    """The lines `before`, from `line` of `file` on, become the lines `after`."""
+    """A change that replaces the lines `before`, starting at `line` of `file`, by the lines `after`."""
 
     id: str
     operator: str
@@ -30,7 +30,7 @@ class Mutant:
         return any(fnmatch(self.file, pattern) for pattern in patterns)
 
     def locate(self, source: str) -> int:
-        """The number of its first line, which later edits of the file may have moved. Raises LookupError if it is gone."""
+        """Return the mutant's first line in `source`, where later edits may have moved it. Raises LookupError if it is gone."""
         lines = source.splitlines(keepends=True)
         places = [index + 1 for index in range(len(lines)) if lines[index : index + len(self.before)] == self.before]
         if not places:
@@ -43,7 +43,7 @@ class Mutant:
 
 
 def draw(tree: Path, patterns: list[str], count: int, seed: int) -> list[Mutant]:
-    """The same files and seed give the same mutants. `patterns` are relative to `tree`, and their `*` matches `/` too."""
+    """Draw `count` mutants, reproducibly for a seed. `patterns` are relative to `tree`, and their `*` also matches `/`."""
     import libcst  # noqa: PLC0415 (slow to import, and a retry does not need it)
 
     files = {path for pattern in patterns for path in tree.glob(pattern.replace("*", "**/*.py"))}
@@ -72,13 +72,13 @@ def draw(tree: Path, patterns: list[str], count: int, seed: int) -> list[Mutant]
 
 
 def equal_lines(old: list[str], new: list[str]) -> int:
-    """How many lines at the beginning are the same in both."""
+    """Return the length of the common prefix of two lists of lines."""
     shorter = min(len(old), len(new))
     return next((index for index in range(shorter) if old[index] != new[index]), shorter)
 
 
 def mutations(node: Any, in_function: bool = False) -> Iterator[tuple[str, Any, Any]]:
-    """The operator's name, the node and its replacement for each mutation below a libcst node, but for what never runs."""
+    """Yield (operator name, node, replacement) for each mutation below a libcst node, skipping code that never runs."""
     import libcst  # noqa: PLC0415
     from mutmut.mutation.mutators import mutation_operators  # noqa: PLC0415
 

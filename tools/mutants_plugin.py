@@ -1,7 +1,7 @@
-"""The pytest plugin of `mutants.py`. It records which tests execute which lines, or it runs tests on request.
+"""The pytest plugin for mutation testing (`mutants.py`). It records which tests cover which lines, or runs tests on request.
 
-To run tests on request, pytest collects once and forks for each request, so that a mutant pays for no import. The child gives
-the mutated function its new code in place.
+To run tests on request, pytest collects once and forks for each request, so that the imports are not repeated for each mutant.
+The child process replaces the code object of the mutated function.
 """
 
 import contextlib
@@ -64,7 +64,10 @@ def record(session: pytest.Session, output: Path) -> None:
 
 
 def serve(session: pytest.Session, descriptor: int) -> None:
-    """A request has `tests` (id -> CPU seconds), and may have the `file` and `line` of a function that has changed on disk."""
+    """Answer JSON requests from stdin, each in a forked child.
+
+    A request has `tests` (id -> CPU seconds), and may have the `file` and `line` of a function that has changed on disk.
+    """
     items = {item.nodeid: item for item in session.items}
     gc.unfreeze()
     functions = [found for found in gc.get_objects() if type(found) is FunctionType]
@@ -112,7 +115,7 @@ def run_in_child(request: dict[str, Any], items: dict[str, pytest.Item], functio
 
 
 def replace_code(file: str, line: int, functions: list[FunctionType]) -> bool:
-    """Gives the function that begins at this line the code that the file has for it. False if only an import can do that."""
+    """Reload the code of the function that starts at this line. Return False if the change needs a fresh import."""
     module = compile(Path(file).read_text("utf-8"), file, "exec", dont_inherit=True)
     code = next(code for code in code_objects(module) if code.co_firstlineno == line and code.co_name.isidentifier())
     for function in functions:

@@ -1,6 +1,6 @@
-"""`./board pictures`: a picture of every page of a running board, in both languages and themes, on a wide and a narrow screen.
+"""`./board pictures`: takes a screenshot of every page of a running board, in both languages and themes, wide and narrow.
 
-For the eyes of whoever changes the pages; what can be measured is in tests/browser.
+They are for reviewing changes to the pages by eye. The automatic checks are in tests/browser.
 """
 
 import argparse
@@ -31,14 +31,14 @@ def main() -> int:
             else:
                 member.sign_up()
             for language, theme, width in itertools.product(LANGUAGES, THEMES, WIDTHS):
-                with Visitor(chromium, arguments.url, language=language, theme=theme, width=width) as one:
-                    pages = one.paths()
-                    further = one.further_paths(pages) | (one.staff_paths(pages) if arguments.staff else {})
+                with Visitor(chromium, arguments.url, language=language, theme=theme, width=width) as visitor:
+                    pages = visitor.paths()
+                    further = visitor.further_paths(pages) | (visitor.staff_paths(pages) if arguments.staff else {})
                     for name, path in (pages | further).items():
                         if name not in pages:
-                            one.is_also(member)
+                            visitor.is_also(member)
                         picture = arguments.directory / f"{name}-{language}-{theme}-{width}.png"
-                        one.open(path).screenshot(path=picture)
+                        visitor.open(path).screenshot(path=picture)
                         print(picture)
     except BrowserMissing as missing:
         print(missing, file=sys.stderr)

@@ -1,4 +1,4 @@
-"""What the suites came to, read from pytest's JUnit files, and the summary of a run. Its last line is `N passed, N failed`."""
+"""Reads the results of test suites from pytest's JUnit files, and prints the summary of `./board test`."""
 
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,7 +11,7 @@ SLOWEST_SHOWN = 10
 
 @dataclass
 class Outcome:
-    """What one suite came to."""
+    """The result of one test suite."""
 
     passed: int = 0
     seconds: float = 0.0
@@ -22,7 +22,7 @@ class Outcome:
 
 
 def read(suite: Suite, report: Path) -> Outcome:
-    """The cases of a JUnit file; none when pytest did not come to writing it."""
+    """Parse a suite's JUnit file. The outcome is empty if pytest ended before writing it."""
     outcome = Outcome()
     for case in ElementTree.parse(report).iter("testcase") if report.exists() else ():
         name = f"{suite.name}: {case.get('classname', '')}::{case.get('name', '')}"
@@ -44,7 +44,7 @@ def line(suite: Suite, outcome: Outcome) -> str:
 
 
 def summarize(outcomes: list[Outcome], remark: str, *, require_all: bool) -> bool:
-    """Print the summary; whether the run is a success. With `require_all`, a test that did not run has failed."""
+    """Print the summary, ending in `N passed, N failed`, and return whether all passed. `require_all` fails skipped tests."""
     times = {name: seconds for outcome in outcomes for name, seconds in outcome.times.items()}
     failures = [name for outcome in outcomes for name in outcome.failures]
     not_run = [name for outcome in outcomes for name in outcome.not_run]

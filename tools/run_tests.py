@@ -1,11 +1,11 @@
-"""`./board test`: runs every suite of a tier as a pytest process of its own, and adds up what they say.
+"""`./board test`: runs each test suite of a tier (quick, full or soak) as a separate pytest process, and sums up the results.
 
-First come the suites that only compute, then those that wait for real processes and clocks; several of one sort at a time. They
-share no port (`tinykraft.testing.ports`), directory or database. No test is ever run a second time.
+CPU-bound suites run first, then those that wait for real processes and clocks, several of one kind at a time. They share no port
+(`tinykraft.testing.ports`), directory or database. No test is retried.
 
-A suite without a directory or without a test is a failure. With BOARD_REQUIRE_ALL=1 (set by .ci/run) so is every test that did
-not run. Not here: which suites there are (`suites`), which tests a tier has (`tiers`), the summary (`reports`), and the
-record that lets a soak continue (`soak_results`).
+A suite without a directory or without tests fails. With BOARD_REQUIRE_ALL=1 (set by .ci/run), so does every skipped test. See
+`suites` for the list of suites, `tiers` for the selection of tests, `reports` for the summary, and `soak_results` for resuming a
+soak.
 """
 
 import contextlib
@@ -42,13 +42,13 @@ What each suite said, and the time of every test, is kept in dist/tests.
 SUITE_TIMEOUT_SECONDS = {QUICK: 15 * 60, FULL: 45 * 60, SOAK: 2 * 60 * 60}
 END_SECONDS = 30
 POLL_SECONDS = 0.1
-# Between two lines of progress where they cannot replace each other, as in a log.
+# The interval between progress lines when the output is not a terminal.
 PROGRESS_SECONDS = 20
-# Suites in real time wait more than they compute: four of them keep two cores busy, or three if two run whole systems.
+# How many real-time suites run at once. They mostly wait: four keep two cores busy, or three if two run whole systems.
 LANES, LANES_OF_SYSTEMS, LANES_BESIDE_COMPOSE = 4, 3, 2
 # pytest's exit status when no test was found or selected.
 NOTHING_COLLECTED = 5
-# What a shell may have for other programs, and would change what the tests do, by the beginning of its name.
+# Prefixes of environment variables that are removed because they would change the tests. OURS is the exception.
 FOREIGN = ("ALLOWED_HOSTS", "BROKER_LOG_LEVEL", "CLUSTER_ID", "DJANGO_", "KAFKA_", "LOG_LEVEL", "PYTEST_")
 OURS = "KAFKA_PEER_LIBS"
 LOOPBACK = "localhost,127.0.0.1,::1"
@@ -56,12 +56,12 @@ LOOPBACK = "localhost,127.0.0.1,::1"
 
 @dataclass(frozen=True)
 class Plan:
-    """What was asked for."""
+    """The parsed command line: which suites run, in which tier, and how."""
 
     tier: str
     suites: list[Suite]
     pytest_options: list[str]
-    # Of everything that tests draw by chance; with 0 each takes its own fixed one.
+    # The seed of all randomness in the tests. With 0, each test uses its own fixed seed.
     seed: int
     # Whether suites that are recorded as passed are left out, and the earliest commit whose results count.
     resume: bool = False
@@ -69,7 +69,7 @@ class Plan:
 
     @property
     def live(self) -> bool:
-        """One suite has the terminal to itself, and so has each when pytest is given options."""
+        """Whether pytest writes directly to the terminal, which it does for a single suite or when it is given options."""
         return len(self.suites) == 1 or bool(self.pytest_options)
 
 
@@ -90,13 +90,13 @@ class Run:
 
     @property
     def progress(self) -> str:
-        """Its name, and how many tests have ended: pytest prints a character for each."""
+        """The suite's name and the number of finished tests, counted from the character that pytest prints for each."""
         ended = re.findall(rb"^[.sxXFE]+(?= |$)", self.output.read_bytes(), re.MULTILINE)
         return f"{self.suite.name} {sum(map(len, ended))}"
 
 
 class Progress:
-    """One line that says what is running: rewritten on a terminal, repeated now and then elsewhere."""
+    """A progress line, which is rewritten in place on a terminal and printed periodically elsewhere."""
 
     def __init__(self, total: int) -> None:
         self._total = total
@@ -126,9 +126,9 @@ def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Out
             while waiting and may_begin(waiting[0], [run.suite for run in running], plan):
                 running.append(begin(waiting.pop(0), plan, directory))
                 stack.callback(end, running[-1])
-            for run in [run for run in running if is_over(run, plan)]:
+            for run in [run for run in running if has_ended(run, plan)]:
                 running.remove(run)
-                outcomes.append(judge(run, plan))
+                outcomes.append(outcome_of(run, plan))
                 on_end(run.suite, outcomes[-1])
                 if outcomes[-1].failures and not plan.live:
                     progress.say(f"\n== {run.suite.name} ==\n{run.output.read_text('utf-8', 'replace')}")
@@ -140,11 +140,11 @@ def run_suites(plan: Plan, directory: Path, on_end: Callable[[Suite, reports.Out
 
 
 def may_begin(suite: Suite, running: list[Suite], plan: Plan) -> bool:
-    return len(running) < lanes([suite, *running], plan) and all(one.cpu_bound == suite.cpu_bound for one in running)
+    return len(running) < lanes([suite, *running], plan) and all(other.cpu_bound == suite.cpu_bound for other in running)
 
 
 def lanes(suites: list[Suite], plan: Plan) -> int:
-    """How many suites may run at a time, when these are among them."""
+    """Return how many suites may run at once if these are among them."""
     if plan.live or any(suite.alone for suite in suites):
         return 1
     if suites[0].cpu_bound:
@@ -154,17 +154,17 @@ def lanes(suites: list[Suite], plan: Plan) -> int:
     return LANES_OF_SYSTEMS if plan.tier != QUICK and sum(suite.tier != QUICK for suite in suites) > 1 else LANES
 
 
-def is_over(run: Run, plan: Plan) -> bool:
+def has_ended(run: Run, plan: Plan) -> bool:
     return run.process.poll() is not None or run.seconds > SUITE_TIMEOUT_SECONDS[plan.tier]
 
 
 def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
-    """Live, it writes to this terminal; else into a file that is shown when a test has failed."""
+    """Start pytest for a suite. Unless the plan is live, its output goes to a file that is shown if a test fails."""
     report, output = directory / f"{suite.name}.xml", directory / f"{suite.name}.log"
     report.unlink(missing_ok=True)
     if plan.live:
         print(f"\n== {suite.name} ==", flush=True)
-    # In a session of its own it can be ended with its children; at a terminal it has to stay, for Ctrl-C and a debugger.
+    # A separate session lets us kill its children too. At a terminal it stays in ours, for Ctrl-C and debuggers.
     own_session = not (plan.live and sys.stdin.isatty())
     command = [sys.executable, "-m", "pytest", *suite.arguments, f"--tier={plan.tier}", f"--junitxml={report}", "-q"]
     if suite.parallel and plan.tier != QUICK and not plan.pytest_options:
@@ -183,7 +183,7 @@ def begin(suite: Suite, plan: Plan, directory: Path) -> Run:
 
 
 def end(run: Run) -> None:
-    """Whatever ends this process, pytest and all it started end with it."""
+    """Stop a suite's pytest process and everything that it started, if it is still running."""
     for number in (signal.SIGINT, signal.SIGKILL):  # SIGINT first, so that fixtures end what they started
         if run.process.poll() is None:
             os.killpg(run.process.pid, number) if run.own_session else run.process.send_signal(number)
@@ -191,8 +191,8 @@ def end(run: Run) -> None:
                 run.process.wait(END_SECONDS)
 
 
-def judge(run: Run, plan: Plan) -> reports.Outcome:
-    """What a suite came to that is over."""
+def outcome_of(run: Run, plan: Plan) -> reports.Outcome:
+    """Stop a finished or timed-out suite, and return its outcome. A crash, a timeout or an empty suite counts as a failure."""
     suite, code = run.suite, run.process.poll()
     end(run)
     outcome = reports.read(suite, run.report)
@@ -210,15 +210,15 @@ def judge(run: Run, plan: Plan) -> reports.Outcome:
 
 
 def environment(seed: int) -> dict[str, str]:
-    """What pytest gets of this process's variables. A proxy is for other machines."""
+    """Return pytest's environment: ours without FOREIGN variables, with the seed, and with no proxy for loopback."""
     kept = {name: value for name, value in os.environ.items() if name == OURS or not name.startswith(FOREIGN)}
-    around = kept.pop("no_proxy", "") or kept.pop("NO_PROXY", "")
-    around = around if around == "*" else f"{LOOPBACK},{around}".rstrip(",")
-    return {**kept, "no_proxy": around, "BOARD_SEED": str(seed), "PYTHONHASHSEED": str(seed % 2**32)}
+    no_proxy = kept.pop("no_proxy", "") or kept.pop("NO_PROXY", "")
+    no_proxy = no_proxy if no_proxy == "*" else f"{LOOPBACK},{no_proxy}".rstrip(",")
+    return {**kept, "no_proxy": no_proxy, "BOARD_SEED": str(seed), "PYTHONHASHSEED": str(seed % 2**32)}
 
 
 def parse(argv: list[str]) -> Plan:
-    """The last tier named counts; all from the first other option on is pytest's. Ends the process on wrong words."""
+    """Parse the arguments, or exit on wrong ones. The last tier wins, and pytest gets all from the first unknown option on."""
     flags = {f"--{tier}": tier for tier in TIERS}
     tiers = [flags[word] for word in argv if word in flags]
     since = [word.removeprefix("--since=") for word in argv if word.startswith("--since=")]
@@ -246,7 +246,7 @@ def parse(argv: list[str]) -> Plan:
 
 
 def open_results(plan: Plan) -> SoakResults | None:
-    """None unless the plan runs whole suites of the soak tier in a git checkout that can be written to."""
+    """Open the recorded soak results. Return None unless whole soak suites run in a writable git checkout."""
     if plan.tier != SOAK or plan.pytest_options or not os.access(ROOT, os.W_OK):
         return None
     try:
@@ -259,7 +259,7 @@ def open_results(plan: Plan) -> SoakResults | None:
 
 
 def continued(plan: Plan, latest: dict[str, Result], *, require_all: bool) -> tuple[Plan, list[reports.Outcome]]:
-    """The plan without the suites that have passed, and their outcomes. It keeps the seed of the run that it continues."""
+    """Return the plan without the suites that have passed, and their outcomes. The plan keeps the resumed run's seed."""
     if int(os.environ.get("BOARD_SEED") or 0):
         latest = {name: result for name, result in latest.items() if result.seed == plan.seed}
     waiting, passed = list[Suite](), list[reports.Outcome]()
@@ -276,7 +276,7 @@ def continued(plan: Plan, latest: dict[str, Result], *, require_all: bool) -> tu
 
 
 def usage() -> str:
-    kinds = {suite.kind: [one.name for one in SUITES if one.kind == suite.kind] for suite in SUITES}
+    kinds = {suite.kind: [other.name for other in SUITES if other.kind == suite.kind] for suite in SUITES}
     return f"{USAGE}\nsuites, by kind:\n" + "\n".join(f"  {kind:12} {' '.join(names)}" for kind, names in kinds.items())
 
 
@@ -288,7 +288,7 @@ def refuse(why: str) -> None:
 def main(argv: list[str]) -> int:
     plan = parse(argv)
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
-    # A shell starts a background job with SIGINT ignored. The suites would inherit that, and `end` needs them to hear it.
+    # A shell starts a background job with SIGINT ignored. The suites would inherit that, but `end` stops them with SIGINT.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     directory = ROOT / "dist" / "tests" if os.access(ROOT, os.W_OK) else Path(tempfile.mkdtemp(prefix="board-tests-"))
     directory.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""The recorded results of the soak tier, so that a run of hours can be stopped and continued.
+"""Records the results of the soak tier (the longest test run), so that a run of several hours can be stopped and resumed.
 
 Each commit has a file in `dist/soak`, with one JSON object for each suite that ran to its end. Results are only appended, so a
 failure stays on record after the suite has passed. Uncommitted changes count as a version of their own.

@@ -1,6 +1,6 @@
-"""The suites of the tests and their three tiers. A tier holds the tests of those before it.
+"""Lists the test suites of `./board test`, and the three tiers (quick, full, soak). Each tier includes the ones before it.
 
-A suite is one pytest process: the services are separate Django programs, so one process cannot hold them all.
+A suite is one pytest process. The services are separate Django projects, so a single process cannot load them all.
 """
 
 from dataclasses import dataclass
@@ -18,33 +18,33 @@ class Suite:
     name: str
     kind: str
     path: str
-    # That of its tests without a mark.
+    # The tier of its tests that have no tier mark.
     tier: str = QUICK
-    # It computes and never waits for a clock. Such suites run first, so that they slow no test that has time-outs.
+    # CPU-bound suites run first, so that they do not slow down tests that have timeouts.
     cpu_bound: bool = False
     # Beyond the quick tier, its tests are spread over all cores.
     parallel: bool = False
-    # Where two suites divide a directory: the places in it that this one has, or leaves to the other.
+    # If two suites share a directory, these are the paths in it that this suite includes and excludes.
     only: tuple[str, ...] = ("",)
     without: tuple[str, ...] = ()
-    # Names that chose it in earlier releases, and still do.
+    # Names from earlier releases that still select this suite.
     former_names: tuple[str, ...] = ()
     # It needs the whole machine, so no other suite runs beside it.
     alone: bool = False
 
     @property
     def words(self) -> set[str]:
-        """What chooses it on the command line."""
+        """The names that select this suite on the command line."""
         return {self.name, self.name.partition(".")[0], self.kind, *self.former_names}
 
     @property
     def arguments(self) -> list[str]:
-        """What makes pytest collect it."""
+        """The pytest arguments that collect this suite."""
         chosen = [str(PurePath(self.path, place)) for place in self.only]
         return [*chosen, *(f"--ignore={self.path}/{place}" for place in self.without)]
 
     def holds(self, file: PurePath) -> bool:
-        """`file`: from the root of the repository."""
+        """Return whether this suite includes `file`, a path relative to the repository's root."""
 
         def within(places: tuple[str, ...]) -> bool:
             return any(file.is_relative_to(PurePath(self.path, place)) for place in places)
@@ -65,13 +65,13 @@ BROKER_IN_REAL_TIME = (
     "testing",
 )
 
-# They have boards of their own, and mostly wait.
+# These end-to-end tests start their own boards and mostly wait, so they form a separate suite.
 DRILLS = ("test_control_port.py", "test_drills.py", "test_verify.py")
 
 # About half of web's tests. In one process, they would still run on one core when all other quick suites have ended.
 WEB_PAGES = ("tests/console", "tests/pages")
 
-# The longest begin first, so that no lane ends long after the others.
+# The longest suites come first, so that the parallel runs end at about the same time.
 SUITES = (
     Suite("simulation", "simulation", "simulation/tests", cpu_bound=True, parallel=True),
     Suite("broker", "unit", "broker/tests", cpu_bound=True, without=BROKER_IN_REAL_TIME),

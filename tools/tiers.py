@@ -1,7 +1,7 @@
-"""A pytest plugin: puts every test into one tier, runs those up to `--tier`, and keeps chance out of the first two.
+"""A pytest plugin that assigns each test to a tier (quick, full or soak) and deselects those above `--tier`.
 
-A test's tier is that of its closest mark (`quick`, `full`, `soak`), else that of its suite; and no test is quick that needs
-more than Python.
+A test's tier is that of its closest mark, or else that of its suite. A test that needs more than Python is never quick. Only the
+soak tier uses random seeds and a random order.
 """
 
 import gc
@@ -22,19 +22,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)  # before pytest-randomly and Hypothesis draw their seeds
 def pytest_configure(config: pytest.Config) -> None:
-    by_chance, seed = config.option.tier == SOAK, int(os.environ.get("BOARD_SEED") or 0)
-    if by_chance and getattr(config.option, "hypothesis_seed", None) is None:
+    is_random, seed = config.option.tier == SOAK, int(os.environ.get("BOARD_SEED") or 0)
+    if is_random and getattr(config.option, "hypothesis_seed", None) is None:
         config.option.hypothesis_seed = seed
     if getattr(config.option, "randomly_seed", None) == "default":
         config.option.randomly_seed = seed
-        config.option.randomly_reorganize &= by_chance
+        config.option.randomly_reorganize &= is_random
     # No deadlines: a slow machine is no failure.
-    settings.register_profile("board", deadline=None, derandomize=not by_chance)
+    settings.register_profile("board", deadline=None, derandomize=not is_random)
     settings.load_profile("board")
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """The quick tier does not import the files of a later tier's suite that have no mark `quick`: imports are slow."""
+    """In the quick tier, skip the files of slower suites that have no `quick` mark, because importing them is slow."""
     if config.option.tier == QUICK and collection_path.match("test_*.py") and tier_of_suite(collection_path, config) != QUICK:
         return "mark.quick" not in collection_path.read_text("utf-8") or None
     return None
@@ -43,15 +43,15 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     wanted = TIERS[: TIERS.index(config.option.tier) + 1]
-    kept, left = list[pytest.Item](), list[pytest.Item]()
+    kept, deselected = list[pytest.Item](), list[pytest.Item]()
     for item in items:
-        (kept if tier_of(item) in wanted else left).append(item)
+        (kept if tier_of(item) in wanted else deselected).append(item)
     items[:] = kept
-    config.hook.pytest_deselected(items=left)
+    config.hook.pytest_deselected(items=deselected)
 
 
 def pytest_collection_finish() -> None:
-    gc.freeze()  # else every full collection of garbage looks at all modules and tests again
+    gc.freeze()  # Otherwise every full garbage collection would traverse all modules and tests again.
 
 
 def tier_of(item: pytest.Item) -> str:
