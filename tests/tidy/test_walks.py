@@ -14,8 +14,8 @@ REFERENCE = re.compile(r"`([\w./-]+\.py):([\w.]+)`")
 MEMBERS = ("libs/celery", "libs/cluster", "libs/events", "libs/lessons", "libs/servicekit", "simulation", "cli", "playground")
 SOURCE_ROOTS = ("", "broker/src/tinykraft", "libs/wire/src/tinykraft_wire", *(f"{member}/src" for member in MEMBERS))
 SERVICES = ("services/article/src", "services/read-view/src")
-PAGES = ("ARCHITECTURE.md", "docs/broker.md", "docs/board.md", "docs/tours/event.md")
-WALKS = {page: REFERENCE.findall((ROOT / page).read_text(encoding="utf-8")) for page in PAGES}
+PAGES = ("docs/broker.md", "docs/board.md", "docs/tours/event.md")
+WALKS = {page: REFERENCE.findall((ROOT / page).read_text(encoding="utf-8")) for page in (*PAGES, "ARCHITECTURE.md")}
 REFERENCES = sorted({*chain(*WALKS.values()), *(tuple(drill.code.split(":")) for drill in DRILLS.values())})
 
 
