@@ -29,7 +29,7 @@ ADDED_PORT_OFFSET = 1110
 BROKERS = 3
 MIN_ISR = 2
 VALKEY_PORT_OFFSET = 6
-# The memory limit of the projections, enough for about 300,000 posts.
+# The memory limit of the projections, enough for about 780,000 posts as short as the sample ones.
 VALKEY_MAXMEMORY = "1gb"
 HEALTH_PORT_OFFSET = 10
 # Between the health ports: Valkey has the place of the service that would have this one.
