@@ -49,65 +49,31 @@ plugins:
 not_in_nav: |
   /docs/adr/0*.md
 
+# One tab for each kind of reader, in the order of docs/README.md.
 nav:
   - Home:
       - Overview: README.md
       - All pages: docs/README.md
       - 한국어: README.ko.md
-  - Tutorials:
+  - Club:
+      - The club guide: docs/club.md
+      - Members: docs/members.md
+      - Notifications and mail: docs/notifications.md
+      - Pictures and attachments: docs/pictures.md
+      - Private reading: docs/private.md
+  - Learn:
       - docs/getting-started.md
       - Lessons on Kafka: docs/learn/README.md
       - Examples: docs/examples.md
-      - Tour of the broker: docs/tours/broker.md
-      - Tour of an event: docs/tours/event.md
+      - Glossary: GLOSSARY.md
       - 한국어:
           - docs/getting-started.ko.md
           - docs/learn/README.ko.md
           - docs/examples.ko.md
-  - How-to guides:
-      - Operate:
-          - Run a board: docs/operating.md
-          - Keep a board private: docs/private.md
-          - Run several replicas: docs/replicas.md
-          - Run on Kubernetes: docs/kubernetes.md
-          - Store uploads in S3: docs/uploads.md
-          - Monitor and trace: docs/observability.md
-          - Upgrade: docs/upgrading.md
-          - Upgrade a program from 0.1.0: docs/upgrading-from-0.1.md
-          - Secure a cluster: docs/security.md
-          - Grow and shrink a cluster: docs/growing.md
-          - Migrate to Apache Kafka: docs/migration.md
-      - Use the libraries:
-          - Test against Kafka: docs/testing.md
-          - Test in any language: docs/test-cluster.md
-          - Use Testcontainers: docs/testcontainers.md
-          - Publish events: docs/outbox.md
-          - Handle events: docs/inbox.md
-          - Run Celery on Kafka: libs/celery/README.md
-      - Change the board:
-          - Add a field: docs/add-a-field.md
-          - Add a consumer: docs/add-a-consumer.md
-          - Contribute: CONTRIBUTING.md
-  - Reference:
-      - Commands: docs/commands.md
-      - What works: docs/what-works.md
-      - The broker:
-          - Commands and settings: broker/README.md
-          - Groups: docs/groups.md
-          - Transactions: docs/transactions.md
-          - Metrics: docs/metrics.md
-      - The services:
-          - Conventions: services/README.md
-          - web: services/web/README.md
-          - article: services/article/README.md
-          - comment: services/comment/README.md
-          - read-view: services/read-view/README.md
-          - popular: services/popular/README.md
-          - search: services/search/README.md
-          - notification: services/notification/README.md
-          - Members: docs/members.md
-          - Following and mail: docs/notifications.md
-          - Pictures and attachments: docs/pictures.md
+  - Django:
+      - Publish events: docs/outbox.md
+      - Handle events: docs/inbox.md
+      - Run Celery on Kafka: libs/celery/README.md
       - Python APIs:
           - Overview: docs/api/README.md
           - servicekit.outbox: docs/api/outbox.md
@@ -119,6 +85,54 @@ nav:
           - tinykraft_wire: docs/api/wire.md
           - tinykraft_cluster: docs/api/cluster.md
           - tinykraft_celery: docs/api/celery.md
+  - Test:
+      - With pytest: docs/testing.md
+      - In any language: docs/test-cluster.md
+      - With Testcontainers: docs/testcontainers.md
+  - Operate:
+      - Operating a board: docs/operating.md
+      - Commands: docs/commands.md
+      - Upgrading: docs/upgrading.md
+      - Upgrading from 0.1.0: docs/upgrading-from-0.1.md
+      - Changelog: CHANGELOG.md
+      - Kubernetes: docs/kubernetes.md
+      - Several replicas: docs/replicas.md
+      - Uploads in S3: docs/uploads.md
+      - Metrics and traces: docs/observability.md
+      - Scaling: docs/scaling.md
+  - Brokers:
+      - Commands and settings: broker/README.md
+      - What works: docs/what-works.md
+      - Groups: docs/groups.md
+      - Transactions: docs/transactions.md
+      - Security: docs/security.md
+      - Metrics: docs/metrics.md
+      - Grow and shrink a cluster: docs/growing.md
+      - Migrate to Apache Kafka: docs/migration.md
+      - Reliability: docs/reliability.md
+      - Benchmarks:
+          - Summary: docs/benchmarks.md
+          - In detail: docs/benchmark-details.md
+  - Code:
+      - docs/overview.md
+      - Architecture: ARCHITECTURE.md
+      - Decisions: docs/adr/README.md
+      - Tour of the broker: docs/tours/broker.md
+      - Tour of an event: docs/tours/event.md
+      - Inside the broker: docs/broker.md
+      - Inside the board: docs/board.md
+      - Add a field: docs/add-a-field.md
+      - Add a consumer: docs/add-a-consumer.md
+      - Contribute: CONTRIBUTING.md
+      - The services:
+          - Conventions: services/README.md
+          - web: services/web/README.md
+          - article: services/article/README.md
+          - comment: services/comment/README.md
+          - read-view: services/read-view/README.md
+          - popular: services/popular/README.md
+          - search: services/search/README.md
+          - notification: services/notification/README.md
       - Packages:
           - servicekit: libs/servicekit/README.md
           - events: libs/events/README.md
@@ -129,16 +143,3 @@ nav:
           - simulation: simulation/README.md
           - playground: playground/README.md
           - bench: bench/README.md
-      - Benchmarks:
-          - Summary: docs/benchmarks.md
-          - In detail: docs/benchmark-details.md
-      - Glossary: GLOSSARY.md
-      - Changelog: CHANGELOG.md
-  - Explanations:
-      - docs/overview.md
-      - Architecture: ARCHITECTURE.md
-      - Inside the broker: docs/broker.md
-      - Inside the board: docs/board.md
-      - Scaling: docs/scaling.md
-      - Reliability: docs/reliability.md
-      - Decisions: docs/adr/README.md

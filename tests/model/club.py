@@ -1,4 +1,4 @@
-"""The model of who may see and do what, after docs/private.md, docs/operating.md and docs/pictures.md. It does no I/O.
+"""The model of who may see and do what, after docs/private.md, docs/club.md and docs/pictures.md. It does no I/O.
 
 Everything that somebody types is a marker: a word that occurs nowhere else. So the rights of a reader are a set of markers.
 """

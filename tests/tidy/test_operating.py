@@ -1,4 +1,4 @@
-"""The recipes of docs/operating.md agree with the files that they are about."""
+"""The recipes of docs/operating.md and docs/club.md agree with the files that they are about."""
 
 import re
 
@@ -17,5 +17,5 @@ def test_the_trial_copy_under_compose_moves_every_published_port() -> None:
 
 
 def test_git_ignores_the_data_that_a_restore_puts_aside() -> None:
-    (directory,) = re.findall(r"^mv data (\S+)", PAGE, re.MULTILINE)
+    (directory,) = re.findall(r"^mv data (\S+)", (ROOT / "docs/club.md").read_text("utf-8"), re.MULTILINE)
     assert f"/{directory}/" in (ROOT / ".gitignore").read_text("utf-8").splitlines()
