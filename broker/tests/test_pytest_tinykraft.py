@@ -1,4 +1,4 @@
-"""The pytest plugin, in sessions of their own: what its fixtures give, what it costs who does not use them, and its manual."""
+"""Tests the pytest plugin by running pytest sessions of its own: its fixtures, its options, and the manual's examples."""
 
 import json
 import re
@@ -32,7 +32,7 @@ def test_two(kafka_broker):
 
 @pytest.fixture(autouse=True)
 def without_slow_plugins(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Loading them takes most of a short session's time."""
+    """Disable other plugins, because loading them takes most of a short session's time."""
     monkeypatch.setenv("PYTEST_ADDOPTS", "-p no:schemathesis -p no:hypothesispytest -p no:django")
 
 
@@ -41,7 +41,7 @@ def run(pytester: pytest.Pytester, *arguments: str) -> pytest.RunResult:
 
 
 @pytest.mark.full
-def test_who_does_not_use_it_loads_nothing_of_the_broker(pytester: pytest.Pytester) -> None:
+def test_session_without_its_fixtures_does_not_import_the_broker(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
         import sys
@@ -55,7 +55,7 @@ def test_who_does_not_use_it_loads_nothing_of_the_broker(pytester: pytest.Pytest
 
 
 @pytest.mark.full
-def test_sessions_at_the_same_time_have_brokers_of_their_own(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrent_sessions_have_separate_brokers(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
     pytester.makepyfile(test_uses=USES)
     sessions = []
     for worker in ("gw0", "gw1"):
@@ -66,7 +66,7 @@ def test_sessions_at_the_same_time_have_brokers_of_their_own(pytester: pytest.Py
         output, _ = session.communicate(timeout=TIMEOUT_S)
         assert session.returncode == 0, output
     first, second = (json.loads((pytester.path / f"{worker}.json").read_text()) for worker in ("gw0", "gw1"))
-    assert all(one != other for one, other in zip(first, second, strict=True))
+    assert all(value != other for value, other in zip(first, second, strict=True))
     for worker, (pid, _, directory) in (("gw0", first), ("gw1", second)):
         assert Path(directory).is_relative_to(pytester.path / worker)
         assert (Path(directory) / "broker.log").exists()
@@ -74,7 +74,7 @@ def test_sessions_at_the_same_time_have_brokers_of_their_own(pytester: pytest.Py
 
 
 @pytest.mark.full
-def test_a_cluster_is_whole_again_for_the_next_test(pytester: pytest.Pytester) -> None:
+def test_broken_cluster_is_repaired_for_the_next_test(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
         from confluent_kafka import Producer
@@ -106,7 +106,7 @@ def test_a_cluster_is_whole_again_for_the_next_test(pytester: pytest.Pytester) -
 
 
 @pytest.mark.full
-def test_a_broker_that_a_test_has_killed_is_there_for_the_next_topic(pytester: pytest.Pytester) -> None:
+def test_killed_broker_is_restarted_for_the_next_topic(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         """
         def test_it_is_killed(kafka_broker):
@@ -153,7 +153,7 @@ def test_a_named_topic_and_faults_end_with_their_test(pytester: pytest.Pytester)
 
 
 @pytest.mark.full
-def test_a_secured_cluster_is_broken_as_a_plain_one_and_rights_end_with_their_test(pytester: pytest.Pytester) -> None:
+def test_secured_cluster_supports_failures_and_rights_end_with_their_test(pytester: pytest.Pytester) -> None:
     pytester.makeconftest(
         """
         import pytest
@@ -224,7 +224,7 @@ def test_the_option_and_the_ini_setting_have_aliases(pytester: pytest.Pytester) 
 
 
 @pytest.mark.full
-def test_the_aliases_yield_to_a_project_that_has_their_names(pytester: pytest.Pytester) -> None:
+def test_project_options_with_the_same_names_win_over_the_aliases(pytester: pytest.Pytester) -> None:
     pytester.makeini("[pytest]\nkafka_settings = theirs\n")
     pytester.makeconftest(
         "def pytest_addoption(parser):\n    parser.addoption('--kafka-setting')\n    parser.addini('kafka_settings', '')"
@@ -237,7 +237,7 @@ def test_the_aliases_yield_to_a_project_that_has_their_names(pytester: pytest.Py
 
 
 @pytest.mark.full
-def test_lines_of_a_project_under_the_name_of_the_alias_stay_its_own(pytester: pytest.Pytester) -> None:
+def test_plugin_ignores_a_projects_own_ini_setting_named_like_the_alias(pytester: pytest.Pytester) -> None:
     pytester.makeconftest("def pytest_addoption(parser):\n    parser.addini('kafka_settings', '', type='linelist')")
     pytester.makeini("[pytest]\nkafka_settings =\n    acks all\n    linger=5")
     pytester.makepyfile("def test_own(kafka_settings):\n    assert kafka_settings == {}")
@@ -245,7 +245,7 @@ def test_lines_of_a_project_under_the_name_of_the_alias_stay_its_own(pytester: p
 
 
 @pytest.mark.full
-def test_it_can_be_left_out(pytester: pytest.Pytester) -> None:
+def test_plugin_can_be_disabled(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_uses(kafka_broker):\n    pass")
     result = run(pytester, "-p", "no:tinykraft")
     result.assert_outcomes(errors=1)
@@ -253,7 +253,7 @@ def test_it_can_be_left_out(pytester: pytest.Pytester) -> None:
 
 
 @pytest.mark.full
-def test_the_examples_of_the_manual_run_as_they_stand(pytester: pytest.Pytester) -> None:
+def test_examples_in_the_manual_run_unchanged(pytester: pytest.Pytester) -> None:
     examples = dict(EXAMPLE.findall(MANUAL.read_text()))
     assert len(examples) == MANUAL.read_text().count("```") // 2
     for name, text in examples.items():

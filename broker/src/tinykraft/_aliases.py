@@ -4,6 +4,12 @@ ALIASES = {
     # Renamed.
     "tinykraft.authorizer.standard:REMEMBERED_MAX": "tinykraft.authorizer.standard:CACHED_MAX",
     "tinykraft.authorizer.standard:REMEMBERED_NAME_MAX": "tinykraft.authorizer.standard:CACHED_NAME_MAX",
+    "tinykraft.cli.features:abilities": "tinykraft.cli.features:api_versions",
+    "tinykraft.cli.group_offsets:asking_coordinator": "tinykraft.cli.group_offsets:with_coordinator_retries",
+    "tinykraft.cli.migrate_controllers:controller_abilities": "tinykraft.cli.migrate_controllers:controller_api_versions",
+    "tinykraft.cli.migrate_stores:stores_for_kafka": "tinykraft.cli.migrate_stores:store_problems_on_kafka",
+    "tinykraft.cli.migrate_stores:stores_for_us": "tinykraft.cli.migrate_stores:store_problems_on_tinykraft",
+    "tinykraft.cli.subscription:GroupShare": "tinykraft.cli.subscription:GroupSubscription",
     "tinykraft.cli.fetcher:ANSWER_S": "tinykraft.cli.fetcher:RESPONSE_MARGIN_S",
     "tinykraft.cli.membership:ANSWER_S": "tinykraft.cli.membership:RESPONSE_MARGIN_S",
     "tinykraft.cli.metadata_quorum:FIXED": "tinykraft.cli.metadata_quorum:CHANGES",

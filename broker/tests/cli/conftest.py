@@ -1,4 +1,4 @@
-"""One broker for all tests of the command line, and a way to run a command in this process."""
+"""Fixtures for the command line's tests: one shared broker, and `run`, which runs a command in this process."""
 
 import os
 import sys
@@ -17,7 +17,7 @@ _numbers = count(1)
 
 
 class Result(NamedTuple):
-    """What a command said, and its exit status."""
+    """A command's exit status, standard output and standard error."""
 
     status: int
     out: str
@@ -25,7 +25,7 @@ class Result(NamedTuple):
 
     @property
     def lines(self) -> list[str]:
-        """Standard output, runs of blanks as one, without empty lines."""
+        """The non-empty lines of standard output, with each run of whitespace reduced to one space."""
         return [" ".join(line.split()) for line in self.out.splitlines() if line.strip()]
 
 
@@ -36,13 +36,13 @@ Fresh = Callable[[str], str]
 
 @pytest.fixture(scope="session")
 def controller_address() -> str:
-    """Where the controller of the broker listens."""
+    """The address of the shared broker's controller listener."""
     return free_address()
 
 
 @pytest.fixture(scope="session")
 def bootstrap(controller_address: str) -> Iterator[str]:
-    """In a process of its own: it outlives these tests, and others make `os.fsync` fail in this process."""
+    """The shared broker's address. It runs in its own process, because other tests make `os.fsync` fail in this one."""
     settings = {
         "advertised.listeners": "PLAINTEXT://127.0.0.1:0",
         "listeners": f"PLAINTEXT://127.0.0.1:0,CONTROLLER://{controller_address}",
@@ -66,7 +66,7 @@ def cluster(bootstrap: str) -> Iterator[Cluster]:
 
 @pytest.fixture
 def fresh() -> Fresh:
-    """A name that nobody used yet."""
+    """A function that returns an unused name with the given prefix."""
     return lambda prefix: f"{prefix}-{next(_numbers)}"
 
 

@@ -1,4 +1,4 @@
-"""A listening socket that a test's function answers: for what a real broker never says."""
+"""A TCP server whose connections a test's function handles, to simulate behaviour that a real broker never shows."""
 
 import contextlib
 import socket
@@ -10,7 +10,7 @@ Answer = Callable[[socket.socket], None]
 
 @contextlib.contextmanager
 def listening(answer: Answer) -> Iterator[str]:
-    """The address of a server that gives each connection to `answer`, in a thread of its own, and then closes it."""
+    """Yield the address of a server that passes each connection to `answer` on another thread, and then closes it."""
     server = socket.create_server(("127.0.0.1", 0))
 
     def serve() -> None:
@@ -33,6 +33,6 @@ def listening(answer: Answer) -> Iterator[str]:
 
 
 def free_address() -> str:
-    """Where nobody listens."""
+    """Return an address on which nothing listens."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         return f"127.0.0.1:{server.getsockname()[1]}"

@@ -1,4 +1,4 @@
-"""`tinykraft acls`, and what other commands say when they are denied. tests/conformance compares it with kafka-acls.sh."""
+"""Tests `tinykraft acls`, and other commands' errors when ACLs deny them. tests/conformance compares with kafka-acls.sh."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -30,7 +30,7 @@ def guarded(run: Run, server: str) -> Run:
     return partial(run, server=server)
 
 
-def test_adding_listing_and_removing(guarded: Run) -> None:
+def test_acls_are_added_listed_and_removed(guarded: Run) -> None:
     prefix = ("--topic", "a-", "--resource-pattern-type", "PREFIXED")
     add = ("acls", "--add", "--deny-principal", "User:bob", "--deny-host", "::1", "--operation", "DescribeConfigs", *prefix)
     entry = "(principal=User:bob, host=0:0:0:0:0:0:0:1, operation=DESCRIBE_CONFIGS, permissionType=DENY)"
@@ -63,20 +63,20 @@ def test_adding_listing_and_removing(guarded: Run) -> None:
         ("--add --allow-principal User:a --topic t --resource-pattern-type match", "use literal or prefixed"),
     ],
 )
-def test_options_that_would_not_do_what_was_meant(guarded: Run, arguments: str, words: str) -> None:
+def test_invalid_option_combinations_are_rejected(guarded: Run, arguments: str, words: str) -> None:
     found = guarded("acls", *arguments.split())
     assert (found.status, found.out) == (1, "")
     assert words in found.err
 
 
-def test_a_broker_without_an_authorizer(run: Run) -> None:
+def test_acls_fail_on_a_broker_without_an_authorizer(run: Run) -> None:
     found = run("acls", "--list")
     assert found.status == 1
     assert "ACLs need authorizer.class.name" in found.err
 
 
 @pytest.mark.full
-def test_commands_that_are_denied_stop_and_say_so(guarded: Run) -> None:
+def test_denied_commands_exit_with_an_authorization_error(guarded: Run) -> None:
     assert guarded("topics", "--create", "--topic", "closed").status == 0
     assert guarded("topics", "--create", "--topic", "open").status == 0
     guarded(
@@ -104,7 +104,7 @@ def test_commands_that_are_denied_stop_and_say_so(guarded: Run) -> None:
     assert guarded("acls", "--remove", "--force", "--topic", "closed", "--group", "closed") == (0, "", "")
 
 
-def test_a_node_may_not_lose_the_authorizer_in_a_migration(guarded: Run, run: Run, tmp_path: Path) -> None:
+def test_migrate_check_reports_a_config_without_the_clusters_authorizer(guarded: Run, run: Run, tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_text("node.id=1\n")
     assert "would ignore all ACLs" in guarded("migrate", "check", "-c", str(file)).out

@@ -1,4 +1,4 @@
-"""Compose files that secure Bitnami's image with its own variables."""
+"""Tests that the variables and certificate files of Bitnami's Kafka image configure this broker's SASL and TLS."""
 
 import os
 from collections.abc import Callable
@@ -43,7 +43,7 @@ def load(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Load:
     return with_variables
 
 
-def test_nodes_get_their_logins_and_no_client_gets_into_the_quorum(load: Load) -> None:
+def test_nodes_get_their_logins_and_clients_cannot_log_in_to_the_controller(load: Load) -> None:
     config = load(SASL)
     assert login_of(config, "SASL_SSL", Randomness(1)) == PlainLogin("node", "n-s3cret")
     assert login_of(config, "CONTROLLER", Randomness(1)) == PlainLogin("voter", 'v,s3cret"')
@@ -57,15 +57,18 @@ def test_every_user_needs_a_password(load: Load) -> None:
         load(f"{SASL} KAFKA_CLIENT_PASSWORDS=s3cret")
 
 
-def test_its_certificate_files_are_found_and_then_clients_need_one(load: Load, tmp_path: Path) -> None:
+def test_certificate_files_are_found_and_client_certificates_are_then_required(load: Load, tmp_path: Path) -> None:
     issued = CertificateAuthority(tmp_path).issue("broker", password="s3cret")
     issued.key_path.rename(tmp_path / "kafka.keystore.key")
     issued.certificate_path.rename(tmp_path / "kafka.keystore.pem")
     issued.authority_path.rename(tmp_path / "kafka.truststore.pem")
     text = "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:SSL,CONTROLLER:SSL KAFKA_TLS_TYPE=PEM"
     config = load(f"{text} KAFKA_CERTIFICATE_PASSWORD=s3cret KAFKA_TLS_PLAINTEXT_CLIENT_AUTH=requested")
-    contexts = [server_context(one, pem_of(one)) for one in (tls_settings(config, name) for name in ("PLAINTEXT", "CONTROLLER"))]
-    assert [one.verify_mode.name for one in contexts] == ["CERT_OPTIONAL", "CERT_REQUIRED"]
+    contexts = [
+        server_context(settings, pem_of(settings))
+        for settings in (tls_settings(config, name) for name in ("PLAINTEXT", "CONTROLLER"))
+    ]
+    assert [context.verify_mode.name for context in contexts] == ["CERT_OPTIONAL", "CERT_REQUIRED"]
 
 
 def test_a_listener_named_sasl_ssl_keeps_its_underscore(load: Load) -> None:

@@ -1,4 +1,4 @@
-"""Without voters, `controller.quorum.bootstrap.servers` names this node, or a quorum to join."""
+"""Tests whether `format` takes `controller.quorum.bootstrap.servers` for this node or for a quorum to join, with fake DNS."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ NAMES = {"mine": {"127.0.0.1"}, "other": {"127.0.0.2"}, "127.0.0.1": {"127.0.0.1
 
 @pytest.fixture(autouse=True)
 def network(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A machine whose only address is 127.0.0.1, with a resolver of its own."""
+    """Simulate a machine whose only address is 127.0.0.1, with a fake resolver."""
     monkeypatch.setattr(bootstrap_server, "_resolve", lambda host: NAMES.get(host, set()))
     monkeypatch.setattr(bootstrap_server, "_is_local", lambda address: address == "127.0.0.1")
 

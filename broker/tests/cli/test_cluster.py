@@ -1,4 +1,4 @@
-"""A cluster found through some of its brokers."""
+"""Tests how the commands' `Cluster` client finds brokers, leaders and coordinators, against a real broker."""
 
 import socket
 
@@ -15,19 +15,19 @@ from .fake_broker import free_address
 @pytest.mark.parametrize(
     "text", ["localhost", "localhost:", ":9092", "localhost:http", "localhost:0", "a:99999", "a:9092,b", "", ","]
 )
-def test_addresses_that_are_none(text: str) -> None:
+def test_malformed_bootstrap_addresses_are_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="--bootstrap-server"):
         Cluster(text, "tests")
 
 
-def test_any_of_the_addresses_will_do(bootstrap: str) -> None:
+def test_one_reachable_bootstrap_address_is_enough(bootstrap: str) -> None:
     with Cluster(f"{free_address()}, {bootstrap}", "tests") as cluster:
         assert cluster.node_ids() == [1]
         assert cluster.any() is cluster.any() is cluster.node(1)
 
 
 @pytest.mark.full
-def test_a_broker_that_hangs_is_passed_over(bootstrap: str) -> None:
+def test_hanging_bootstrap_server_is_skipped(bootstrap: str) -> None:
     # Like a stopped process, a socket that only listens accepts connections and never responds.
     hanging = socket.create_server(("127.0.0.1", 0))
     with hanging, Cluster(f"127.0.0.1:{hanging.getsockname()[1]},{bootstrap}", "tests") as cluster:
@@ -41,7 +41,7 @@ def test_a_slow_broker_is_used_if_no_other_responds(bootstrap: str, monkeypatch:
         assert cluster.node_ids() == [1]
 
 
-def test_none_of_the_addresses_answers() -> None:
+def test_error_lists_every_unreachable_bootstrap_address() -> None:
     first, second = free_address(), free_address()
     with Cluster(f"{first},{second}", "tests") as cluster, pytest.raises(Unavailable) as raised:
         cluster.any()
@@ -50,11 +50,13 @@ def test_none_of_the_addresses_answers() -> None:
     assert "is --bootstrap-server correct?" in str(raised.value)
 
 
-def test_brokers_and_controllers_are_described_by_their_own(cluster: Cluster, bootstrap: str, controller_address: str) -> None:
-    assert [(one.broker_id, f"{one.host}:{one.port}") for one in cluster.describe().brokers] == [(1, bootstrap)]
+def test_describe_lists_brokers_or_controllers_by_the_bootstrap_option(
+    cluster: Cluster, bootstrap: str, controller_address: str
+) -> None:
+    assert [(broker.broker_id, f"{broker.host}:{broker.port}") for broker in cluster.describe().brokers] == [(1, bootstrap)]
     with Cluster(controller_address, "tests", option=BOOTSTRAP_CONTROLLER) as controllers:
         described = controllers.describe()
-        assert [(one.broker_id, f"{one.host}:{one.port}") for one in described.brokers] == [(1, controller_address)]
+        assert [(broker.broker_id, f"{broker.host}:{broker.port}") for broker in described.brokers] == [(1, controller_address)]
         assert controllers.active_controller().address == controller_address
     with Cluster(bootstrap, "tests", option=BOOTSTRAP_CONTROLLER) as wrong, pytest.raises(KafkaError) as raised:
         wrong.describe()
@@ -62,7 +64,7 @@ def test_brokers_and_controllers_are_described_by_their_own(cluster: Cluster, bo
     assert str(raised.value.message).startswith("--bootstrap-controller: ")
 
 
-def test_the_option_that_is_wrong_is_named() -> None:
+def test_errors_name_the_bootstrap_option_that_was_used() -> None:
     with pytest.raises(UsageError, match="--bootstrap-controller x is not of the form"):
         Cluster("x", "tests", option=BOOTSTRAP_CONTROLLER)
     with Cluster(free_address(), "tests", option=BOOTSTRAP_CONTROLLER) as cluster, pytest.raises(Unavailable) as raised:
@@ -70,23 +72,23 @@ def test_the_option_that_is_wrong_is_named() -> None:
     assert "is --bootstrap-controller correct?" in str(raised.value)
 
 
-def test_a_lost_connection_is_made_again(cluster: Cluster) -> None:
+def test_lost_connection_is_reopened(cluster: Cluster) -> None:
     lost = cluster.any()
     lost.close()
     assert cluster.any() is not lost
     assert cluster.node_ids() == [1]
 
 
-def test_a_broker_that_is_not_there(cluster: Cluster) -> None:
+def test_unknown_broker_id_raises_unavailable(cluster: Cluster) -> None:
     with pytest.raises(Unavailable, match="broker 77 is not available"):
         cluster.node(77)
 
 
-def test_leaders(cluster: Cluster, make_topic: MakeTopic) -> None:
+def test_leaders_are_returned_for_every_partition(cluster: Cluster, make_topic: MakeTopic) -> None:
     assert cluster.leaders(make_topic(3)) == {0: 1, 1: 1, 2: 1}
 
 
-def test_an_unknown_topic_is_named_with_the_way_to_make_it(cluster: Cluster) -> None:
+def test_unknown_topic_error_says_how_to_create_it(cluster: Cluster) -> None:
     with pytest.raises(KafkaError) as raised:
         cluster.leaders("nowhere")
     assert raised.value.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -95,7 +97,7 @@ def test_an_unknown_topic_is_named_with_the_way_to_make_it(cluster: Cluster) -> 
         cluster.topic("bad name")
 
 
-def test_a_topic_is_made_when_that_is_wanted(cluster: Cluster, fresh: Fresh) -> None:
+def test_topic_is_auto_created_on_request(cluster: Cluster, fresh: Fresh) -> None:
     name = fresh("made")
     assert cluster.topic(name, create=True).name == name
     assert cluster.leaders(name) == {0: 1}

@@ -1,4 +1,4 @@
-"""The commands and `tinykraft_cluster` with a broker that has SASL_SSL, users from `format --add-scram`, and a JAAS file."""
+"""Tests the commands and `tinykraft_cluster` against a SASL_SSL broker with users from `format --add-scram` and a JAAS file."""
 
 import asyncio
 from collections.abc import Iterator
@@ -76,7 +76,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
         "transactions list",
     ],
 )
-def test_a_command_logs_in(run: Run, secured: Secured, command: str) -> None:
+def test_command_logs_in_with_its_command_config(run: Run, secured: Secured, command: str) -> None:
     name, *rest = command.split()
     done = run(name, "--command-config", secured.java(), *rest, server=secured.address)
     assert (done.status, done.err) == (0, "")
@@ -94,7 +94,7 @@ def test_the_console_clients_take_kafkas_flags(run: Run, secured: Secured) -> No
 
 
 @pytest.mark.parametrize("command", ["topics --list", "console-producer --topic t", "console-consumer --topic t"])
-def test_a_wrong_password_is_one_line_and_is_not_tried_again(run: Run, secured: Secured, command: str) -> None:
+def test_wrong_password_gives_one_error_and_no_retry(run: Run, secured: Secured, command: str) -> None:
     name, *rest = command.split()
     done = run(name, "--command-config", secured.java("wrong"), *rest, stdin=b"one\n", server=secured.address)
     assert done.status == 1
@@ -102,7 +102,7 @@ def test_a_wrong_password_is_one_line_and_is_not_tried_again(run: Run, secured: 
     assert done.err.count("cannot log in") == 1
 
 
-def test_a_missing_login_and_an_unknown_authority_are_named(run: Run, secured: Secured) -> None:
+def test_missing_login_and_untrusted_certificate_authority_are_reported(run: Run, secured: Secured) -> None:
     for more, words in (
         ("security.protocol=SSL", "is security.protocol that of its listener?"),
         ("ssl.ca.location=", "certificate"),
@@ -111,7 +111,7 @@ def test_a_missing_login_and_an_unknown_authority_are_named(run: Run, secured: S
         assert (done.status, words in done.err) == (1, True), done.err
 
 
-def test_a_look_at_the_cluster_logs_in(secured: Secured) -> None:
+def test_cluster_snapshot_logs_in(secured: Secured) -> None:
     seen = asyncio.run(take_snapshot(secured.address, 60, security=ClientSecurity.from_file(secured.librdkafka())))
     assert [broker.answers for broker in seen.brokers.values()] == [True]
     with pytest.raises(NoResponse, match="cannot log in") as raised:

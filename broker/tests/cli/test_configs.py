@@ -1,4 +1,4 @@
-"""`tinykraft configs` against a broker, in the words of kafka-configs.sh."""
+"""Tests `tinykraft configs` against a real broker. The expected output is that of kafka-configs.sh."""
 
 from pathlib import Path
 
@@ -42,7 +42,7 @@ def test_a_group_has_settings_before_it_has_members(run: Run, fresh: Fresh) -> N
     assert "must be greater than or equal to group.share.min.record.lock.duration.ms, which is 15000" in refused.err
 
 
-def test_brokers_and_their_default_and_no_password_of_theirs(run: Run) -> None:
+def test_broker_settings_and_defaults_are_altered_and_passwords_stay_hidden(run: Run) -> None:
     assert run("configs", "--alter", "--broker-defaults", "--add-config", "max.connections=90000").lines == [
         "Completed updating default config for brokers in the cluster."
     ]
@@ -57,7 +57,7 @@ def test_brokers_and_their_default_and_no_password_of_theirs(run: Run) -> None:
     assert "sasl.jaas.config=null sensitive=true" in run("configs", "--describe", "--broker", "1", "--all").out
 
 
-def test_a_user_gets_both_passwords_at_once_and_loses_one(run: Run, fresh: Fresh, tmp_path: Path) -> None:
+def test_user_gets_two_scram_credentials_and_one_is_deleted(run: Run, fresh: Fresh, tmp_path: Path) -> None:
     user = fresh("민지")
     both = "SCRAM-SHA-256=[iterations=8192,password=a,b],SCRAM-SHA-512=[password=c]"
     assert run("configs", "--alter", "--user", user, "--add-config", both).lines == [
@@ -95,7 +95,7 @@ def test_a_user_gets_both_passwords_at_once_and_loses_one(run: Run, fresh: Fresh
         ("--alter --user u --add-config password=s3cret", "must be a number"),
     ],
 )
-def test_a_mistake_is_named_and_the_password_is_not(run: Run, arguments: str, words: str) -> None:
+def test_invalid_input_is_reported_without_showing_the_password(run: Run, arguments: str, words: str) -> None:
     done = run("configs", *arguments.split())
     assert (done.status, done.out) == (1, "")
     assert words in done.err

@@ -1,4 +1,4 @@
-"""`tinykraft console-consumer`: what it prints, where it begins, when it ends."""
+"""Tests the output, start offsets and exit conditions of `tinykraft console-consumer` against a real broker."""
 
 import signal
 import subprocess
@@ -18,22 +18,22 @@ from .fake_broker import free_address
 
 @pytest.fixture
 def topic(run: Run, make_topic: MakeTopic) -> str:
-    """Five records."""
+    """A topic with the five records 0 to 4."""
     name = make_topic()
     assert run("console-producer", "--topic", name, stdin=b"0\n1\n2\n3\n4\n").status == 0
     return name
 
 
-def test_from_the_beginning(run: Run, topic: str) -> None:
+def test_from_beginning_prints_the_oldest_records(run: Run, topic: str) -> None:
     found = run("console-consumer", "--topic", topic, "--from-beginning", "--max-messages", "3")
     assert found == (0, "0\n1\n2\n", "Processed a total of 3 messages\n")
 
 
-def test_from_now_on_unless_told_otherwise(run: Run, topic: str) -> None:
+def test_consumer_starts_at_the_log_end_by_default(run: Run, topic: str) -> None:
     assert run("console-consumer", "--topic", topic, "--timeout-ms", "1").out == ""
 
 
-def test_it_ends_when_nothing_comes(run: Run, topic: str) -> None:
+def test_consumer_exits_after_its_timeout_or_max_messages(run: Run, topic: str) -> None:
     found = run("console-consumer", "--topic", topic, "--from-beginning", "--timeout-ms", "200")
     assert found == (0, "0\n1\n2\n3\n4\n", "Processed a total of 5 messages\n")
     assert run("console-consumer", "--topic", topic, "--max-messages", "0").err == "Processed a total of 0 messages\n"
@@ -51,33 +51,35 @@ def test_it_ends_when_nothing_comes(run: Run, topic: str) -> None:
         (("--offset", "99", "--consumer-property", "auto.offset.reset=earliest"), "0\n1\n2\n3\n4\n"),
     ],
 )
-def test_one_partition(run: Run, topic: str, arguments: tuple[str, ...], expected: str) -> None:
+def test_single_partition_is_read_from_the_given_offset(run: Run, topic: str, arguments: tuple[str, ...], expected: str) -> None:
     read = ("--topic", topic, "--partition", "0", "--timeout-ms", "200")
     assert run("console-consumer", *read, *arguments).out == expected
 
 
-def test_columns(run: Run, make_topic: MakeTopic) -> None:
+def test_formatter_properties_choose_the_columns(run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
     both = ("--property", "parse.key=true", "--property", "parse.headers=true")
     run("console-producer", "--topic", topic, *both, stdin=b"a:1\tk\tv\n")
-    columns = [one for name in ("key", "offset", "partition", "headers") for one in ("--property", f"print.{name}=true")]
+    columns = [
+        argument for name in ("key", "offset", "partition", "headers") for argument in ("--property", f"print.{name}=true")
+    ]
     read = ("--topic", topic, "--from-beginning", "--max-messages", "1")
     assert run("console-consumer", *read, *columns).out == "Partition:0\tOffset:0\ta:1\tk\tv\n"
     own = ("--formatter-property", "print.key=true", "--formatter-property", "key.separator=|")
     assert run("console-consumer", *read, *own).out == "k|v\n"
 
 
-def test_a_group_goes_on_where_it_was(run: Run, topic: str, fresh: Fresh) -> None:
+def test_group_resumes_from_its_committed_offset(run: Run, topic: str, fresh: Fresh) -> None:
     read = ("--topic", topic, "--from-beginning", "--group", fresh("group"), "--timeout-ms", "60000", "--max-messages")
     assert [run("console-consumer", *read, count).out for count in "221"] == ["0\n1\n", "2\n3\n", "4\n"]
 
 
-def test_no_group_leaves_no_offsets(run: Run, topic: str) -> None:
+def test_consumer_without_a_group_commits_no_offsets(run: Run, topic: str) -> None:
     run("console-consumer", "--topic", topic, "--from-beginning", "--max-messages", "2")
     assert run("console-consumer", "--topic", topic, "--from-beginning", "--max-messages", "2").out == "0\n1\n"
 
 
-def test_topics_by_pattern(run: Run, fresh: Fresh) -> None:
+def test_include_reads_all_matching_topics(run: Run, fresh: Fresh) -> None:
     first, second = fresh("include-a"), fresh("include-b")
     for name in (first, second):
         run("console-producer", "--topic", name, stdin=name.encode())
@@ -85,7 +87,7 @@ def test_topics_by_pattern(run: Run, fresh: Fresh) -> None:
     assert sorted(found.lines) == [first, second]
 
 
-def test_records_that_cannot_be_read(run: Run, topic: str) -> None:
+def test_undeserializable_records_stop_the_consumer_unless_skipped(run: Run, topic: str) -> None:
     read = ("--topic", topic, "--from-beginning", "--max-messages", "5", "--value-deserializer", "LongDeserializer")
     halted = run("console-consumer", *read)
     assert (halted.status, halted.out) == (1, "")
@@ -118,7 +120,7 @@ def test_records_that_cannot_be_read(run: Run, topic: str) -> None:
         (("--topic", "bad name"), "topic 'bad name'"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: str) -> None:
+def test_invalid_options_give_a_one_line_error(run: Run, arguments: tuple[str, ...], words: str) -> None:
     found = run("console-consumer", *arguments)
     assert (found.status, found.out) == (1, "")
     assert found.err.startswith("tinykraft console-consumer: ")
@@ -126,7 +128,7 @@ def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: 
     assert found.err.count("\n") == 1
 
 
-def test_partitions_and_offsets_that_are_none(run: Run, topic: str) -> None:
+def test_invalid_partitions_and_offsets_are_rejected(run: Run, topic: str) -> None:
     absent = run("console-consumer", "--topic", topic, "--partition", "9")
     assert absent.status == 1
     assert f"topic '{topic}' has no partition 9, it has 0 to 0" in absent.err
@@ -137,7 +139,7 @@ def test_partitions_and_offsets_that_are_none(run: Run, topic: str) -> None:
         )
 
 
-def test_an_unknown_topic(run: Run, fresh: Fresh, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_topic_error_says_how_to_create_it(run: Run, fresh: Fresh, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tinykraft.cli.cluster.CREATION_S", 0.1)
     name = fresh("absent")
     found = run("console-consumer", "--topic", name, "--consumer-property", "allow.auto.create.topics=false")
@@ -147,7 +149,7 @@ def test_an_unknown_topic(run: Run, fresh: Fresh, monkeypatch: pytest.MonkeyPatc
         assert run("console-consumer", "--topic", name, server=broker.bootstrap_servers).status == 1
 
 
-def test_no_broker(run: Run) -> None:
+def test_unreachable_broker_is_reported(run: Run) -> None:
     address = free_address()
     found = run("console-consumer", "--topic", "t", server=address)
     assert found.status == 1
@@ -178,7 +180,7 @@ def start(bootstrap: str, topic: str) -> Callable[..., "subprocess.Popen[bytes]"
 
 @pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_ends_it_with_its_offsets_committed(
+def test_signal_ends_the_consumer_after_committing_its_offsets(
     run: Run, topic: str, fresh: Fresh, start: Callable[..., "subprocess.Popen[bytes]"], number: signal.Signals
 ) -> None:
     group = fresh("group")
@@ -194,8 +196,7 @@ def test_a_signal_ends_it_with_its_offsets_committed(
 
 
 @pytest.mark.full
-def test_a_broker_that_is_killed_and_comes_back(run: Run) -> None:
-    """The consumer waits for it, and goes on: every record once."""
+def test_consumer_reads_each_record_once_across_a_broker_kill_and_restart(run: Run) -> None:
     with BrokerProcess() as broker:
         produce = ("console-producer", "--topic", "t")
         assert run(*produce, stdin=b"before\n", server=broker.bootstrap_servers).status == 0
@@ -214,7 +215,7 @@ def test_a_broker_that_is_killed_and_comes_back(run: Run) -> None:
 
 
 @pytest.mark.full
-def test_nobody_reads_its_output(run: Run, topic: str, start: Callable[..., "subprocess.Popen[bytes]"]) -> None:
+def test_consumer_exits_when_its_output_is_closed(run: Run, topic: str, start: Callable[..., "subprocess.Popen[bytes]"]) -> None:
     with start() as process:
         assert process.stdout is not None
         assert process.stderr is not None
@@ -227,7 +228,7 @@ def test_nobody_reads_its_output(run: Run, topic: str, start: Callable[..., "sub
 
 @pytest.mark.full
 @pytest.mark.parametrize("command", ["topics --list", "get-offsets", "consumer-groups --list --state"])
-def test_broken_pipes_are_silent_everywhere(bootstrap: str, topic: str, command: str) -> None:
+def test_other_commands_also_exit_silently_on_a_broken_pipe(bootstrap: str, topic: str, command: str) -> None:
     """As in `tinykraft topics --list | head -1`, with a reader that is gone already."""
     shell = f"{sys.executable} -m tinykraft.cli.main {command} --bootstrap-server {bootstrap} | true"
     done = subprocess.run(["sh", "-c", shell], capture_output=True, check=False, timeout=60)

@@ -1,4 +1,4 @@
-"""`tinykraft console-producer`: lines, batches in time, settings, and its exit status."""
+"""Tests line splitting, batching, settings and the exit status of `tinykraft console-producer` against a real broker."""
 
 import fcntl
 import os
@@ -27,7 +27,7 @@ def consume(run: Run, topic: str, count: int, *arguments: str) -> list[str]:
 
 
 def lines_of(*pieces: bytes) -> list[bytes]:
-    """What is read when the input comes in these pieces."""
+    """Return the lines that are read when the input arrives in these pieces."""
     reading, writing = os.pipe()
     lines, found = Lines(reading), []
     for piece in pieces:
@@ -54,11 +54,11 @@ def lines_of(*pieces: bytes) -> list[bytes]:
         (("하나\u2028둘\x0b셋\n".encode(),), ["하나\u2028둘\x0b셋".encode()]),
     ],
 )
-def test_lines_end_as_javas_do(pieces: tuple[bytes, ...], expected: list[bytes]) -> None:
+def test_lines_are_split_as_in_java(pieces: tuple[bytes, ...], expected: list[bytes]) -> None:
     assert lines_of(*pieces) == expected
 
 
-def test_waiting_for_a_line_ends_with_the_time() -> None:
+def test_reading_a_line_times_out_and_keeps_the_partial_line() -> None:
     reading, writing = os.pipe()
     lines = Lines(reading)
     assert lines.read(0.01) == []
@@ -82,7 +82,7 @@ def test_each_line_is_a_record(run: Run, make_topic: MakeTopic, codec: tuple[str
     assert consume(run, topic, 4) == ["하나", "two", "", "four"]
 
 
-def test_keys_and_headers(run: Run, make_topic: MakeTopic) -> None:
+def test_keys_and_headers_are_parsed_from_lines(run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
     properties = ("--reader-property", "parse.key=true", "--reader-property", "parse.headers=true")
     assert run("console-producer", "--topic", topic, *properties, stdin=b"a:1,b:2\tkey\tvalue\n").status == 0
@@ -90,7 +90,7 @@ def test_keys_and_headers(run: Run, make_topic: MakeTopic) -> None:
     assert consume(run, topic, 1, *shown) == ["a:1,b:2\tkey\tvalue"]
 
 
-def test_properties_of_a_file(run: Run, make_topic: MakeTopic, tmp_path: os.PathLike[str]) -> None:
+def test_properties_are_read_from_a_file(run: Run, make_topic: MakeTopic, tmp_path: os.PathLike[str]) -> None:
     reader, producer = os.path.join(tmp_path, "reader"), os.path.join(tmp_path, "producer")
     for file, text in ((reader, "parse.key=true\nkey.separator=|\n"), (producer, "acks=1\nlinger.ms=0\n")):
         with open(file, "w") as out:
@@ -102,13 +102,13 @@ def test_properties_of_a_file(run: Run, make_topic: MakeTopic, tmp_path: os.Path
 
 
 @pytest.mark.parametrize("how", [("--sync",), ("--request-required-acks", "0"), ("--producer-property", "acks=1")])
-def test_how_it_waits_for_acknowledgements(run: Run, make_topic: MakeTopic, how: tuple[str, ...]) -> None:
+def test_records_arrive_with_every_acknowledgement_mode(run: Run, make_topic: MakeTopic, how: tuple[str, ...]) -> None:
     topic = make_topic()
     assert run("console-producer", "--topic", topic, *how, stdin=b"1\n2\n3\n") == (0, "", "")
     assert consume(run, topic, 3) == ["1", "2", "3"]
 
 
-def test_what_stands_before_a_bad_line_is_sent(run: Run, make_topic: MakeTopic) -> None:
+def test_lines_before_a_malformed_line_are_sent(run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
     bad = run("console-producer", "--topic", topic, "--property", "parse.key=true", stdin=b"k\tv\nbad\nk\tw\n")
     assert (bad.status, bad.out) == (1, "")
@@ -116,7 +116,7 @@ def test_what_stands_before_a_bad_line_is_sent(run: Run, make_topic: MakeTopic) 
     assert run("get-offsets", "--topic", topic).lines == [f"{topic}:0:1"]
 
 
-def test_records_that_are_refused_are_told(run: Run, make_topic: MakeTopic) -> None:
+def test_rejected_records_are_reported_with_exit_status_1(run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic(1, "--config", "max.message.bytes=200")
     done = run("console-producer", "--topic", topic, "--sync", stdin=b"short\n" + b"x" * 500 + b"\nshort\n")
     assert (done.status, done.out) == (1, "")
@@ -127,7 +127,7 @@ def test_records_that_are_refused_are_told(run: Run, make_topic: MakeTopic) -> N
 
 @pytest.mark.full
 def test_lines_are_sent_while_the_input_is_open(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
-    """After linger.ms, not at the end of the input only."""
+    """Lines are sent after linger.ms, not only at the end of the input."""
     topic = make_topic()
     command = [sys.executable, "-m", "tinykraft.cli.main", "console-producer", "--bootstrap-server", bootstrap, "--topic", topic]
     with subprocess.Popen([*command, "--timeout", "50"], stdin=subprocess.PIPE) as process:
@@ -141,7 +141,7 @@ def test_lines_are_sent_while_the_input_is_open(bootstrap: str, run: Run, make_t
 
 
 @pytest.mark.full
-def test_a_signal_sends_what_was_read(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
+def test_signal_flushes_the_lines_already_read(bootstrap: str, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
     command = [sys.executable, "-m", "tinykraft.cli.main", "console-producer", "--bootstrap-server", bootstrap, "--topic", topic]
     reading, writing = os.pipe()
@@ -164,11 +164,11 @@ def test_a_signal_sends_what_was_read(bootstrap: str, run: Run, make_topic: Make
 
 
 def unread_bytes(descriptor: int) -> int:
-    """In a pipe."""
+    """Return the number of bytes waiting in a pipe."""
     return int.from_bytes(fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
-def test_settings() -> None:
+def test_producer_properties_are_parsed_into_sender_settings() -> None:
     assert sender_settings({}) == SenderSettings()
     chosen = sender_settings({"acks": "1", "compression.type": "zstd", "batch.size": "10", "retries": "0"})
     assert (chosen.acks, chosen.codec, chosen.batch_size, chosen.retries, chosen.idempotent) == (1, 4, 10, 0, False)
@@ -192,14 +192,14 @@ def test_settings() -> None:
         (("--topic", "bad name"), "topic 'bad name'"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: str) -> None:
+def test_invalid_options_give_a_one_line_error(run: Run, arguments: tuple[str, ...], words: str) -> None:
     found = run("console-producer", *arguments, stdin=b"x\n")
     assert (found.status, found.out) == (1, "")
     assert words in found.err
     assert found.err.count("\n") == 1
 
 
-def test_a_topic_that_nobody_makes(run: Run, fresh: Fresh, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_topic_fails_without_auto_creation(run: Run, fresh: Fresh, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tinykraft.cli.cluster.CREATION_S", 0.1)
     name = fresh("absent")
     with BrokerThread({"auto.create.topics.enable": "false"}) as broker:
@@ -209,8 +209,7 @@ def test_a_topic_that_nobody_makes(run: Run, fresh: Fresh, monkeypatch: pytest.M
 
 
 @pytest.mark.full
-def test_a_broker_that_goes_away(run: Run) -> None:
-    """What could not be delivered is told, and it ends."""
+def test_producer_reports_undelivered_records_and_exits_when_the_broker_stops(run: Run) -> None:
     broker = BrokerThread()
     reading, writing = os.pipe()
     with broker:
@@ -235,7 +234,7 @@ def wait_for_end(run: Run, address: str, expected: str) -> None:
         threading.Event().wait(0.05)
 
 
-def test_no_broker(run: Run) -> None:
+def test_unreachable_broker_is_reported(run: Run) -> None:
     address = free_address()
     found = run("console-producer", "--topic", "t", server=address, stdin=b"x\n")
     assert found.status == 1

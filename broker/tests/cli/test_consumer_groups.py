@@ -1,4 +1,4 @@
-"""`tinykraft consumer-groups`: its actions, and what it says when it cannot."""
+"""Tests the actions and error messages of `tinykraft consumer-groups` against a real broker."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from .fake_broker import free_address
 
 @pytest.fixture
 def topic(run: Run, make_topic: MakeTopic) -> str:
-    """Five records."""
+    """A topic with five records."""
     name = make_topic()
     assert run("console-producer", "--topic", name, stdin=b"0\n1\n2\n3\n4\n").status == 0
     return name
@@ -25,7 +25,7 @@ def group(run: Run, topic: str, fresh: Fresh) -> str:
     return name
 
 
-def test_listing(run: Run, group: str) -> None:
+def test_list_shows_groups_and_their_states(run: Run, group: str) -> None:
     assert group in run("consumer-groups", "--list").lines
     with_state = run("consumer-groups", "--list", "--state").lines
     assert with_state[0] == "GROUP STATE"
@@ -34,7 +34,7 @@ def test_listing(run: Run, group: str) -> None:
     assert not any(group in line for line in run("consumer-groups", "--list", "--state", "stable").lines)
 
 
-def test_describing(run: Run, group: str, topic: str) -> None:
+def test_describe_shows_offsets_and_lag(run: Run, group: str, topic: str) -> None:
     found = run("consumer-groups", "--describe", "--group", group)
     assert found.status == 0
     assert found.lines[1:] == [f"{group} {topic} 0 2 5 3 - - -"]
@@ -44,14 +44,14 @@ def test_describing(run: Run, group: str, topic: str) -> None:
     assert any(group in line for line in run("consumer-groups", "--describe", "--all-groups").lines)
 
 
-def test_one_of_several_groups_does_not_exist(run: Run, group: str) -> None:
+def test_describe_continues_after_an_unknown_group(run: Run, group: str) -> None:
     found = run("consumer-groups", "--describe", "--group", group, "--group", "nobody")
     assert found.status == 1
     assert len(found.lines) == 2
     assert "tinykraft consumer-groups: group 'nobody' does not exist; --list shows those that do" in found.err
 
 
-def test_resetting(run: Run, group: str, topic: str, tmp_path: Path) -> None:
+def test_reset_offsets_changes_them_only_with_execute(run: Run, group: str, topic: str, tmp_path: Path) -> None:
     reset = ("--reset-offsets", "--group", group, "--topic", topic, "--to-offset", "4")
     dry = run("consumer-groups", *reset)
     assert dry.lines == ["GROUP TOPIC PARTITION NEW-OFFSET", f"{group} {topic} 0 4"]
@@ -68,20 +68,20 @@ def test_resetting(run: Run, group: str, topic: str, tmp_path: Path) -> None:
     assert other.lines == ["GROUP TOPIC PARTITION NEW-OFFSET", f"another {topic} 0 4"]
 
 
-def test_deleting(run: Run, group: str) -> None:
-    some = run("consumer-groups", "--delete", "--group", group, "--group", "nobody")
-    assert some.status == 1
-    assert some.lines == [f"These consumer groups were deleted successfully: '{group}'"]
-    assert some.err == "tinykraft consumer-groups: Group 'nobody' could not be deleted: The group id does not exist.\n"
+def test_delete_reports_deleted_and_unknown_groups_separately(run: Run, group: str) -> None:
+    partial = run("consumer-groups", "--delete", "--group", group, "--group", "nobody")
+    assert partial.status == 1
+    assert partial.lines == [f"These consumer groups were deleted successfully: '{group}'"]
+    assert partial.err == "tinykraft consumer-groups: Group 'nobody' could not be deleted: The group id does not exist.\n"
     assert group not in run("consumer-groups", "--list").lines
 
 
-def test_deleting_one(run: Run, group: str) -> None:
+def test_delete_of_one_group_reports_success(run: Run, group: str) -> None:
     done = run("consumer-groups", "--delete", "--group", group)
     assert done == (0, f"Deletion of requested consumer groups ('{group}') was successful.\n", "")
 
 
-def test_deleting_offsets(run: Run, group: str, topic: str) -> None:
+def test_delete_offsets_reports_each_partition(run: Run, group: str, topic: str) -> None:
     done = run("consumer-groups", "--delete-offsets", "--group", group, "--topic", topic)
     assert done.status == 0
     assert done.lines == [
@@ -129,7 +129,7 @@ def test_deleting_offsets(run: Run, group: str, topic: str) -> None:
         (("--validate-regex", "x", "--list"), "exactly one action is needed"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: str) -> None:
+def test_invalid_options_give_a_one_line_error(run: Run, arguments: tuple[str, ...], words: str) -> None:
     found = run("consumer-groups", *arguments)
     assert (found.status, found.out) == (1, "")
     assert found.err.startswith("tinykraft consumer-groups: ")
@@ -137,7 +137,7 @@ def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: 
     assert found.err.count("\n") == 1
 
 
-def test_no_broker(run: Run) -> None:
+def test_unreachable_broker_is_reported(run: Run) -> None:
     address = free_address()
     found = run("consumer-groups", "--list", server=address)
     assert found.status == 1
@@ -145,5 +145,8 @@ def test_no_broker(run: Run) -> None:
 
 
 def test_a_pattern_is_validated_without_a_broker(run: Run) -> None:
-    said = run("consumer-groups", "--validate-regex", "a(?=b)", server="nowhere")
-    assert (said.status, said.lines) == (0, ["The regular expression `a(?=b)` is invalid: RE2 has no such group, at position 1."])
+    result = run("consumer-groups", "--validate-regex", "a(?=b)", server="nowhere")
+    assert (result.status, result.lines) == (
+        0,
+        ["The regular expression `a(?=b)` is invalid: RE2 has no such group, at position 1."],
+    )

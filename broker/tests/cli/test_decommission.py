@@ -1,4 +1,4 @@
-"""What `decommission` and `rebalance` claim and change under ACLs. tests/conformance/test_reassignment.py has their moves."""
+"""Tests `decommission` and `rebalance` when ACLs hide topics. tests/conformance/test_reassignment.py tests their moves."""
 
 from functools import partial
 
@@ -11,7 +11,7 @@ from .conftest import Run
 
 
 @pytest.mark.full
-def test_the_commands_claim_and_change_only_what_the_acls_let_them_check(run: Run) -> None:
+def test_commands_report_and_change_only_what_acls_let_them_verify(run: Run) -> None:
     with Cluster(1, {"authorizer.class.name": STANDARD_AUTHORIZER, "allow.everyone.if.no.acl.found": "true"}) as cluster:
         run = partial(run, server=cluster.bootstrap_servers)
         leaving = cluster.add_node()

@@ -1,4 +1,4 @@
-"""`tinykraft delete-records`."""
+"""Tests the output and the error messages of `tinykraft delete-records` against a real broker."""
 
 import json
 from pathlib import Path
@@ -15,7 +15,7 @@ def written(tmp_path: Path, *parts: tuple[str, int, int]) -> str:
     return str(file)
 
 
-def test_records_are_deleted_and_failures_told(run: Run, make_topic: MakeTopic, tmp_path: Path) -> None:
+def test_records_are_deleted_and_failed_partitions_are_reported(run: Run, make_topic: MakeTopic, tmp_path: Path) -> None:
     topic = make_topic()
     run("console-producer", "--topic", topic, stdin=b"a\nb\nc\n")
     found = run("delete-records", "--offset-json-file", written(tmp_path, (topic, 0, 2)))
@@ -41,7 +41,7 @@ def test_records_are_deleted_and_failures_told(run: Run, make_topic: MakeTopic, 
         ('{"partitions": [{"topic": "no-such-topic", "partition": 0, "offset": 0}]}', "no-such-topic"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, tmp_path: Path, text: str | None, words: str) -> None:
+def test_invalid_input_gives_a_one_line_error(run: Run, tmp_path: Path, text: str | None, words: str) -> None:
     arguments = []
     if text is not None:
         (tmp_path / "offsets.json").write_text(text)

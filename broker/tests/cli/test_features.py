@@ -1,4 +1,4 @@
-"""`tinykraft features`: the lines of kafka-features.sh, on a broker of its own, since its levels change."""
+"""Tests `tinykraft features` against the output of kafka-features.sh. Tests that change levels use a separate broker."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -28,15 +28,15 @@ def finalized(run: Run, server: str) -> dict[str, str]:
 
 @pytest.mark.full
 def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
-    def said(*arguments: str) -> tuple[int, list[str], str]:
+    def result(*arguments: str) -> tuple[int, list[str], str]:
         found = run("features", *arguments, server=older)
         return found.status, found.lines, found.err.removeprefix("tinykraft features: ").strip()
 
     before = {ELR: "0", "kraft.version": "0", "metadata.version": "3.9-IV0", "transaction.version": "0"}
     before |= {"group.version": "0", "share.version": "0"}
-    one = ("--feature", "transaction.version=1")
-    assert said("upgrade", *one, "--dry-run") == (0, ["transaction.version can be upgraded to 1."], "")
-    status, lines, error = said("upgrade", *one, "--feature", "streams.version=1")
+    level_1 = ("--feature", "transaction.version=1")
+    assert result("upgrade", *level_1, "--dry-run") == (0, ["transaction.version can be upgraded to 1."], "")
+    status, lines, error = result("upgrade", *level_1, "--feature", "streams.version=1")
     assert (status, error) == (1, "2 out of 2 operation(s) failed.")
     assert [line.partition(". ")[0] for line in lines] == [
         "Could not upgrade streams.version to 1",
@@ -44,7 +44,7 @@ def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
     ]
     assert lines[1].endswith("Local controller 1 does not support this feature.")
     assert finalized(run, older) == before
-    assert said("upgrade", "--release-version", "4.3") == (
+    assert result("upgrade", "--release-version", "4.3") == (
         0,
         [
             f"{ELR} was upgraded to 1.",
@@ -57,10 +57,10 @@ def test_levels_are_raised_and_lowered(run: Run, older: str) -> None:
         "tinykraft features: left at 0, since there is no way back: kraft.version; --feature raises it",
     )
     warning = "Warning: transaction.version: at level 1, a late request of a producer can reach its next transaction"
-    assert said("downgrade", *one) == (0, ["transaction.version was downgraded to 1."], warning)
-    status, lines, warning = said("disable", "--feature", ELR)
+    assert result("downgrade", *level_1) == (0, ["transaction.version was downgraded to 1."], warning)
+    status, lines, warning = result("disable", "--feature", ELR)
     assert (status, lines) == (0, [f"{ELR} was disabled."]) and warning.startswith(f"Warning: {ELR}: at level 0")
-    status, lines, _ = said("downgrade", "--metadata", "4.2", "--unsafe", "--dry-run")
+    status, lines, _ = result("downgrade", "--metadata", "4.2", "--unsafe", "--dry-run")
     assert (status, lines[1].partition(". ")[0]) == (1, "Can not downgrade metadata.version to 29")
     assert finalized(run, older) == before | {
         "metadata.version": "4.3-IV0",
@@ -78,7 +78,7 @@ def test_a_node_is_described_in_columns(run: Run, controller_address: str) -> No
     )
 
 
-def test_a_controller_is_asked(run: Run, controller_address: str) -> None:
+def test_features_can_be_changed_through_a_controller(run: Run, controller_address: str) -> None:
     arguments = ("disable", "--feature", "transaction.version", "--dry-run")
     found = run("features", *arguments, server=controller_address, option="--bootstrap-controller")
     assert (found.status, found.lines) == (0, ["transaction.version can be disabled."])
@@ -114,7 +114,7 @@ def test_releases_and_dependencies_need_no_broker(capsys: pytest.CaptureFixture[
         ("feature-dependencies --feature group.version=2", "No feature:group.version with feature level 2"),
     ],
 )
-def test_bad_options(run: Run, arguments: str, error: str) -> None:
+def test_invalid_options_are_rejected(run: Run, arguments: str, error: str) -> None:
     found = run("features", *arguments.split())
     assert (found.status, found.out) == (1, "")
     assert error in found.err

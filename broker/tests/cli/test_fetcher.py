@@ -1,4 +1,4 @@
-"""Records from their leaders: positions, resets, what is passed over, and leaders that are away."""
+"""Tests the console consumer's `Fetcher`: positions, offset resets, skipped batches and unavailable leaders."""
 
 from collections.abc import Callable, Iterator
 
@@ -19,7 +19,7 @@ EARLIEST = FetcherSettings(auto_offset_reset="earliest")
 
 @pytest.fixture
 def topic(run: Run, make_topic: MakeTopic) -> str:
-    """Ten records, in two batches."""
+    """A topic with ten records in two batches."""
     name = make_topic()
     for first in (0, 5):
         lines = b"".join(b"%d\n" % number for number in range(first, first + 5))
@@ -40,7 +40,7 @@ def numbers(first: int, end: int) -> list[bytes]:
     return [b"%d" % number for number in range(first, end)]
 
 
-def test_from_an_offset_on(cluster: Cluster, topic: str) -> None:
+def test_fetch_starts_at_the_assigned_offset(cluster: Cluster, topic: str) -> None:
     fetcher = Fetcher(cluster, FetcherSettings())
     fetcher.assign({(topic, 0): 3})
     assert values(fetcher) == numbers(3, 10)
@@ -49,20 +49,20 @@ def test_from_an_offset_on(cluster: Cluster, topic: str) -> None:
 
 
 @pytest.mark.parametrize(("reset", "expected"), [("earliest", numbers(0, 10)), ("latest", [])])
-def test_without_an_offset_it_begins_where_it_is_told(cluster: Cluster, topic: str, reset: str, expected: list[bytes]) -> None:
+def test_missing_offset_follows_auto_offset_reset(cluster: Cluster, topic: str, reset: str, expected: list[bytes]) -> None:
     fetcher = Fetcher(cluster, FetcherSettings(auto_offset_reset=reset))
     fetcher.assign({(topic, 0): None})
     assert values(fetcher, 10) == expected
     assert fetcher.positions == {(topic, 0): 10}
 
 
-def test_without_an_offset_and_without_a_reset(cluster: Cluster, topic: str) -> None:
+def test_missing_offset_fails_if_auto_offset_reset_is_none(cluster: Cluster, topic: str) -> None:
     fetcher = Fetcher(cluster, FetcherSettings(auto_offset_reset="none"))
     with pytest.raises(KafkaError, match=f"no committed offset for {topic}-0, and auto.offset.reset=none"):
         fetcher.assign({(topic, 0): None})
 
 
-def test_the_position_is_behind_what_was_taken(cluster: Cluster, topic: str) -> None:
+def test_position_follows_the_last_record_returned(cluster: Cluster, topic: str) -> None:
     fetcher = Fetcher(cluster, EARLIEST)
     fetcher.assign({(topic, 0): None})
     polled = fetcher.poll(100)
@@ -72,7 +72,7 @@ def test_the_position_is_behind_what_was_taken(cluster: Cluster, topic: str) -> 
     assert values(fetcher) == numbers(3, 10)
 
 
-def test_another_assignment_forgets_what_was_fetched(cluster: Cluster, topic: str) -> None:
+def test_new_assignment_discards_fetched_records(cluster: Cluster, topic: str) -> None:
     fetcher = Fetcher(cluster, EARLIEST)
     fetcher.assign({(topic, 0): None})
     next(fetcher.poll(100))
@@ -87,20 +87,20 @@ def test_an_offset_out_of_range_is_reset(cluster: Cluster, topic: str) -> None:
     assert found == numbers(0, 10)
 
 
-def test_small_fetches_get_there_as_well(cluster: Cluster, topic: str) -> None:
+def test_small_fetch_limit_returns_one_batch_at_a_time(cluster: Cluster, topic: str) -> None:
     fetcher = Fetcher(cluster, EARLIEST._replace(partition_max_bytes=1, max_bytes=1))
     fetcher.assign({(topic, 0): None})
     assert values(fetcher) == numbers(0, 5)
     assert values(fetcher) == numbers(5, 10)
 
 
-def test_no_partition_is_no_record(cluster: Cluster) -> None:
+def test_empty_assignment_returns_no_records(cluster: Cluster) -> None:
     fetcher = Fetcher(cluster, EARLIEST)
     fetcher.assign({})
     assert values(fetcher, 1) == []
 
 
-def test_a_partition_that_is_gone_is_given_up_after_a_while(
+def test_deleted_topic_raises_after_the_retry_period(
     cluster: Cluster, topic: str, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "UNAVAILABLE_S", 0.2)
@@ -114,7 +114,9 @@ def test_a_partition_that_is_gone_is_given_up_after_a_while(
 
 
 @pytest.mark.full
-def test_leaders_that_are_away_are_waited_for(cluster: Cluster, topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unavailable_leaders_are_retried_until_the_deadline(
+    cluster: Cluster, topic: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     fetcher = Fetcher(cluster, EARLIEST)
     fetcher.assign({(topic, 0): 0})
     failures: list[Exception] = [
@@ -142,7 +144,7 @@ def test_leaders_that_are_away_are_waited_for(cluster: Cluster, topic: str, monk
 
 @pytest.fixture
 def take() -> Iterator[Callable[..., list[bytes | None]]]:
-    """What a fetcher makes of the bytes of a response."""
+    """A function that feeds batches to a fetcher as if a broker had sent them, and returns the values that it yields."""
     unreachable = Cluster("127.0.0.1:1", "tests")
 
     def take_batches(
@@ -163,7 +165,7 @@ def take() -> Iterator[Callable[..., list[bytes | None]]]:
 
 
 def transactional(offset: int, producer: int, *records: bytes) -> bytes:
-    return build_batch([(None, one) for one in records], 1, base_offset=offset, producer_id=producer, transactional=True)
+    return build_batch([(None, value) for value in records], 1, base_offset=offset, producer_id=producer, transactional=True)
 
 
 def ends(offset: int, producer: int, kind: ControlType) -> bytes:
@@ -182,18 +184,18 @@ MIXED = (
 )
 
 
-def test_aborted_records_are_passed_over_when_only_committed_ones_are_wanted(take: Callable[..., list[bytes | None]]) -> None:
+def test_aborted_records_are_skipped_only_with_read_committed(take: Callable[..., list[bytes | None]]) -> None:
     assert take(*MIXED, committed=True, aborted=((7, 0),)) == [b"b2", b"plain3", b"a5"]
     assert take.position == 8  # type: ignore[attr-defined]
     assert take(*MIXED, committed=False, aborted=((7, 0),)) == [b"a0", b"a1", b"b2", b"plain3", b"a5"]
 
 
-def test_records_before_the_position_are_passed_over(take: Callable[..., list[bytes | None]]) -> None:
+def test_records_before_the_position_are_skipped(take: Callable[..., list[bytes | None]]) -> None:
     """A response begins with the whole batch that the position lies in."""
     assert take(transactional(0, 7, b"0", b"1", b"2"), committed=False, at=2) == [b"2"]
 
 
-def test_an_incomplete_batch_at_the_end_is_left_for_the_next_answer(take: Callable[..., list[bytes | None]]) -> None:
+def test_incomplete_last_batch_is_left_for_the_next_fetch(take: Callable[..., list[bytes | None]]) -> None:
     assert take(MIXED[0], MIXED[1][:-3], committed=False) == [b"a0", b"a1"]
     assert take.position == 2  # type: ignore[attr-defined]
 

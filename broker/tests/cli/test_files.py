@@ -1,4 +1,4 @@
-"""Every file that a command reads, as editors on Windows save it and as text from web pages is pasted into it."""
+"""Tests that commands read files in the encodings of Windows editors, and with Unicode spaces pasted from web pages."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -38,7 +38,7 @@ def saved(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[str], str
     return save
 
 
-def test_every_kind_of_file(saved: Callable[[str], str], caplog: pytest.LogCaptureFixture) -> None:
+def test_every_file_format_is_read_in_every_encoding(saved: Callable[[str], str], caplog: pytest.LogCaptureFixture) -> None:
     assert read_properties(saved(PROPERTIES)) == {"node.id": "7", "listeners": "PLAINTEXT://:1,CONTROLLER://:2"}
     assert load_config(saved("node.id=7\n# 설정, größer\n"), []).node_id == 7
     partitions = '{"partitions": [\n  {"topic": "t", "partition": 1}\n]}\n'
@@ -47,14 +47,14 @@ def test_every_kind_of_file(saved: Callable[[str], str], caplog: pytest.LogCaptu
     assert caplog.messages == []
 
 
-def test_a_value_that_is_not_utf_8_is_latin_1_and_that_is_said(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_invalid_utf_8_is_read_as_latin_1_with_a_warning(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     file = tmp_path / "file"
     file.write_bytes("a=서울\n".encode() + "b=Zürich\n".encode("latin-1"))
     assert read_properties(str(file)) == {"a": "서울", "b": "Zürich"}
     assert caplog.messages == [f"{file}, line 2 is not UTF-8 and is read as Latin-1; if that is wrong, save it as UTF-8"]
 
 
-def test_an_escaped_blank_is_a_value(tmp_path: Path) -> None:
+def test_escaped_space_is_kept_as_a_value(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("key.separator=\\  \na=1\n")
     assert read_properties(str(tmp_path / "file")) == {"key.separator": " ", "a": "1"}
 

@@ -1,4 +1,4 @@
-"""`tinykraft format`: the identity of a log directory."""
+"""Tests what `tinykraft format` writes into a log directory, and which options it rejects."""
 
 from pathlib import Path
 
@@ -55,7 +55,9 @@ def test_a_formatted_directory_is_left_alone(file: str, tmp_path: Path, capsys: 
         (("--override", "authorizer.class=x"), "did you mean authorizer.class.name"),
     ],
 )
-def test_what_is_wrong_is_told(arguments: tuple[str, ...], words: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_settings_are_reported_on_standard_error(
+    arguments: tuple[str, ...], words: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["-t", CLUSTER, *arguments]) == 1
     captured = capsys.readouterr()
     assert captured.out == ""
@@ -80,7 +82,7 @@ def test_the_cluster_id_is_needed(capsys: pytest.CaptureFixture[str]) -> None:
         ("-r 3.9 -f eligible.leader.replicas.version=1", "because it depends on metadata.version level 23"),
     ],
 )
-def test_levels_that_cannot_be_leave_the_directory_alone(
+def test_invalid_feature_levels_leave_the_directory_unformatted(
     file: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], arguments: str, error: str
 ) -> None:
     assert main(["-t", CLUSTER, "-c", file, *arguments.split()]) == 1
@@ -93,7 +95,7 @@ def test_the_initial_controllers_give_the_directory_its_id(file: str, tmp_path: 
     assert main(["-t", CLUSTER, "-c", file, *NO_VOTERS, *servers, "-I", f"6@[::1]:9093:{FIRST}, 7@b:9094:{SECOND}"]) == 0
     assert f"directory.id={SECOND}" in (tmp_path / "data" / "meta.properties").read_text()
     ((_, voters),) = voter_sets((tmp_path / "data" / "__cluster_metadata-0" / f"{0:020}-{0:010}.checkpoint").read_bytes())
-    assert [one.address("CONTROLLER") for one in voters.voters.values()] == [("::1", 9093), ("b", 9094)]
+    assert [voter.address("CONTROLLER") for voter in voters.voters.values()] == [("::1", 9093), ("b", 9094)]
 
 
 def test_standalone_leaves_configured_voters_static(file: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -116,7 +118,7 @@ def test_standalone_leaves_configured_voters_static(file: str, tmp_path: Path, c
         ((*NO_VOTERS, "-I", f"7@a:1:{FIRST},8@b:1:{SECOND}"), "in controller.quorum.bootstrap.servers too"),
     ],
 )
-def test_contradictions_about_the_quorum_write_nothing(
+def test_contradictory_quorum_options_leave_the_directory_unformatted(
     file: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], arguments: tuple[str, ...], words: str
 ) -> None:
     assert main(["-t", CLUSTER, "-c", file, *arguments]) == 1

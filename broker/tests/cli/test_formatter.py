@@ -1,4 +1,4 @@
-"""Records as lines."""
+"""Tests how the console consumer's `Formatter` turns records into lines."""
 
 import pytest
 from tinykraft.cli.failures import UsageError
@@ -19,37 +19,37 @@ def consumed(
     return Consumed("t", 2, kind, Record(5, timestamp, key, value, headers))
 
 
-def test_only_the_value_unless_told_otherwise() -> None:
+def test_only_the_value_is_printed_by_default() -> None:
     assert Formatter({}).format(consumed()) == b"v\n"
     assert Formatter({}).format(consumed(value=None)) == b"null\n"
     assert Formatter({}).format(consumed(value=b"\xff\x00")) == b"\xff\x00\n"
 
 
-def test_every_column_in_kafkas_order() -> None:
+def test_columns_are_printed_in_kafkas_order() -> None:
     headers = (("a", b"1"), ("b", None))
     expected = b"CreateTime:1700\tPartition:2\tOffset:5\tEpoch:NOT_PRESENT\ta:1,b:null\tk\tv\n"
     assert Formatter(EVERY).format(consumed(headers=headers)) == expected
 
 
-def test_timestamps_and_no_headers() -> None:
+def test_timestamp_types_and_missing_headers_are_labelled() -> None:
     formatter = Formatter({"print.timestamp": "true", "print.headers": "true"})
     assert formatter.format(consumed(kind=TimestampType.LOG_APPEND_TIME)) == b"LogAppendTime:1700\tNO_HEADERS\tv\n"
     assert formatter.format(consumed(timestamp=-1)) == b"NO_TIMESTAMP\tNO_HEADERS\tv\n"
 
 
-def test_separators_and_the_null_literal() -> None:
+def test_separators_and_the_null_literal_are_configurable() -> None:
     own = {"key.separator": "=>", "line.separator": ";", "headers.separator": "|", "null.literal": "없음"}
     formatter = Formatter({**own, "print.key": "true", "print.headers": "true"})
     shown = formatter.format(consumed(key=None, headers=(("a", b"1"), ("b", b"2"))))
     assert shown.decode() == "a:1|b:2=>없음=>v;"
 
 
-def test_without_the_value() -> None:
+def test_value_column_can_be_turned_off() -> None:
     assert Formatter({"print.value": "false", "print.key": "true"}).format(consumed()) == b"k\n"
     assert Formatter({"print.value": "false"}).format(consumed()) == b""
 
 
-def test_deserializers() -> None:
+def test_deserializers_decode_values_and_reject_wrong_lengths() -> None:
     package = "org.apache.kafka.common.serialization."
     own = {"key.deserializer": package + "IntegerDeserializer", "value.deserializer": "LongDeserializer"}
     formatter = Formatter({**own, "headers.deserializer": "StringDeserializer", "print.key": "true", "print.headers": "true"})
@@ -67,6 +67,6 @@ def test_deserializers() -> None:
         ({"value.deserializer": "com.example.Own"}, "com.example.Own is not supported"),
     ],
 )
-def test_bad_properties(properties: dict[str, str], words: str) -> None:
+def test_invalid_properties_are_rejected(properties: dict[str, str], words: str) -> None:
     with pytest.raises(UsageError, match=words):
         Formatter(properties)

@@ -1,4 +1,4 @@
-"""`tinykraft get-offsets`."""
+"""Tests the filters and the output of `tinykraft get-offsets` against a real broker."""
 
 import pytest
 
@@ -14,7 +14,7 @@ def topic(run: Run, make_topic: MakeTopic) -> str:
     return name
 
 
-def test_the_ends_of_a_topic(run: Run, topic: str) -> None:
+def test_end_offsets_are_printed_for_every_partition(run: Run, topic: str) -> None:
     found = run("get-offsets", "--topic", topic)
     assert found.status == 0
     assert sorted(line.split(":")[2] for line in found.lines) == ["0", "0", "3"]
@@ -23,7 +23,7 @@ def test_the_ends_of_a_topic(run: Run, topic: str) -> None:
     assert [line[-2:] for line in run("get-offsets", "--topic", topic, "--time", "earliest").lines] == [":0"] * 3
 
 
-def test_partitions_without_a_record_so_new_are_left_out(run: Run, topic: str) -> None:
+def test_partitions_without_a_record_after_the_time_are_left_out(run: Run, topic: str) -> None:
     assert run("get-offsets", "--topic", topic, "--time", "4102444800000").lines == []
     (first,) = run("get-offsets", "--topic", topic, "--time", "0").lines
     assert first.endswith(":0")
@@ -42,12 +42,12 @@ def test_partitions_without_a_record_so_new_are_left_out(run: Run, topic: str) -
         (("--topic-partitions", "{}:"), [0, 1, 2]),
     ],
 )
-def test_which_partitions(run: Run, topic: str, arguments: tuple[str, ...], expected: list[int]) -> None:
-    found = run("get-offsets", *(one.replace("{}", topic) for one in arguments))
+def test_filters_select_the_partitions(run: Run, topic: str, arguments: tuple[str, ...], expected: list[int]) -> None:
+    found = run("get-offsets", *(argument.replace("{}", topic) for argument in arguments))
     assert [int(line.split(":")[1]) for line in found.lines] == expected
 
 
-def test_any_topic_at_some_partition(run: Run, topic: str) -> None:
+def test_partition_filter_without_a_topic_matches_all_topics(run: Run, topic: str) -> None:
     found = run("get-offsets", "--topic-partitions", ":2", "--exclude-internal-topics")
     assert any(line.startswith(f"{topic}:2:") for line in found.lines)
     assert all(line.split(":")[1] == "2" for line in found.lines)
@@ -66,7 +66,7 @@ def test_any_topic_at_some_partition(run: Run, topic: str) -> None:
         (("--topic-partitions", "a:b"), "--topic-partitions a:b is not of the form"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: str) -> None:
+def test_invalid_options_give_a_one_line_error(run: Run, arguments: tuple[str, ...], words: str) -> None:
     found = run("get-offsets", *arguments)
     assert (found.status, found.out) == (1, "")
     assert found.err.startswith("tinykraft get-offsets: ")
@@ -74,7 +74,7 @@ def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: 
     assert found.err.count("\n") == 1
 
 
-def test_no_broker(run: Run) -> None:
+def test_unreachable_broker_is_reported(run: Run) -> None:
     address = free_address()
     found = run("get-offsets", server=address)
     assert found.status == 1

@@ -1,15 +1,15 @@
-"""A group's offsets."""
+"""Tests committing and reading a group's offsets, and the retries at its coordinator, against a real broker."""
 
 import pytest
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Unavailable
-from tinykraft.cli.group_offsets import asking_coordinator, commit, committed
+from tinykraft.cli.group_offsets import commit, committed, with_coordinator_retries
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 from .conftest import Fresh, MakeTopic
 
 
-def test_committed_is_read_back(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh) -> None:
+def test_committed_offsets_are_read_back(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh) -> None:
     topic, group = make_topic(2), fresh("group")
     assert committed(cluster, group) == {}
     commit(cluster, group, {})
@@ -17,17 +17,17 @@ def test_committed_is_read_back(cluster: Cluster, make_topic: MakeTopic, fresh: 
     commit(cluster, group, {(topic, 0): 3, (topic, 1): 0})
     commit(cluster, group, {(topic, 0): 7})
     found = committed(cluster, group)
-    assert {partition: one.offset for partition, one in found.items()} == {(topic, 0): 7, (topic, 1): 0}
+    assert {partition: stored.offset for partition, stored in found.items()} == {(topic, 0): 7, (topic, 1): 0}
     assert found[topic, 0].leader_epoch == -1
 
 
-def test_a_refused_partition_is_named(cluster: Cluster, fresh: Fresh) -> None:
+def test_commit_error_names_the_rejected_partition(cluster: Cluster, fresh: Fresh) -> None:
     group = fresh("group")
     with pytest.raises(KafkaError, match=f"group '{group}', nowhere-0: This server does not host"):
         commit(cluster, group, {("nowhere", 0): 1})
 
 
-def test_a_member_that_is_none_is_refused(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh) -> None:
+def test_commit_by_an_unknown_member_is_rejected(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh) -> None:
     topic, group = make_topic(), fresh("group")
     for expected in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_MEMBER_ID):
         with pytest.raises(KafkaError) as raised:
@@ -36,7 +36,7 @@ def test_a_member_that_is_none_is_refused(cluster: Cluster, make_topic: MakeTopi
         commit(cluster, group, {(topic, 0): 0})
 
 
-def test_the_coordinator_is_looked_for_again(cluster: Cluster, fresh: Fresh) -> None:
+def test_coordinator_is_looked_up_again_after_it_moves(cluster: Cluster, fresh: Fresh) -> None:
     group = fresh("group")
     first = cluster.coordinator(group)
     errors = [ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS]
@@ -46,10 +46,10 @@ def test_the_coordinator_is_looked_for_again(cluster: Cluster, fresh: Fresh) -> 
             raise KafkaError(errors.pop(0))
         return cluster.coordinator(group) is first
 
-    assert asking_coordinator(cluster, group, ask) is False
+    assert with_coordinator_retries(cluster, group, ask) is False
 
 
-def test_a_coordinator_that_does_not_answer_is_asked_once_more(cluster: Cluster, fresh: Fresh) -> None:
+def test_unresponsive_coordinator_is_retried_once(cluster: Cluster, fresh: Fresh) -> None:
     group = fresh("group")
     cluster.coordinator(group).close()
     assert committed(cluster, group) == {}
@@ -60,5 +60,5 @@ def test_a_coordinator_that_does_not_answer_is_asked_once_more(cluster: Cluster,
         raise Unavailable("no response in time")
 
     with pytest.raises(Unavailable):
-        asking_coordinator(cluster, group, silent)
+        with_coordinator_retries(cluster, group, silent)
     assert len(asked) == 2

@@ -1,4 +1,4 @@
-"""Groups as their coordinators know them."""
+"""Tests listing and describing groups, and `tinykraft groups`, against a real broker."""
 
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
@@ -18,7 +18,7 @@ Join = Callable[..., Member]
 
 @pytest.fixture
 def join(bootstrap: str) -> Iterator[Join]:
-    """A member of a group in a topic, which leaves at the end."""
+    """A function that adds a member to a group. The members leave when the test ends."""
     held: list[tuple[Member, Cluster]] = []
 
     def join_group(group: str, topic: str, **settings: object) -> Member:
@@ -35,7 +35,7 @@ def join(bootstrap: str) -> Iterator[Join]:
         cluster.close()
 
 
-def test_listing_by_state(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh, join: Join) -> None:
+def test_groups_are_filtered_by_state(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh, join: Join) -> None:
     topic, empty, stable = make_topic(2), fresh("empty"), fresh("stable")
     commit(cluster, empty, {(topic, 0): 1})
     join(stable, topic)
@@ -63,7 +63,7 @@ def test_a_broker_that_loads_its_groups_is_asked_again(cluster: Cluster, monkeyp
     assert responses == []
 
 
-def test_describing_members(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh, join: Join) -> None:
+def test_describe_returns_members_and_their_partitions(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh, join: Join) -> None:
     topic, group = make_topic(2), fresh("described")
     join(group, topic, group_instance_id="one")
     found = describe_group(cluster, group)
@@ -73,14 +73,14 @@ def test_describing_members(cluster: Cluster, make_topic: MakeTopic, fresh: Fres
     assert member.partitions == [(topic, 0), (topic, 1)]
 
 
-def test_describing_a_group_of_offsets_alone(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh) -> None:
+def test_group_with_only_offsets_is_described_as_empty(cluster: Cluster, make_topic: MakeTopic, fresh: Fresh) -> None:
     group = fresh("simple")
     commit(cluster, group, {(make_topic(), 0): 1})
     found = describe_group(cluster, group)
     assert (found.state, found.protocol, found.members) == ("Empty", "", [])
 
 
-def test_a_group_that_does_not_exist(cluster: Cluster) -> None:
+def test_describing_an_unknown_group_raises_group_id_not_found(cluster: Cluster) -> None:
     with pytest.raises(KafkaError, match="group 'nobody' does not exist; --list shows those that do") as raised:
         describe_group(cluster, "nobody")
     assert raised.value.code is ErrorCode.GROUP_ID_NOT_FOUND

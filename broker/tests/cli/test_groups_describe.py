@@ -1,4 +1,4 @@
-"""What `--describe` prints of groups."""
+"""Tests the tables that `tinykraft consumer-groups --describe` prints, mostly from hand-made groups."""
 
 import pytest
 from tinykraft.cli import groups_describe as module
@@ -29,12 +29,12 @@ def rows(capsys: pytest.CaptureFixture[str]) -> list[list[str]]:
     return [line.split() for line in capsys.readouterr().out.splitlines() if line]
 
 
-def test_members_with_most_partitions_come_first_and_nobodys_last(offsets: Cluster) -> None:
+def test_rows_are_ordered_by_member_size_with_unassigned_partitions_last(offsets: Cluster) -> None:
     found = [(row.topic, row.partition, row.member.member_id if row.member else None) for row in offset_rows(offsets, GROUP)]
     assert found == [("t", 1, "c-2"), ("t", 2, "c-2"), ("t", 0, "c-1"), ("u", 0, None)]
 
 
-def test_offsets_and_lag(offsets: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_offsets_table_shows_offsets_and_lag(offsets: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     print_offsets(offsets, GROUP, verbose=False)
     assert rows(capsys) == [
         ["GROUP", "TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID"],
@@ -45,7 +45,7 @@ def test_offsets_and_lag(offsets: Cluster, capsys: pytest.CaptureFixture[str]) -
     ]
 
 
-def test_offsets_with_their_epochs(offsets: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
+def test_verbose_offsets_table_shows_leader_epochs(offsets: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
     print_offsets(offsets, GROUP, verbose=True)
     shown = rows(capsys)
     assert shown[0][3] == "LEADER-EPOCH"
@@ -61,7 +61,7 @@ def test_offsets_with_their_epochs(offsets: Cluster, capsys: pytest.CaptureFixtu
         ("Dead", "", 0),
     ],
 )
-def test_what_is_said_of_the_state(
+def test_empty_and_rebalancing_groups_get_a_note(
     offsets: Cluster, capsys: pytest.CaptureFixture[str], state: str, words: str, lines: int
 ) -> None:
     print_offsets(offsets, GROUP._replace(state=state), verbose=False)
@@ -70,7 +70,7 @@ def test_what_is_said_of_the_state(
     assert len([line for line in captured.out.splitlines() if line]) == lines
 
 
-def test_members(capsys: pytest.CaptureFixture[str]) -> None:
+def test_members_table_adds_instance_and_assignment_columns_when_needed(capsys: pytest.CaptureFixture[str]) -> None:
     print_members(GROUP, verbose=False)
     assert rows(capsys)[0] == ["GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID", "#PARTITIONS"]
     static = GROUP._replace(members=[ONE._replace(instance_id="i-1"), TWO])
@@ -84,20 +84,19 @@ def test_members(capsys: pytest.CaptureFixture[str]) -> None:
     ]
 
 
-def test_assignments() -> None:
+def test_assignment_is_formatted_by_topic() -> None:
     assert assignment_text([("b", 1), ("a", 2), ("a", 0)]) == "a:0,2;b:1"
     assert assignment_text([]) == "-"
 
 
-def test_state(capsys: pytest.CaptureFixture[str]) -> None:
+def test_state_table_shows_coordinator_assignor_and_member_count(capsys: pytest.CaptureFixture[str]) -> None:
     print_state(GROUP, verbose=False)
     assert rows(capsys)[1] == ["g", "host:9092", "(1)", "range", "Stable", "3"]
     print_state(GROUP._replace(protocol="", state="Empty", members=[]), verbose=True)
     assert rows(capsys)[1] == ["g", "host:9092", "(1)", "-", "Empty", "-", "-", "0"]
 
 
-def test_ends_of_what_is_still_there(cluster: Cluster, run: Run, make_topic: MakeTopic, fresh: Fresh) -> None:
-    """A topic that was deleted keeps its line, without an end."""
+def test_log_end_offsets_leave_out_missing_partitions(cluster: Cluster, run: Run, make_topic: MakeTopic, fresh: Fresh) -> None:
     topic, gone, group = make_topic(), make_topic(), fresh("group")
     commit(cluster, group, {(topic, 0): 0})
     assert log_end_offsets(cluster, {(topic, 0), (topic, 8), (gone + "x", 0)}) == {(topic, 0): 0}

@@ -1,4 +1,4 @@
-"""Plans of new offsets: every scenario, moments and durations, and plans as text."""
+"""Tests the new offsets that `--reset-offsets` computes, its parsing of times and durations, and its CSV files."""
 
 import argparse
 import time
@@ -31,7 +31,7 @@ def options(**given: object) -> argparse.Namespace:
 
 @pytest.fixture
 def topic(run: Run, make_topic: MakeTopic) -> str:
-    """Ten records in one of two partitions, which is partition 1 of ours."""
+    """A topic with two partitions, of which one has ten records."""
     name = make_topic(2)
     lines = b"".join(b"key-0\t%d\n" % number for number in range(10))
     assert run("console-producer", "--topic", name, "--property", "parse.key=true", stdin=lines).status == 0
@@ -45,7 +45,7 @@ def full(run: Run, topic: str) -> int:
     return int(index)
 
 
-def test_scenarios(cluster: Cluster, topic: str, full: int, fresh: Fresh) -> None:
+def test_each_reset_option_gives_the_expected_offset(cluster: Cluster, topic: str, full: int, fresh: Fresh) -> None:
     group = fresh("reset")
     commit(cluster, group, {(topic, full): 4})
     only = f"{topic}:{full}"
@@ -65,21 +65,21 @@ def test_scenarios(cluster: Cluster, topic: str, full: int, fresh: Fresh) -> Non
     assert committed(cluster, group)[topic, full].offset == 4
 
 
-def test_offsets_beyond_the_ends_are_brought_back(
+def test_offsets_outside_the_log_are_clamped_with_a_warning(
     cluster: Cluster, topic: str, full: int, capfdbinary: pytest.CaptureFixture[bytes]
 ) -> None:
     capfdbinary.readouterr()
     empty = (topic, 1 - full)
     assert within_ends(cluster, {(topic, full): 99, empty: -3}) == {(topic, full): 10, empty: 0}
-    said = capfdbinary.readouterr().err.decode().splitlines()
+    printed = capfdbinary.readouterr().err.decode().splitlines()
     assert (
-        said[0]
+        printed[0]
         == f"WARN New offset (99) is higher than latest offset for topic partition {topic}-{full}. Value will be set to 10."
     )
-    assert "New offset (-3) is lower than earliest offset" in said[1]
+    assert "New offset (-3) is lower than earliest offset" in printed[1]
 
 
-def test_no_record_so_new_is_the_end(
+def test_time_after_the_last_record_resets_to_the_log_end(
     cluster: Cluster, topic: str, full: int, fresh: Fresh, capfdbinary: pytest.CaptureFixture[bytes]
 ) -> None:
     capfdbinary.readouterr()
@@ -91,7 +91,9 @@ def test_no_record_so_new_is_the_end(
     )
 
 
-def test_where_nothing_is_committed(cluster: Cluster, topic: str, full: int, fresh: Fresh) -> None:
+def test_without_a_commit_to_current_uses_the_log_end_and_shift_by_fails(
+    cluster: Cluster, topic: str, full: int, fresh: Fresh
+) -> None:
     group = fresh("reset")
     assert reset_offsets(cluster, group, options(topic=[topic], to_current=True))[topic, full] == 10
     with pytest.raises(UsageError, match=f"Cannot shift offset for partition {topic}-0 since there is no current committed"):
@@ -99,7 +101,7 @@ def test_where_nothing_is_committed(cluster: Cluster, topic: str, full: int, fre
     assert reset_offsets(cluster, group, options(all_topics=True, to_latest=True)) == {}
 
 
-def test_executing(cluster: Cluster, topic: str, full: int, fresh: Fresh) -> None:
+def test_execute_commits_the_new_offsets(cluster: Cluster, topic: str, full: int, fresh: Fresh) -> None:
     group = fresh("reset")
     reset_offsets(cluster, group, options(topic=[topic], to_latest=True, execute=True))
     assert committed(cluster, group)[topic, full].offset == 10
@@ -108,7 +110,7 @@ def test_executing(cluster: Cluster, topic: str, full: int, fresh: Fresh) -> Non
     assert committed(cluster, group)[topic, full].offset == 0
 
 
-def test_partitions_and_topics_that_do_not_exist(cluster: Cluster, topic: str, fresh: Fresh) -> None:
+def test_unknown_partitions_and_topics_are_rejected(cluster: Cluster, topic: str, fresh: Fresh) -> None:
     with pytest.raises(KafkaError, match=f'The partitions "{topic}-7,{topic}-8" do not exist'):
         reset_offsets(cluster, fresh("reset"), options(topic=[f"{topic}:0,7,8"], to_latest=True))
     with pytest.raises(KafkaError, match="topic 'nowhere' does not exist"):
@@ -124,12 +126,12 @@ def test_partitions_and_topics_that_do_not_exist(cluster: Cluster, topic: str, f
         ("2026-11-25T12:34:56.789", 1795610096789),
     ],
 )
-def test_moments(text: str, expected: int) -> None:
+def test_datetimes_are_parsed_to_milliseconds(text: str, expected: int) -> None:
     assert moment_ms(text) == expected
 
 
 @pytest.mark.parametrize("text", ["", "yesterday", "2026-01-01", "2026-01-01 00:00:00.000", "2026-13-01T00:00:00.000"])
-def test_moments_that_are_none(text: str) -> None:
+def test_malformed_datetimes_are_rejected(text: str) -> None:
     with pytest.raises(UsageError, match=r"is not of the form YYYY-MM-DDThh:mm:ss\.sss"):
         moment_ms(text)
 
@@ -146,12 +148,12 @@ def test_moments_that_are_none(text: str) -> None:
         ("PT0,25S", 250),
     ],
 )
-def test_durations(text: str, expected: int) -> None:
+def test_durations_are_parsed_to_milliseconds(text: str, expected: int) -> None:
     assert duration_ms(text) == expected
 
 
 @pytest.mark.parametrize("text", ["", "P", "PT", "P1DT", "1D", "PT1", "P1H", "PT1M1H", "P1.5D"])
-def test_durations_that_are_none(text: str) -> None:
+def test_malformed_durations_are_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="is not of the form PnDTnHnMnS"):
         duration_ms(text)
 
@@ -166,7 +168,7 @@ def test_a_duration_counts_from_now(cluster: Cluster, topic: str, full: int, fre
 PLANS = {"g,1": {("t", 1): 5, ("t", 0): 4}, "f": {("u", 0): 0}}
 
 
-def test_plans_as_text_there_and_back(tmp_path: Path) -> None:
+def test_exported_plans_are_read_back_unchanged(tmp_path: Path) -> None:
     text = export_plans(PLANS, with_group=True)
     assert text == 'f,u,0,0\n"g,1",t,0,4\n"g,1",t,1,5\n'
     file = tmp_path / "plan.csv"
@@ -185,7 +187,7 @@ def test_plans_as_text_there_and_back(tmp_path: Path) -> None:
         ("t,0,1\n", ["g", "h"], "line 1: t,0,1 is not of the form group,topic,partition,offset"),
     ],
 )
-def test_files_that_are_no_plan(tmp_path: Path, text: str, groups: list[str], words: str) -> None:
+def test_malformed_or_missing_plan_files_are_rejected(tmp_path: Path, text: str, groups: list[str], words: str) -> None:
     file = tmp_path / "plan.csv"
     file.write_text(text)
     with pytest.raises(UsageError) as raised:
@@ -195,7 +197,7 @@ def test_files_that_are_no_plan(tmp_path: Path, text: str, groups: list[str], wo
         read_plan(str(tmp_path / "none"), groups)
 
 
-def test_a_plan_as_a_table(capsys: pytest.CaptureFixture[str]) -> None:
+def test_plan_is_printed_as_a_table(capsys: pytest.CaptureFixture[str]) -> None:
     print_plans(PLANS)
     assert [line.split() for line in capsys.readouterr().out.splitlines() if line] == [
         ["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"],

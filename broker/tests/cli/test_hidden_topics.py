@@ -1,4 +1,4 @@
-"""A few names tell whether ACLs could hide any topic. test_decommission.py asks a real broker."""
+"""Tests that a few representative topic names cover every ACL pattern. test_decommission.py uses a real broker."""
 
 import itertools
 

@@ -1,4 +1,4 @@
-"""`tinykraft leader-election`: what is asked for, and how what became of it is told."""
+"""Tests the options of `tinykraft leader-election`, and how it reports the result for each partition."""
 
 import json
 from pathlib import Path
@@ -14,10 +14,10 @@ from .conftest import MakeTopic, Run
 PREFERRED = ("--election-type", "preferred")
 
 
-def test_who_leads_already(run: Run, make_topic: MakeTopic, tmp_path: Path) -> None:
+def test_partition_that_has_its_preferred_leader_is_not_a_failure(run: Run, make_topic: MakeTopic, tmp_path: Path) -> None:
     topic = make_topic(2)
-    one = run("leader-election", *PREFERRED, "--topic", topic, "--partition", "1")
-    assert (one.status, one.lines) == (0, [f"Valid replica already elected for partitions {topic}-1"])
+    single = run("leader-election", *PREFERRED, "--topic", topic, "--partition", "1")
+    assert (single.status, single.lines) == (0, [f"Valid replica already elected for partitions {topic}-1"])
     file = tmp_path / "partitions.json"
     parts = [{"topic": topic, "partition": index} for index in (1, 0)]
     file.write_text(json.dumps({"version": 1, "partitions": parts}))
@@ -27,7 +27,7 @@ def test_who_leads_already(run: Run, make_topic: MakeTopic, tmp_path: Path) -> N
     assert (every.status, every.lines, every.err) == (0, [], "")
 
 
-def test_a_partition_that_does_not_exist(run: Run, make_topic: MakeTopic) -> None:
+def test_unknown_partition_is_reported_as_a_failure(run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic()
     found = run("leader-election", *PREFERRED, "--topic", topic, "--partition", "7")
     what = f"Error completing leader election (PREFERRED) for partition: {topic}-7: "
@@ -39,7 +39,7 @@ def result(index: int, code: ErrorCode, message: str | None = None) -> Partition
     return PartitionResult(partition_id=index, error_code=code, error_message=message)
 
 
-def test_what_became_of_each(capsys: pytest.CaptureFixture[str]) -> None:
+def test_report_separates_elected_unchanged_and_failed_partitions(capsys: pytest.CaptureFixture[str]) -> None:
     first = [result(0, ErrorCode.NONE), result(1, ErrorCode.ELECTION_NOT_NEEDED, "x"), result(2, ErrorCode.NONE)]
     second = [result(0, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, "gone")]
     response = ElectLeadersResponse(
@@ -70,7 +70,7 @@ def test_what_became_of_each(capsys: pytest.CaptureFixture[str]) -> None:
         ((*PREFERRED, "--admin.config", "f", "--all-topic-partitions"), "--admin.config is not supported"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: str) -> None:
+def test_invalid_options_give_a_one_line_error(run: Run, arguments: tuple[str, ...], words: str) -> None:
     found = run("leader-election", *arguments)
     assert (found.status, found.out) == (1, "")
     assert words in found.err
@@ -93,7 +93,7 @@ def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: 
         ),
     ],
 )
-def test_files_that_are_of_no_use(run: Run, tmp_path: Path, text: str, words: str) -> None:
+def test_invalid_json_files_are_rejected(run: Run, tmp_path: Path, text: str, words: str) -> None:
     file = tmp_path / "partitions.json"
     file.write_text(text)
     found = run("leader-election", *PREFERRED, "--path-to-json-file", str(file))

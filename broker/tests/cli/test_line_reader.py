@@ -1,4 +1,4 @@
-"""Lines into records: separators, nulls, headers, and what is wrong with a line."""
+"""Tests how the console producer's `LineReader` parses keys, headers and nulls, and reports malformed lines."""
 
 import pytest
 from tinykraft.cli.failures import UsageError
@@ -9,7 +9,7 @@ def parse(line: bytes, **properties: str) -> ParsedLine:
     return LineReader({name.replace("_", "."): value for name, value in properties.items()}).parse(line)
 
 
-def test_a_line_is_a_value() -> None:
+def test_whole_line_is_the_value_by_default() -> None:
     assert parse(b"a\tb") == (None, b"a\tb", [])
     assert parse(b"") == (None, b"", [])
     assert parse(b"\xff not utf-8") == (None, b"\xff not utf-8", [])
@@ -25,11 +25,11 @@ def test_a_line_is_a_value() -> None:
         ("열쇠→값".encode(), "→", ("열쇠".encode(), "값".encode())),
     ],
 )
-def test_keys(line: bytes, separator: str, expected: tuple[bytes, bytes]) -> None:
+def test_key_is_split_off_at_the_separator(line: bytes, separator: str, expected: tuple[bytes, bytes]) -> None:
     assert parse(line, parse_key="true", key_separator=separator)[:2] == expected
 
 
-def test_headers() -> None:
+def test_headers_are_parsed_with_default_and_custom_separators() -> None:
     assert parse(b"a:1,b:2\tv", parse_headers="true") == (None, b"v", [("a", b"1"), ("b", b"2")])
     both = parse(b"a:x:y\tk\tv", parse_headers="true", parse_key="TRUE")
     assert both == (b"k", b"v", [("a", b"x:y")])
@@ -39,7 +39,7 @@ def test_headers() -> None:
     assert parse(b"a:1,,\tv", parse_headers="true", ignore_error="true").headers == [("a", b"1")]
 
 
-def test_the_null_marker() -> None:
+def test_null_marker_stands_for_a_null_key_value_or_header() -> None:
     every = {"parse_headers": "true", "parse_key": "true", "null_marker": "NULL"}
     assert parse(b"h:NULL\tNULL\tNULL", **every) == (None, None, [("h", None)])
     assert parse(b"NULL\tk\tv", **every) == (b"k", b"v", [])
@@ -48,7 +48,7 @@ def test_the_null_marker() -> None:
         parse(b"NULL:v\tk\tv", **every)
 
 
-def test_a_line_without_its_separator_is_named() -> None:
+def test_missing_separator_is_reported_with_the_line_number() -> None:
     reader = LineReader({"parse.key": "true"})
     reader.parse(b"k\tv")
     with pytest.raises(BadLine, match="No key separator found on line number 2: 'bad'"):
@@ -59,7 +59,7 @@ def test_a_line_without_its_separator_is_named() -> None:
         parse(b"a:1,b\tv", parse_headers="true")
 
 
-def test_errors_may_be_ignored() -> None:
+def test_ignore_error_accepts_lines_without_separators() -> None:
     ignoring = {"ignore_error": "true", "parse_key": "true", "parse_headers": "true"}
     assert parse(b"only a value", **ignoring) == (None, b"only a value", [])
     assert parse(b"h\tk\tv", **ignoring) == (b"k", b"v", [("h", None)])
@@ -78,6 +78,6 @@ def test_errors_may_be_ignored() -> None:
         ({"headers.separator": "("}, "is not a valid regular expression"),
     ],
 )
-def test_bad_properties(properties: dict[str, str], words: str) -> None:
+def test_invalid_properties_are_rejected(properties: dict[str, str], words: str) -> None:
     with pytest.raises(UsageError, match=words):
         LineReader(properties)

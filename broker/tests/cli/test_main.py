@@ -1,4 +1,4 @@
-"""The commands by name."""
+"""Tests the entry point of `tinykraft`: its command table, help, suggestions for typos, and broken pipes."""
 
 import importlib
 import os
@@ -22,7 +22,7 @@ def test_usage_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert main([]) == 1
 
 
-def test_version(capsys: pytest.CaptureFixture[str]) -> None:
+def test_version_option_prints_the_version(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--version"]) == 0
     assert capsys.readouterr().out == f"{tinykraft.__version__}\n"
 
@@ -42,7 +42,7 @@ def test_every_command_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
 
 @pytest.mark.full
 @pytest.mark.parametrize("arguments", [("--help",), ("--version",), ("topics", "--help"), ("random-uuid",)])
-def test_a_reader_that_has_gone_away_ends_it_without_a_word(arguments: tuple[str, ...]) -> None:
+def test_closed_standard_output_ends_the_command_silently(arguments: tuple[str, ...]) -> None:
     reading, writing = os.pipe()
     os.close(reading)
     command = [sys.executable, "-m", "tinykraft.cli.main", *arguments]

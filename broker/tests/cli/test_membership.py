@@ -1,4 +1,4 @@
-"""Members of a group: joining, sharing, rebalancing, committing, leaving."""
+"""Tests the console consumer's classic group `Member` against a real broker: joining, rebalancing, committing, leaving."""
 
 import threading
 import time
@@ -32,7 +32,7 @@ def group(fresh: Fresh) -> str:
 
 @pytest.fixture
 def make(bootstrap: str, group: str) -> Iterator[Join]:
-    """Members with connections of their own, as processes have them."""
+    """A function that creates a member with its own connections, as a separate process would have."""
     clusters: list[Cluster] = []
 
     def make_member(settings: MemberSettings = QUICK) -> Member:
@@ -49,8 +49,8 @@ def make(bootstrap: str, group: str) -> Iterator[Join]:
         cluster.close()
 
 
-class Living:
-    """A member in a thread that beats and joins again, as a process does; `share` is what it has."""
+class RunningMember:
+    """A member on a thread that sends heartbeats and rejoins, as a consumer does. `share` is its assignment."""
 
     def __init__(self, member: Member, topic: str) -> None:
         self.member, self.share = member, list[TopicPartition]()
@@ -81,7 +81,7 @@ def wait_for_rejoin(member: Member) -> None:
             time.sleep(0.01)
 
 
-def test_alone_it_gets_everything(make: Join, topic: str) -> None:
+def test_only_member_gets_all_partitions(make: Join, topic: str) -> None:
     member = make()
     assert not member.joined
     assert member.join({topic}) == [(topic, index) for index in range(4)]
@@ -92,7 +92,7 @@ def test_alone_it_gets_everything(make: Join, topic: str) -> None:
     assert not member.joined
 
 
-def test_two_share_and_one_that_leaves_is_replaced(make: Join, topic: str) -> None:
+def test_two_members_split_the_partitions_until_one_leaves(make: Join, topic: str) -> None:
     first, second = make(), make()
     first.join({topic})
     thread = threading.Thread(target=lambda: second.join({topic}))
@@ -107,20 +107,20 @@ def test_two_share_and_one_that_leaves_is_replaced(make: Join, topic: str) -> No
     assert len(first.join({topic})) == 4
 
 
-def test_all_partitions_are_given_once(make: Join, topic: str) -> None:
-    living = [Living(make(), topic) for _ in range(3)]
+def test_each_partition_is_assigned_to_exactly_one_member(make: Join, topic: str) -> None:
+    consumers = [RunningMember(make(), topic) for _ in range(3)]
     deadline = time.monotonic() + 60
     try:
-        while sorted(part for one in living for part in one.share) != [(topic, index) for index in range(4)] or any(
-            not one.share for one in living
+        while sorted(part for consumer in consumers for part in consumer.share) != [(topic, index) for index in range(4)] or any(
+            not consumer.share for consumer in consumers
         ):
-            assert time.monotonic() < deadline, [one.share for one in living]
+            assert time.monotonic() < deadline, [consumer.share for consumer in consumers]
             time.sleep(0.02)
-        assert sorted(len(one.share) for one in living) == [1, 1, 2]
-        assert [one.member.leads for one in living].count(True) == 1
+        assert sorted(len(consumer.share) for consumer in consumers) == [1, 1, 2]
+        assert [consumer.member.leads for consumer in consumers].count(True) == 1
     finally:
-        for one in living:
-            one.end()
+        for consumer in consumers:
+            consumer.end()
 
 
 def test_offsets_are_committed_in_a_generation(make: Join, cluster: Cluster, topic: str) -> None:
@@ -136,7 +136,7 @@ def test_offsets_are_committed_in_a_generation(make: Join, cluster: Cluster, top
 
 
 @pytest.mark.full
-def test_a_member_that_was_thrown_out_joins_as_somebody_new(make: Join, topic: str) -> None:
+def test_removed_member_rejoins_with_a_new_id(make: Join, topic: str) -> None:
     member = make()
     member.join({topic})
     member._member_id = "nobody"
@@ -146,7 +146,7 @@ def test_a_member_that_was_thrown_out_joins_as_somebody_new(make: Join, topic: s
     assert member.joined
 
 
-def test_a_static_member_stays_when_it_leaves(make: Join, cluster: Cluster, group: str, topic: str) -> None:
+def test_static_member_keeps_its_place_after_leave(make: Join, cluster: Cluster, group: str, topic: str) -> None:
     member = make(QUICK._replace(group_instance_id="one"))
     member.join({topic})
     member.leave()
@@ -159,7 +159,7 @@ def test_a_static_member_stays_when_it_leaves(make: Join, cluster: Cluster, grou
     assert raised.value.code is ErrorCode.FENCED_INSTANCE_ID
 
 
-def test_a_group_that_does_not_take_it(make: Join, group: str, topic: str) -> None:
+def test_rejected_join_raises_an_error_that_names_the_group(make: Join, group: str, topic: str) -> None:
     with pytest.raises(KafkaError, match="session timeout is not within the range") as raised:
         make(QUICK._replace(session_timeout_ms=1)).join({topic})
     assert raised.value.message is not None
@@ -179,7 +179,7 @@ def test_heartbeats_are_sent_when_they_are_due(make: Join, topic: str, monkeypat
     assert len(asked) == 2
 
 
-def test_a_coordinator_that_is_away(make: Join, topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unavailable_coordinator_raises_after_the_retry_period(make: Join, topic: str, monkeypatch: pytest.MonkeyPatch) -> None:
     member = make()
     member.join({topic})
     failures: list[Exception] = [Unavailable("it restarts"), Unavailable("it restarts")]

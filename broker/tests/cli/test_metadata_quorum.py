@@ -1,4 +1,4 @@
-"""`tinykraft metadata-quorum`: the quorum of one, by its broker and by its controller, and what larger ones look like."""
+"""Tests `tinykraft metadata-quorum describe` on a real single node, and with faked responses of larger quorums."""
 
 import re
 
@@ -43,7 +43,7 @@ def test_the_status_is_the_same_by_broker_and_by_controller(run: Run, controller
     assert by_broker.lines[0] == by_controller.lines[0]
 
 
-def test_the_replication_of_one(run: Run) -> None:
+def test_replication_table_of_a_single_voter_shows_the_leader(run: Run) -> None:
     header, leader = run("metadata-quorum", "describe", "--replication").lines
     assert header == "NodeId DirectoryId LogEndOffset Lag LastFetchTimestamp LastCaughtUpTimestamp Status"
     assert re.fullmatch(rf"1 {NO_DIRECTORY} \d+ 0 \d{{13}} \d{{13}} Leader", leader)
@@ -51,7 +51,7 @@ def test_the_replication_of_one(run: Run) -> None:
     assert re.fullmatch(rf"1 {NO_DIRECTORY} \d+ 0 \d+ ms ago \d+ ms ago Leader", ago)
 
 
-def test_a_quorum_of_three(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_status_and_replication_of_three_voters_show_their_lag(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     quorum = ResponsePartitionData(
         leader_id=2,
         leader_epoch=9,
@@ -78,20 +78,20 @@ def test_a_quorum_of_three(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     ]
 
 
-def test_a_follower_that_never_fetched(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lag_time_is_unknown_for_a_follower_that_never_fetched(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     quorum = ResponsePartitionData(leader_id=1, current_voters=[replica(1, 5, 1, 1), replica(2, 0)])
     seen(monkeypatch, quorum)
     assert run("metadata-quorum", "describe", "--status").lines[5] == "MaxFollowerLagTimeMs: -1"
 
 
-def test_nobody_leads(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_quorum_without_a_leader_is_an_error(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     seen(monkeypatch, ResponsePartitionData(leader_id=-1, current_voters=[replica(1, 5)]))
     found = run("metadata-quorum", "describe", "--status")
     assert (found.status, found.out) == (1, "")
     assert "the quorum has no leader" in found.err
 
 
-def test_the_leader_moves_meanwhile(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_describe_is_retried_when_the_leader_moves(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     once = [KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER)]
     asked = metadata_quorum.quorum_of
 
@@ -119,14 +119,14 @@ def test_the_leader_moves_meanwhile(run: Run, monkeypatch: pytest.MonkeyPatch) -
         (("describe", "--status", "--bootstrap-controller", "a:1"), "not allowed with argument --bootstrap-server"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: str) -> None:
+def test_invalid_options_give_a_one_line_error(run: Run, arguments: tuple[str, ...], words: str) -> None:
     found = run("metadata-quorum", *arguments)
     assert (found.status, found.out) == (1, "")
     assert words in found.err
     assert found.err.count("\n") == 1
 
 
-def test_no_controller(run: Run) -> None:
+def test_unreachable_controller_is_reported(run: Run) -> None:
     address = free_address()
     found = run("metadata-quorum", "describe", "--status", server=address, option="--bootstrap-controller")
     assert found.status == 1

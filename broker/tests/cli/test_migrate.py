@@ -1,10 +1,10 @@
-"""`tinykraft migrate check`: what it finds in a cluster of ours, and in the settings of the nodes."""
+"""Tests the problems that `tinykraft migrate check` finds in a tinykraft cluster and in its nodes' properties files."""
 
 from pathlib import Path
 
 import pytest
 from tinykraft.cli import main as cli
-from tinykraft.cli.migrate import _out_of_sync, _stand_still
+from tinykraft.cli.migrate import _out_of_sync, _unwritable_during_restart
 from tinykraft.cli.migrate_controllers import lagging_controllers
 from tinykraft.testing import Cluster
 from tinykraft_wire.protocol.messages.describe_configs import DescribeConfigsResourceResult
@@ -29,7 +29,7 @@ log.dirs=/data
 
 
 @pytest.mark.parametrize("back", [[], ["--back"]])
-def test_nothing_stands_in_the_way_of_a_healthy_cluster(run: Run, make_topic: MakeTopic, tmp_path: Path, back: list[str]) -> None:
+def test_healthy_cluster_has_no_problems(run: Run, make_topic: MakeTopic, tmp_path: Path, back: list[str]) -> None:
     make_topic()
     file = tmp_path / "server.properties"
     file.write_text(WHOLE)
@@ -55,7 +55,9 @@ def test_nothing_stands_in_the_way_of_a_healthy_cluster(run: Run, make_topic: Ma
         ),
     ],
 )
-def test_a_file_that_apache_kafka_does_not_understand_alike(run: Run, tmp_path: Path, text: str, missing: list[str]) -> None:
+def test_settings_that_apache_kafka_requires_are_reported_if_missing(
+    run: Run, tmp_path: Path, text: str, missing: list[str]
+) -> None:
     file = tmp_path / "server.properties"
     file.write_text(text)
     found = run("migrate", "check", "--config", str(file))
@@ -63,7 +65,7 @@ def test_a_file_that_apache_kafka_does_not_understand_alike(run: Run, tmp_path: 
     assert [line.split(" lacks ")[1].split(",")[0] for line in found.lines if " lacks " in line] == missing
 
 
-def test_a_default_of_groups_with_which_apache_kafka_does_not_start(run: Run, tmp_path: Path) -> None:
+def test_group_default_outside_apache_kafkas_bounds_is_reported(run: Run, tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_text(WHOLE + "group.consumer.heartbeat.interval.ms=500\n")
     found = run("migrate", "check", "-c", str(file))
@@ -73,7 +75,9 @@ def test_a_default_of_groups_with_which_apache_kafka_does_not_start(run: Run, tm
 
 @pytest.mark.parametrize(("prefix", "status"), [("#", 1), ("", 1), ("listener.name.plaintext.oauthbearer.", 0)])
 @pytest.mark.full
-def test_a_listener_that_would_accept_unsigned_tokens_on_apache_kafka(run: Run, tmp_path: Path, prefix: str, status: int) -> None:
+def test_listener_that_would_accept_unsigned_tokens_on_apache_kafka_is_reported(
+    run: Run, tmp_path: Path, prefix: str, status: int
+) -> None:
     handler = (
         "sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
     )
@@ -86,7 +90,7 @@ def test_a_listener_that_would_accept_unsigned_tokens_on_apache_kafka(run: Run, 
     assert found.status == found.out.count(f"unsigned token: add listener.name.plaintext.oauthbearer.{handler}") == status
 
 
-def test_a_file_that_this_broker_does_not_understand(run: Run, tmp_path: Path) -> None:
+def test_setting_that_tinykraft_does_not_support_is_reported(run: Run, tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_text(WHOLE + "authorizer.class.name=org.example.Own\n")
     found = run("migrate", "check", "--back", "-c", str(file))
@@ -97,12 +101,12 @@ def test_a_file_that_this_broker_does_not_understand(run: Run, tmp_path: Path) -
 def metadata(isr: list[int]) -> MetadataResponse:
     partition = MetadataResponsePartition(partition_index=0, leader_id=isr[0], replica_nodes=[1, 2, 3], isr_nodes=isr)
     return MetadataResponse(
-        brokers=[MetadataResponseBroker(node_id=one) for one in isr],
+        brokers=[MetadataResponseBroker(node_id=node_id) for node_id in isr],
         topics=[MetadataResponseTopic(name="t", partitions=[partition])],
     )
 
 
-def test_who_is_missing_is_waited_for() -> None:
+def test_stopped_broker_and_under_replicated_partition_are_reported() -> None:
     missing, behind = _out_of_sync(metadata([1, 2]), [1, 2, 3])
     assert missing.startswith("node 3 is not running")
     assert "t-0" in behind
@@ -110,9 +114,9 @@ def test_who_is_missing_is_waited_for() -> None:
 
 
 @pytest.mark.parametrize("minimum", ["2", "3"])
-def test_a_topic_that_cannot_do_without_a_node_is_named(minimum: str) -> None:
+def test_topic_that_rejects_writes_during_a_restart_is_reported(minimum: str) -> None:
     setting = DescribeConfigsResourceResult(name="min.insync.replicas", value=minimum)
-    found = list(_stand_still(metadata([1, 2, 3]), {"t": [setting]}))
+    found = list(_unwritable_during_restart(metadata([1, 2, 3]), {"t": [setting]}))
     assert [text.partition(" ")[0] for text in found] == (["t"] if minimum == "3" else [])
 
 
@@ -126,7 +130,7 @@ def test_a_topic_that_cannot_do_without_a_node_is_named(minimum: str) -> None:
     ids=["broker", "controller"],
 )
 @pytest.mark.full
-def test_the_file_of_a_node_with_one_role_serves_both_ways(run: Run, tmp_path: Path, role: str, quorum: str) -> None:
+def test_config_of_a_single_role_node_passes_in_both_directions(run: Run, tmp_path: Path, role: str, quorum: str) -> None:
     file = tmp_path / "server.properties"
     file.write_text(f"{role}\ncontroller.quorum.{quorum}\ncontroller.listener.names=CONTROLLER\nlog.dirs={tmp_path}/data\n")
     for back in ([], ["--back"]):
@@ -134,9 +138,9 @@ def test_the_file_of_a_node_with_one_role_serves_both_ways(run: Run, tmp_path: P
         assert found.status == 0, found.out
 
 
-def test_a_controller_that_is_behind_is_waited_for() -> None:
+def test_lagging_controllers_are_reported() -> None:
     times = {1: 60_000, 2: 59_500, 3: 50_000, 4: -1}
-    voters = [ReplicaState(replica_id=one, last_caught_up_timestamp=at_ms) for one, at_ms in times.items()]
+    voters = [ReplicaState(replica_id=node_id, last_caught_up_timestamp=at_ms) for node_id, at_ms in times.items()]
     found = lagging_controllers(ResponsePartitionData(leader_id=1, current_voters=voters), times)
     assert [text.partition(" is behind")[0] for text in found] == ["controller 3", "controller 4"]
 

@@ -1,4 +1,4 @@
-"""The stores that the other kind of broker would not start with."""
+"""Tests that `tinykraft migrate check` reports TLS key stores that the other kind of broker would reject."""
 
 from pathlib import Path
 
@@ -18,14 +18,14 @@ def to_fix(run: Run, tmp_path: Path, store: Path, *options: str) -> list[str]:
     return [line.removeprefix(f"fix first: {file}: ") for line in found.lines if line.startswith("fix first")]
 
 
-def test_apache_kafka_must_be_told_of_pem(run: Run, tmp_path: Path) -> None:
+def test_pem_store_needs_an_explicit_type_on_apache_kafka(run: Run, tmp_path: Path) -> None:
     assert to_fix(run, tmp_path, CertificateAuthority(tmp_path).issue("broker").path) == [
         "Apache Kafka requires ssl.keystore.type=PEM for this store",
         "Apache Kafka takes no ssl.keystore.password with PEM; that of a key is ssl.key.password",
     ]
 
 
-def test_jks_must_be_converted_where_the_check_can_see_it(run: Run, tmp_path: Path) -> None:
+def test_jks_store_is_reported_only_if_it_is_readable(run: Run, tmp_path: Path) -> None:
     store = tmp_path / "broker.jks"
     assert to_fix(run, tmp_path, store, "--back") == []
     store.write_bytes(b"\xfe\xed\xfe\xed")

@@ -1,4 +1,4 @@
-"""What `rebalance` and `decommission` decide before they change anything. tests/conformance and the simulation run them."""
+"""Tests the checks that `rebalance` and `decommission` make before they change anything, on hand-made layouts."""
 
 from functools import partial
 
@@ -45,7 +45,7 @@ def test_a_move_that_waits_for_the_leaving_broker_gets_a_target_that_can_be_reac
         pytest.param(layout_of((1, 2, 3), (1, 2, 3, 4)), (1, 2, 3), id="no broker is left for an added replica"),
     ],
 )
-def test_the_new_target_of_a_move(layout, target):
+def test_redirected_move_gets_the_expected_target(layout, target):
     assert move_checks.redirections(layout, 4)[KEY].target == target
 
 

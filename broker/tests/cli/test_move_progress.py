@@ -1,4 +1,4 @@
-"""A move counts as stalled only while its copy gets no nearer to the end."""
+"""Tests, with a scripted cluster, when a reassignment counts as stalled and which reason is reported."""
 
 import contextlib
 import itertools
@@ -13,7 +13,7 @@ KEY = "t", 0
 
 
 @pytest.mark.parametrize(("copied", "stalls"), [([90, *range(0, 100, 10)], False), ([90, *[0] * 10], True)])
-def test_a_copy_that_begins_again(monkeypatch, copied, stalls):
+def test_restarted_copy_stalls_only_if_it_makes_no_progress(monkeypatch, copied, stalls):
     cluster = Mock(clock=Mock(monotonic=itertools.count().__next__))
     progress, sizes = move_progress.Progress(cluster, {KEY: Move.between((1,), (2,))}), list(copied)
 

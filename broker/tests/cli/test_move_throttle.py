@@ -1,4 +1,4 @@
-"""The throttle of `rebalance` and `decommission` leaves other throttles as they were. tests/conformance runs the commands."""
+"""Tests that the throttle of `rebalance` and `decommission` leaves the throttles that others have set unchanged."""
 
 import pytest
 from tinykraft.cli import throttles
@@ -10,7 +10,7 @@ SENDS, FETCHES = RATES
 
 
 def after(settings, rate):
-    """As DescribeConfigs shows them, without the values of unknown names."""
+    """Return the settings after applying `rate`, as DescribeConfigs shows them: without the values of unknown names."""
     changes = rate_changes(settings, rate)
     kept = {name: value for name, value in settings.items() if name not in changes}
     return kept | {name: value if name in RATES else None for name, value in changes.items() if value is not None}
@@ -18,7 +18,7 @@ def after(settings, rate):
 
 @pytest.mark.parametrize("by_hand", [{}, {SENDS: "7"}, {SENDS: "100", FETCHES: "200"}, {"log.retention.ms": "5"}])
 @pytest.mark.parametrize("rates", [[], [100], [100, 100], [100, 200], [200, 7, 100]])
-def test_the_rates_from_before_return_after_any_number_of_interrupted_runs(by_hand, rates):
+def test_original_rates_are_restored_after_any_number_of_interrupted_runs(by_hand, rates):
     settings = by_hand
     for rate in rates:
         settings = after(settings, rate)
@@ -27,7 +27,7 @@ def test_the_rates_from_before_return_after_any_number_of_interrupted_runs(by_ha
     assert after(settings, None) == by_hand
 
 
-def test_a_rate_that_somebody_changed_or_removed_meanwhile_stays_so():
+def test_rate_that_somebody_else_changed_or_removed_is_left_alone():
     settings = after({SENDS: "7", FETCHES: "8"}, 100) | {SENDS: "9"}
     del settings[FETCHES]
     assert after(settings, None) == after(after(settings, 100), None) == {SENDS: "9"}

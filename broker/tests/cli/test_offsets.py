@@ -1,4 +1,4 @@
-"""Offsets by time."""
+"""Tests looking up offsets by timestamp against a real broker, and grouping partitions by leader."""
 
 import pytest
 from tinykraft.cli.cluster import Cluster
@@ -8,7 +8,7 @@ from tinykraft_wire.protocol.errors import KafkaError
 from .conftest import MakeTopic, Run
 
 
-def test_ends_and_times(cluster: Cluster, run: Run, make_topic: MakeTopic) -> None:
+def test_offsets_are_listed_for_latest_earliest_and_a_timestamp(cluster: Cluster, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
     run("console-producer", "--topic", topic, "--property", "parse.key=true", stdin=b"k\t1\nk\t2\nk\t3\n")
     partitions = [(topic, 0), (topic, 1)]
@@ -19,12 +19,12 @@ def test_ends_and_times(cluster: Cluster, run: Run, make_topic: MakeTopic) -> No
     assert max(list_offsets(cluster, partitions, MAX_TIMESTAMP).values()) in (0, 1, 2)
 
 
-def test_nothing_is_asked_for_nothing() -> None:
+def test_empty_partition_list_sends_no_request() -> None:
     with Cluster("127.0.0.1:1", "tests") as unreachable:
         assert list_offsets(unreachable, [], LATEST) == {}
 
 
-def test_what_is_not_there_is_named(cluster: Cluster, make_topic: MakeTopic) -> None:
+def test_unknown_partition_and_topic_are_named_in_the_error(cluster: Cluster, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
     with pytest.raises(KafkaError, match=f"topic '{topic}' has no partition 5, only 2 partitions from 0"):
         list_offsets(cluster, [(topic, 5)], LATEST)
@@ -32,7 +32,7 @@ def test_what_is_not_there_is_named(cluster: Cluster, make_topic: MakeTopic) -> 
         list_offsets(cluster, [("nowhere", 0)], LATEST)
 
 
-def test_partitions_by_their_leaders() -> None:
+def test_partitions_are_grouped_by_leader() -> None:
     leaders = {"a": {0: 1, 1: 2}, "b": {0: 1, 1: -1}}
     assert by_leader([("a", 0), ("a", 1), ("b", 0)], leaders) == {1: {"a": [0], "b": [0]}, 2: {"a": [1]}}
     with pytest.raises(KafkaError, match="b-1 has no leader"):

@@ -1,4 +1,4 @@
-"""What the tools have in common: options, settings, failures as one line, ends by signal."""
+"""Tests what the commands share: option and settings parsing, one-line errors, and exit statuses after signals."""
 
 import argparse
 import os
@@ -22,7 +22,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
 
 def ending(error: BaseException | None, status: int = 0) -> int:
-    """A command that ends so."""
+    """Run a command that raises `error` or returns `status`, and return its exit status."""
 
     def act(options: argparse.Namespace) -> int:
         if error is not None:
@@ -47,18 +47,20 @@ def test_the_action_decides_the_status(capsys: pytest.CaptureFixture[str]) -> No
         (KafkaError(ErrorCode.NON_EMPTY_GROUP), "The group is not empty."),
     ],
 )
-def test_a_failure_is_one_line(error: Exception, words: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_expected_failure_is_printed_as_one_line(error: Exception, words: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert ending(error) == 1
     assert capsys.readouterr() == ("", f"tinykraft tool: {words}\n")
 
 
-def test_a_bug_is_not_hidden() -> None:
+def test_unexpected_exception_propagates() -> None:
     with pytest.raises(ZeroDivisionError):
         ending(ZeroDivisionError())
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_signals_end_it_and_are_put_back(number: signal.Signals, capsys: pytest.CaptureFixture[str]) -> None:
+def test_signal_sets_the_exit_status_and_the_handler_is_restored(
+    number: signal.Signals, capsys: pytest.CaptureFixture[str]
+) -> None:
     before = signal.getsignal(number)
 
     def wait(options: argparse.Namespace) -> int:
@@ -71,7 +73,7 @@ def test_signals_end_it_and_are_put_back(number: signal.Signals, capsys: pytest.
     assert signal.getsignal(number) is before
 
 
-def test_a_signal_passes_an_exception_handler_by() -> None:
+def test_signal_is_not_caught_by_except_exception() -> None:
     def wait(options: argparse.Namespace) -> int:
         try:
             os.kill(os.getpid(), signal.SIGTERM)
@@ -100,7 +102,7 @@ def test_unknown_and_refused_options_are_named() -> None:
     assert "--old" not in parser.format_help()
 
 
-def test_settings_of_a_file_and_of_options(tmp_path: Path) -> None:
+def test_settings_from_options_override_those_of_the_file(tmp_path: Path) -> None:
     file = tmp_path / "client.properties"
     file.write_text("# ours\nclient.id=mine\nacks=1\nrequest.timeout.ms=5\n")
     settings = client_settings(str(file), ["acks=all", "security.protocol=PLAINTEXT"], {"acks"})
@@ -116,18 +118,18 @@ def test_settings_of_a_file_and_of_options(tmp_path: Path) -> None:
         (["linger.ms=5", "acks=1"], "linger.ms is not supported; supported are acks, client.id"),
     ],
 )
-def test_bad_settings(pairs: list[str], words: str) -> None:
+def test_unsupported_or_malformed_settings_are_rejected(pairs: list[str], words: str) -> None:
     with pytest.raises(UsageError) as raised:
         client_settings(None, pairs, {"acks"})
     assert words in str(raised.value)
 
 
-def test_a_file_that_is_not_there(tmp_path: Path) -> None:
+def test_missing_properties_file_is_reported(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"cannot read .*none\.properties: No such file"):
         client_settings(str(tmp_path / "none.properties"), [])
 
 
-def test_values() -> None:
+def test_number_flag_and_choice_settings_are_parsed() -> None:
     settings = {"n": "7", "bad": "x", "yes": " TRUE ", "codec": "lz4"}
     assert number(settings, "n", 1, 0) == 7
     assert number(settings, "m", 1, 0) == 1
@@ -145,22 +147,22 @@ def test_values() -> None:
         assert words in str(raised.value)
 
 
-def test_key_values_keep_what_follows() -> None:
+def test_key_values_keep_the_value_verbatim() -> None:
     assert key_values(["key.separator==", "a= b "], "--property") == {"key.separator": "=", "a": " b "}
 
 
 @pytest.mark.parametrize(("text", "expected"), [("t", ("t", None)), ("t:0", ("t", [0])), ("t:2,0", ("t", [2, 0]))])
-def test_topics_with_partitions(text: str, expected: tuple[str, list[int] | None]) -> None:
+def test_topic_with_a_partition_list_is_parsed(text: str, expected: tuple[str, list[int] | None]) -> None:
     assert partitions_of(text) == expected
 
 
 @pytest.mark.parametrize("text", ["t:", "t:x", "t:1,", ":1", "t:-1", "t:²"])
-def test_topics_with_bad_partitions(text: str) -> None:
+def test_malformed_partition_list_is_rejected(text: str) -> None:
     with pytest.raises(UsageError, match="is not of the form topic:0,1,2"):
         partitions_of(text)
 
 
-def test_patterns_of_topics() -> None:
+def test_topic_pattern_treats_commas_as_alternatives() -> None:
     pattern = compile_pattern("a.*,b", "--topic")
     assert pattern.fullmatch("abc")
     assert pattern.fullmatch("b")

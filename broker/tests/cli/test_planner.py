@@ -1,4 +1,4 @@
-"""Properties of plans. Small clusters are compared with an exhaustive search, large ones with bounds that need no search."""
+"""Tests the replica planner. Small clusters are compared with an exhaustive search, and large ones with known bounds."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -14,7 +14,7 @@ SEEDS = soak_after(1, range(20))
 
 
 def brokers_in(racks: str) -> list[Broker]:
-    """A broker for each letter, from 1 on; a dash is no rack."""
+    """Return a broker for each letter, with ids from 1 and the letter as its rack. A dash means no rack."""
     return [Broker(number, None if rack == "-" else rack) for number, rack in enumerate(racks, 1)]
 
 
@@ -31,16 +31,16 @@ def scattered(random: Random, count: int, brokers: int, factors: list[int]) -> l
 
 
 def applied(partitions: list[Partition], targets: Assignment) -> list[Partition]:
-    return [one._replace(replicas=targets.get(one.key, one.replicas)) for one in partitions]
+    return [partition._replace(replicas=targets.get(partition.key, partition.replicas)) for partition in partitions]
 
 
 def counts(partitions: Iterable[Partition], brokers: list[Broker], first: int | None = None) -> list[int]:
-    found = Counter(broker for one in partitions for broker in one.replicas[:first])
-    return [found[one.id] for one in brokers]
+    found = Counter(broker for partition in partitions for broker in partition.replicas[:first])
+    return [found[broker.id] for broker in brokers]
 
 
 def sizes(partitions: list[Partition], brokers: list[Broker]) -> list[int]:
-    return [sum(one.size for one in partitions if broker.id in one.replicas) for broker in brokers]
+    return [sum(partition.size for partition in partitions if broker.id in partition.replicas) for broker in brokers]
 
 
 def spread(numbers: list[int]) -> int:
@@ -52,9 +52,9 @@ def copies(before: list[Partition], after: list[Partition]) -> int:
 
 
 def in_most_racks(brokers: list[Broker], factor: int, keep: set[int]) -> list[set[int]]:
-    options = [some for some in combinations(brokers, factor) if keep <= {one.id for one in some}]
-    racks = [len({one.rack or one.id for one in some}) for some in options]
-    return [{one.id for one in some} for some, count in zip(options, racks, strict=True) if count == max(racks)]
+    options = [option for option in combinations(brokers, factor) if keep <= {broker.id for broker in option}]
+    racks = [len({broker.rack or broker.id for broker in option}) for option in options]
+    return [{broker.id for broker in option} for option, count in zip(options, racks, strict=True) if count == max(racks)]
 
 
 def assert_optimal(brokers: list[Broker], before: list[Partition], after: list[Partition], choices: list[list[set[int]]]) -> None:
@@ -81,7 +81,9 @@ def test_no_assignment_is_more_even_or_needs_fewer_copies(seed: int) -> None:
         before = scattered(random, random.randint(1, 7), len(brokers) + 1, [1, 2, 3])
         factor = random.choice([None, None, 1, 2, 3])
         after = applied(before, plan(brokers, before, replication_factor=factor))
-        assert_optimal(brokers, before, after, [in_most_racks(brokers, factor or len(one.replicas), set()) for one in before])
+        assert_optimal(
+            brokers, before, after, [in_most_racks(brokers, factor or len(partition.replicas), set()) for partition in before]
+        )
         assert plan(brokers, after) == {}
 
 
@@ -92,8 +94,8 @@ def test_only_the_replicas_of_a_leaving_broker_move_and_to_the_best_places(seed:
         brokers = brokers_in("".join(random.choices("abc-", k=5)))
         before = scattered(random, 8, 5, [1, 2, 3])
         targets = plan(brokers, before, leaving=1)
-        assert set(targets) == {one.key for one in before if 1 in one.replicas}
-        choices = [in_most_racks(brokers[1:], len(one.replicas), set(one.replicas) - {1}) for one in before]
+        assert set(targets) == {partition.key for partition in before if 1 in partition.replicas}
+        choices = [in_most_racks(brokers[1:], len(partition.replicas), set(partition.replicas) - {1}) for partition in before]
         assert_optimal(brokers, before, applied(before, targets), choices)
 
 
@@ -108,7 +110,7 @@ def test_replicas_and_leaders_differ_by_at_most_one(seed: int) -> None:
         assert spread(counts(after, brokers)) <= 1 and spread(counts(after, brokers, 1)) <= 1
         assert plan(brokers[::-1], before[::-1]) == targets
         # Writes go on, so a second run sees other sizes.
-        assert plan(brokers, [one._replace(size=random.randrange(1000)) for one in after]) == {}
+        assert plan(brokers, [partition._replace(size=random.randrange(1000)) for partition in after]) == {}
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -132,11 +134,13 @@ def test_fenced_and_cordoned_brokers_get_nothing(seed: int) -> None:
 def test_new_brokers_get_their_share_of_every_topic(racks: str, peers: Iterable[int]) -> None:
     brokers = brokers_in(racks)
     topics = {"offsets": (50, 0), "large": (12, 10**9), "small": (6, 1000), "few": (3, 10**6)}
-    before = [one for name, (count, size) in topics.items() for one in striped(name, count, 3, 3, size)]
+    before = [partition for name, (count, size) in topics.items() for partition in striped(name, count, 3, 3, size)]
     after = applied(before, plan(brokers, before))
     for name in topics:
-        assert spread(counts((one for one in after if one.topic == name), [brokers[n] for n in peers])) <= 1, name
-        assert spread(counts((one for one in after if one.topic == name), brokers, 1)) <= 2, name
+        assert spread(counts((partition for partition in after if partition.topic == name), [brokers[n] for n in peers])) <= 1, (
+            name
+        )
+        assert spread(counts((partition for partition in after if partition.topic == name), brokers, 1)) <= 2, name
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -144,7 +148,8 @@ def test_new_brokers_get_their_share_of_every_topic(racks: str, peers: Iterable[
 def test_new_brokers_get_their_share_of_the_bytes_without_further_copies(seed: int, topics: int) -> None:
     random, brokers = Random(seed), brokers_in("-----")
     before = [
-        one._replace(topic=str(one.partition % topics), size=int(random.expovariate(1e-6))) for one in striped("", 120, 2, 3)
+        partition._replace(topic=str(partition.partition % topics), size=int(random.expovariate(1e-6)))
+        for partition in striped("", 120, 2, 3)
     ]
     after = applied(before, plan(brokers, before))
     assert copies(before, after) == 240 * 2 // 5
@@ -153,7 +158,7 @@ def test_new_brokers_get_their_share_of_the_bytes_without_further_copies(seed: i
 
 def test_bytes_cost_further_copies_only_on_request() -> None:
     brokers = brokers_in("---")
-    before = [one._replace(size=1000 if one.replicas == (1,) else 1) for one in striped("t", 18, 1, 3)]
+    before = [partition._replace(size=1000 if partition.replicas == (1,) else 1) for partition in striped("t", 18, 1, 3)]
     assert plan(brokers, before) == {}
     after = applied(before, plan(brokers, before, even_bytes=True))
     assert sizes(after, brokers) == [2004] * 3
@@ -166,7 +171,7 @@ def test_a_lower_replication_factor_drops_the_fenced_replica() -> None:
     assert plan(brokers, striped("t", 1, 3, 3), replication_factor=2) == {("t", 0): (2, 3)}
 
 
-def test_too_few_brokers_are_refused_by_name() -> None:
+def test_too_few_brokers_fail_with_the_partition_and_the_reason() -> None:
     with pytest.raises(Failure, match=r"t-0 needs 3 replica.*only 2 broker.*4 is cordoned.*--topic t --replication-factor 2"):
         plan([*brokers_in("---"), Broker(4, cordoned=True)], striped("t", 1, 3, 3), leaving=3)
 
@@ -176,14 +181,14 @@ def test_a_cordoned_broker_keeps_its_replica_when_another_leaves() -> None:
     assert plan(brokers, [Partition("t", 0, (1, 2, 3))], leaving=3) == {("t", 0): (1, 2, 4)}
 
 
-def test_nothing_to_plan() -> None:
+def test_plan_is_empty_without_partitions_or_usable_brokers() -> None:
     assert plan(brokers_in("--"), []) == plan([Broker(1, fenced=True)], striped("t", 2, 1, 1)) == {}
 
 
 @pytest.mark.full
-def test_ten_thousand_partitions() -> None:
+def test_ten_thousand_partitions_are_balanced_with_the_fewest_copies() -> None:
     brokers = brokers_in("abc" * 4)
-    before = [one for topic in range(100) for one in striped(str(topic), 100, 3, 9, topic)]
+    before = [partition for topic in range(100) for partition in striped(str(topic), 100, 3, 9, topic)]
     after = applied(before, plan(brokers, before))
     assert counts(after, brokers) == [2500] * 12
     assert copies(before, after) == 7500

@@ -1,4 +1,4 @@
-"""Files and options of the reassignment tools, on one broker. Replicas move in tests/conformance/test_reassignment.py."""
+"""Tests the files and options of the reassignment commands on one broker. tests/conformance tests real moves."""
 
 import json
 from functools import partial
@@ -23,13 +23,13 @@ def test_files_are_read_as_editors_save_them(tmp_path: Path, encoding: str) -> N
     assert read_assignment(str(path)) == ({("t", 0): (2, 1)}, {(1, "t", 0): "/my data"})
 
 
-def test_a_bad_plan_is_refused_by_name(run: Run, make_topic: MakeTopic, tmp_path: Path) -> None:
+def test_invalid_plan_is_rejected_with_the_reason(run: Run, make_topic: MakeTopic, tmp_path: Path) -> None:
     good, path = {"topic": make_topic(), "partition": 0, "replicas": [1]}, tmp_path / "plan.json"
 
     def changed(**fields: object) -> str:
         return json.dumps({"partitions": [good | fields]})
 
-    for text, said in [
+    for text, message in [
         ("", "not valid JSON"),
         ("[" * 100_000, "not valid JSON"),
         ("[]", "not of the form"),
@@ -47,7 +47,7 @@ def test_a_bad_plan_is_refused_by_name(run: Run, make_topic: MakeTopic, tmp_path
     ]:
         path.write_text(text)
         result = run("reassign-partitions", "--execute", "--reassignment-json-file", str(path))
-        assert (result.status, result.out) == (1, "") and said in result.err
+        assert (result.status, result.out) == (1, "") and message in result.err
 
 
 @pytest.mark.full
@@ -75,7 +75,7 @@ def test_a_refused_plan_sets_no_throttle_and_starts_no_move(run: Run, tmp_path: 
 
 
 @pytest.mark.parametrize(
-    ("command", "said"),
+    ("command", "message"),
     [
         ("reassign-partitions", "one of the arguments --generate"),
         ("reassign-partitions --verify", "--verify needs --reassignment-json-file"),
@@ -87,9 +87,9 @@ def test_a_refused_plan_sets_no_throttle_and_starts_no_move(run: Run, tmp_path: 
         ("decommission 1", "broker 1 is the only broker"),
     ],
 )
-def test_bad_options_are_refused_by_name(run: Run, command: str, said: str) -> None:
+def test_invalid_options_are_rejected_with_the_reason(run: Run, command: str, message: str) -> None:
     result = run(*command.split())
-    assert (result.status, result.out) == (1, "") and said in result.err
+    assert (result.status, result.out) == (1, "") and message in result.err
 
 
 def test_a_bootstrap_server_that_accepts_and_does_not_respond_is_skipped(run: Run, bootstrap: str) -> None:

@@ -1,4 +1,4 @@
-"""Asking again: while it may, as long as it may."""
+"""Tests which errors `with_retries` retries, and for how long."""
 
 import pytest
 from tinykraft.cli import retrying
@@ -9,7 +9,7 @@ PASSING = {ErrorCode.COORDINATOR_NOT_AVAILABLE}
 
 
 class Answers:
-    """Errors in turn, then "done"."""
+    """A callable that raises the given errors in turn, and then returns "done"."""
 
     def __init__(self, *codes: ErrorCode) -> None:
         self.left = list(codes)
@@ -27,20 +27,20 @@ def short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retrying, "PAUSE_S", 0.001)
 
 
-def test_errors_that_pass_are_waited_for() -> None:
+def test_retriable_errors_are_retried_until_success() -> None:
     responses = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 3)
     assert with_retries(responses, PASSING, 60) == "done"
     assert responses.asked == 4
 
 
-def test_others_are_final() -> None:
+def test_other_errors_are_raised_without_a_retry() -> None:
     responses = Answers(ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.INVALID_GROUP_ID)
     with pytest.raises(KafkaError, match="INVALID_GROUP_ID"):
         with_retries(responses, PASSING, 60)
     assert responses.asked == 2
 
 
-def test_the_last_error_when_the_time_is_over() -> None:
+def test_last_error_is_raised_after_the_deadline() -> None:
     responses = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 1000)
     with pytest.raises(KafkaError, match="COORDINATOR_NOT_AVAILABLE"):
         with_retries(responses, PASSING, 0.01)

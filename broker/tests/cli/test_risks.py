@@ -1,4 +1,4 @@
-"""Each risky administrative change is accepted, and both the command and a broker's log warn of it (docs/reliability.md)."""
+"""Tests that risky admin changes succeed, and that both the command and a broker's log warn of them (docs/reliability.md)."""
 
 import json
 from collections.abc import Iterator
@@ -32,7 +32,7 @@ SETTINGS = {
 
 
 class Operator:
-    """Runs commands on a cluster, and reads what its nodes have logged since the last look."""
+    """Runs commands on a cluster, and reads what its nodes have logged since the previous read."""
 
     def __init__(self, nodes: Cluster, run: Run, directory: Path) -> None:
         self.nodes, self._run, self._directory = nodes, run, directory
@@ -55,9 +55,9 @@ class Operator:
     def warned(self, command: str, *texts: str) -> None:
         """Each text must be in a warning of the command and of the log, and the command must have no other."""
         self.logged()
-        said, logged = self.run(command).err.splitlines(), self.logged()
-        assert len(said) == len(texts), said
-        for line, text in zip(said, texts, strict=True):
+        printed, logged = self.run(command).err.splitlines(), self.logged()
+        assert len(printed) == len(texts), printed
+        for line, text in zip(printed, texts, strict=True):
             assert line.startswith("Warning: ") and text in line
             assert text in logged
         assert texts or "tinykraft.risks" not in logged
@@ -118,24 +118,26 @@ def operator(nodes: Cluster, run: Run, tmp_path: Path) -> Operator:
         ("cleanup.policy=compact", "--add-config retention.ms=1", None),
     ],
 )
-def test_settings_of_a_topic(operator: Operator, fresh: Fresh, settings: str, change: str, text: str | None) -> None:
+def test_risky_topic_settings_give_warnings(
+    operator: Operator, fresh: Fresh, settings: str, change: str, text: str | None
+) -> None:
     operator.create(topic := fresh("topic"), settings)
     operator.warned(f"configs --alter --topic {topic} {change}", *([text] if text else []))
 
 
 @pytest.mark.parametrize("entity", ["--broker-defaults", "--broker 2"])
-def test_a_default_is_judged_for_the_topics_that_follow_it(operator: Operator, entity: str) -> None:
+def test_changed_default_warns_only_for_topics_that_inherit_it(operator: Operator, entity: str) -> None:
     operator.create("a-follower" + entity[-1])
     operator.create("a-a-keeper" + entity[-1], "retention.ms=-1")
     operator.warned(f"configs --alter {entity} --add-config log.retention.ms=7200000")
     operator.settle()
     result = operator.run(f"configs --alter {entity} --delete-config log.retention.ms")
-    for said in (result.err, operator.logged()):
-        assert "retention.ms changes from 7200000 to 3600000" in said
-        assert "a-follower" in said and "a-a-keeper" not in said
+    for printed in (result.err, operator.logged()):
+        assert "retention.ms changes from 7200000 to 3600000" in printed
+        assert "a-follower" in printed and "a-a-keeper" not in printed
 
 
-def test_the_legacy_request_is_logged_for_the_settings_that_it_omits(operator: Operator, fresh: Fresh) -> None:
+def test_legacy_alter_configs_logs_a_warning_for_the_settings_that_it_resets(operator: Operator, fresh: Fresh) -> None:
     operator.create(topic := fresh("topic"), "cleanup.policy=compact")
     with Connections(operator.nodes.bootstrap_servers, "tests") as cluster:
         request = AlterConfigsRequest(resources=[AlterConfigsResource(resource_type=2, resource_name=topic)])
@@ -143,7 +145,7 @@ def test_the_legacy_request_is_logged_for_the_settings_that_it_omits(operator: O
     assert f"{topic}: cleanup.policy changes from compact to delete" in operator.logged()
 
 
-def test_creating_growing_and_deleting_topics(operator: Operator) -> None:
+def test_creating_growing_and_deleting_topics_give_warnings(operator: Operator) -> None:
     operator.warned("topics --create --topic single --replication-factor 1", "single: acks=all is acknowledged by only 1")
     operator.warned("topics --create --topic near --replica-assignment 1:2", "near: all replicas of a partition are in one rack")
     operator.warned("topics --create --topic plain")
@@ -153,7 +155,7 @@ def test_creating_growing_and_deleting_topics(operator: Operator) -> None:
     operator.warned("topics --delete --topic plain")
 
 
-def test_reassignments(operator: Operator, fresh: Fresh) -> None:
+def test_risky_reassignments_give_warnings(operator: Operator, fresh: Fresh) -> None:
     for replicas, texts in [
         ([3], ["the replication factor falls from 3 to 1", "acks=all is acknowledged by only 1 replica(s)"]),
         ([1, 2], ["the replication factor falls from 3 to 2", "in one rack"]),
@@ -165,20 +167,20 @@ def test_reassignments(operator: Operator, fresh: Fresh) -> None:
         )
 
 
-def test_a_lower_replication_factor_by_rebalance(operator: Operator, fresh: Fresh) -> None:
+def test_lowering_the_replication_factor_by_rebalance_gives_a_warning(operator: Operator, fresh: Fresh) -> None:
     operator.create(topic := fresh("topic"))
     texts = ("the replication factor falls from 3 to 1", "acks=all is acknowledged by only 1 replica(s)")
     operator.warned(f"rebalance --topic {topic} --replication-factor 1", *texts)
 
 
-def test_a_move_with_unclean_elections(operator: Operator, fresh: Fresh) -> None:
+def test_move_with_unclean_elections_enabled_gives_a_warning(operator: Operator, fresh: Fresh) -> None:
     operator.create(topic := fresh("topic"), "unclean.leader.election.enable=true", replicas="1:3")
     plan = operator.file(topic, replicas=[2, 3])
     operator.warned(f"reassign-partitions --execute --additional --reassignment-json-file {plan}", "an incomplete copy")
     wait_until(lambda: sorted(operator.nodes.isr_of(topic, 0)) == [2, 3], "the move ends")
 
 
-def test_skipping_and_deleting_unread_records(operator: Operator) -> None:
+def test_skipping_and_deleting_unread_records_give_warnings(operator: Operator) -> None:
     operator.read_one_of_three("unread", "readers")
     reset = "consumer-groups --group readers --reset-offsets --topic unread --execute"
     operator.warned(f"{reset} --to-offset 2", "group readers in unread-0: the new offset skips records")
@@ -193,14 +195,14 @@ def test_skipping_and_deleting_unread_records(operator: Operator) -> None:
     )
 
 
-def test_resetting_a_share_group(operator: Operator) -> None:
+def test_resetting_a_share_group_gives_a_warning(operator: Operator) -> None:
     operator.create("queue")
     reset = "share-groups --group workers --reset-offsets --topic queue --to-latest --execute"
     operator.warned(reset)
     operator.warned(reset, "group workers: records before the new start offsets are skipped")
 
 
-def test_aborting_a_transaction_that_does_not_hang(operator: Operator) -> None:
+def test_aborting_a_transaction_that_does_not_hang_gives_a_warning(operator: Operator) -> None:
     with Connections(operator.nodes.bootstrap_servers, "tests") as cluster:
         coordinator = cluster.transaction_coordinator("worker").node_id
     operator.create("payments", replicas=str(coordinator))
@@ -212,7 +214,7 @@ def test_aborting_a_transaction_that_does_not_hang(operator: Operator) -> None:
     operator.warned("transactions forceTerminateTransaction --transactionalId worker")
 
 
-def test_changes_that_may_lock_brokers_out(operator: Operator) -> None:
+def test_changes_that_may_lock_brokers_out_give_warnings(operator: Operator) -> None:
     acl = "--cluster --operation ClusterAction"
     operator.warned(f"acls --add --allow-principal User:node {acl}")
     operator.warned(f"acls --remove --force --allow-principal User:node {acl}", "User:node: without ClusterAction")
@@ -232,12 +234,12 @@ def test_changes_that_may_lock_brokers_out(operator: Operator) -> None:
         ("eligible.leader.replicas.version", 1, "may be elected"),
     ],
 )
-def test_lowering_a_feature(operator: Operator, feature: str, level: int, text: str) -> None:
+def test_lowering_a_feature_level_gives_a_warning(operator: Operator, feature: str, level: int, text: str) -> None:
     operator.warned(f"features downgrade --feature {feature}={level - 1}", text)
     operator.warned(f"features upgrade --feature {feature}={level}")
 
 
-def test_changes_to_the_topics_of_coordinators(run: Run, tmp_path: Path) -> None:
+def test_changes_to_internal_topics_give_warnings(run: Run, tmp_path: Path) -> None:
     with Cluster(1, SETTINGS) as nodes:
         operator = Operator(nodes, run, tmp_path)
         for topic, stored in [
@@ -253,7 +255,7 @@ def test_changes_to_the_topics_of_coordinators(run: Run, tmp_path: Path) -> None
             operator.warned(f"topics --delete --topic {topic}", f"deleting this topic loses {stored}")
 
 
-def test_giving_up_the_only_complete_copy(run: Run, tmp_path: Path) -> None:
+def test_giving_up_the_only_complete_copy_gives_a_warning(run: Run, tmp_path: Path) -> None:
     with Cluster(3, {"min.insync.replicas": "1"}, controllers=1) as nodes:
         operator = Operator(nodes, run, tmp_path)
         operator.create("moving", "unclean.leader.election.enable=true", replicas="3")
@@ -276,7 +278,7 @@ def test_giving_up_the_only_complete_copy(run: Run, tmp_path: Path) -> None:
         assert "stale-0" in next(line for line in logged if "holds a replica, which nothing replaces" in line)
 
 
-def test_unregistering_and_removing_a_voter(run: Run, tmp_path: Path) -> None:
+def test_unregistering_and_removing_a_voter_give_warnings(run: Run, tmp_path: Path) -> None:
     with Cluster(3, dynamic_quorum=True) as nodes:
         operator = Operator(nodes, run, tmp_path)
         leaving = next(node_id for node_id in (2, 3) if node_id != nodes.controller_id())

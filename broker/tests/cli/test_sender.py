@@ -1,4 +1,4 @@
-"""Records to their leaders: batches, sequences, retries, and what is told of records that did not arrive."""
+"""Tests the console producer's `Sender`: batching, sequence numbers, retries, and reports of undelivered records."""
 
 from collections import deque
 from collections.abc import Callable
@@ -26,7 +26,7 @@ Answers = deque["ErrorCode | Unavailable | None"]
 
 
 class Leader:
-    """Notes the batches of Produce requests; gives the planned answers first, then asks the real broker (None at once)."""
+    """Records the batches of Produce requests. It gives the scripted responses first, and then forwards to the real broker."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.answers: Answers = deque()
@@ -69,15 +69,15 @@ def leader(monkeypatch: pytest.MonkeyPatch) -> Leader:
 
 
 @pytest.fixture
-def told() -> list[str]:
+def reports() -> list[str]:
     return []
 
 
 @pytest.fixture
-def make(cluster: Cluster, make_topic: MakeTopic, told: list[str]) -> Callable[..., Sender]:
+def make(cluster: Cluster, make_topic: MakeTopic, reports: list[str]) -> Callable[..., Sender]:
     def make_sender(partitions: int = 1, **settings: object) -> Sender:
         chosen = SenderSettings(retry_backoff_ms=1)._replace(**settings)
-        return Sender(cluster, make_topic(partitions), chosen, told.append)
+        return Sender(cluster, make_topic(partitions), chosen, reports.append)
 
     return make_sender
 
@@ -102,7 +102,7 @@ def test_records_are_sent_with_flush(cluster: Cluster, make: Callable[..., Sende
     assert len(leader.batches) == 1
 
 
-def test_a_full_batch_is_sent_by_itself(cluster: Cluster, make: Callable[..., Sender], leader: Leader) -> None:
+def test_full_batch_is_sent_without_a_flush(cluster: Cluster, make: Callable[..., Sender], leader: Leader) -> None:
     sender = make(batch_size=1000)
     for _ in range(10):
         sender.append(b"k", b"x" * 300)
@@ -113,7 +113,7 @@ def test_a_full_batch_is_sent_by_itself(cluster: Cluster, make: Callable[..., Se
     assert stored(cluster, sender) == {0: 10}
 
 
-def test_a_record_that_is_larger_than_a_batch_goes_alone(make: Callable[..., Sender], leader: Leader) -> None:
+def test_record_larger_than_the_batch_size_gets_its_own_batch(make: Callable[..., Sender], leader: Leader) -> None:
     sender = make(batch_size=100)
     for size in (10, 5000, 10):
         sender.append(b"k", b"x" * size)
@@ -121,7 +121,7 @@ def test_a_record_that_is_larger_than_a_batch_goes_alone(make: Callable[..., Sen
     assert [header.records_count for _, header in leader.batches] == [1, 1, 1]
 
 
-def test_keys_choose_the_partition_and_the_rest_stays_together(cluster: Cluster, make: Callable[..., Sender]) -> None:
+def test_keys_choose_the_partition_and_records_without_a_key_stick_to_one(cluster: Cluster, make: Callable[..., Sender]) -> None:
     keyed, plain = make(3), make(3)
     for number in range(60):
         keyed.append(b"key-%d" % number, b"v")
@@ -132,7 +132,7 @@ def test_keys_choose_the_partition_and_the_rest_stays_together(cluster: Cluster,
     assert sorted(stored(cluster, plain).values()) == [0, 0, 60]
 
 
-def test_sequences_go_on_for_each_partition(make: Callable[..., Sender], leader: Leader) -> None:
+def test_sequence_numbers_continue_for_each_partition(make: Callable[..., Sender], leader: Leader) -> None:
     sender = make(2)
     for _ in range(3):
         for number in range(20):
@@ -156,8 +156,8 @@ def test_without_idempotence_there_is_no_producer_id(cluster: Cluster, make: Cal
 
 
 @pytest.mark.parametrize("answer", [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NOT_ENOUGH_REPLICAS, Unavailable("cut")])
-def test_what_may_pass_is_sent_again_as_it_was(
-    cluster: Cluster, make: Callable[..., Sender], leader: Leader, told: list[str], answer: "ErrorCode | Unavailable"
+def test_retriable_error_resends_the_identical_batch(
+    cluster: Cluster, make: Callable[..., Sender], leader: Leader, reports: list[str], answer: "ErrorCode | Unavailable"
 ) -> None:
     sender = make()
     leader.answers.extend([answer, answer])
@@ -166,10 +166,10 @@ def test_what_may_pass_is_sent_again_as_it_was(
     assert len(leader.batches) == 3
     assert len({header for _, header in leader.batches}) == 1
     assert stored(cluster, sender) == {0: 1}
-    assert (sender.failed, told) == (0, [])
+    assert (sender.failed, reports) == (0, [])
 
 
-def test_a_batch_that_came_twice_is_delivered(cluster: Cluster, make: Callable[..., Sender], leader: Leader) -> None:
+def test_duplicate_sequence_number_counts_as_delivered(cluster: Cluster, make: Callable[..., Sender], leader: Leader) -> None:
     """The first response was lost: the leader knows the sequence numbers."""
     sender = make()
     sender.append(None, b"first")
@@ -181,8 +181,8 @@ def test_a_batch_that_came_twice_is_delivered(cluster: Cluster, make: Callable[.
     assert leader.batches[-1][1].base_sequence == 1
 
 
-def test_a_refusal_is_told_and_the_next_goes_through(
-    cluster: Cluster, make: Callable[..., Sender], leader: Leader, told: list[str]
+def test_rejected_batch_is_reported_and_the_next_is_delivered(
+    cluster: Cluster, make: Callable[..., Sender], leader: Leader, reports: list[str]
 ) -> None:
     sender = make()
     leader.answers.append(ErrorCode.MESSAGE_TOO_LARGE)
@@ -191,7 +191,7 @@ def test_a_refusal_is_told_and_the_next_goes_through(
     sender.flush()
     assert sender.failed == 3
     assert len(leader.batches) == 1
-    (text,) = told
+    (text,) = reports
     assert text.startswith(f"3 records for {sender._topic}-0 were not delivered: The request included a message larger")
     sender.append(None, b"next")
     sender.flush()
@@ -199,8 +199,8 @@ def test_a_refusal_is_told_and_the_next_goes_through(
     assert sender.failed == 3
 
 
-def test_after_an_unknown_outcome_a_new_producer_begins(
-    cluster: Cluster, make: Callable[..., Sender], leader: Leader, told: list[str]
+def test_unknown_outcome_gets_a_new_producer_id(
+    cluster: Cluster, make: Callable[..., Sender], leader: Leader, reports: list[str]
 ) -> None:
     sender = make(retries=1)
     sender.append(None, b"first")
@@ -208,7 +208,7 @@ def test_after_an_unknown_outcome_a_new_producer_begins(
     leader.answers.extend([Unavailable("cut"), Unavailable("cut")])
     sender.append(None, b"lost")
     sender.flush()
-    assert told == [f"1 records for {sender._topic}-0 were not delivered: cut"]
+    assert reports == [f"1 records for {sender._topic}-0 were not delivered: cut"]
     sender.append(None, b"next")
     sender.flush()
     first, last = leader.batches[0][1], leader.batches[-1][1]
@@ -217,16 +217,16 @@ def test_after_an_unknown_outcome_a_new_producer_begins(
     assert stored(cluster, sender) == {0: 2}
 
 
-def test_retries_end_with_the_delivery_time_out(make: Callable[..., Sender], leader: Leader, told: list[str]) -> None:
+def test_retries_end_at_the_delivery_timeout(make: Callable[..., Sender], leader: Leader, reports: list[str]) -> None:
     sender = make(retries=1000, delivery_timeout_ms=1, retry_backoff_ms=5)
     leader.answers.extend([ErrorCode.NOT_LEADER_OR_FOLLOWER] * 900)
     sender.append(None, b"v")
     sender.flush()
-    assert len(told) == 1
+    assert len(reports) == 1
     assert len(leader.batches) < 900
 
 
-def test_an_unknown_topic_is_made(cluster: Cluster, fresh: Fresh) -> None:
+def test_unknown_topic_is_auto_created(cluster: Cluster, fresh: Fresh) -> None:
     sender = Sender(cluster, fresh("made"), SenderSettings(), lambda text: None)
     sender.append(None, b"v")
     sender.flush()

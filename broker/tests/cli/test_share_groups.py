@@ -1,11 +1,11 @@
-"""`tinykraft share-groups` where it fails or does more than Kafka's tool; tests/conformance compares the rest."""
+"""Tests the errors of `tinykraft share-groups`, and its options beyond Kafka's tool. tests/conformance compares the rest."""
 
 from .conftest import Fresh, MakeTopic, Run
 
 TOOL = "share-groups"
 
 
-def test_offsets_move_in_every_way(run: Run, fresh: Fresh, make_topic: MakeTopic) -> None:
+def test_offsets_are_reset_with_every_reset_option(run: Run, fresh: Fresh, make_topic: MakeTopic) -> None:
     topic, group = make_topic(), fresh("shared")
     assert run("console-producer", "--topic", topic, stdin=b"v\n" * 10).status == 0
     reset = (TOOL, "--reset-offsets", "--group", group)

@@ -1,4 +1,4 @@
-"""`tinykraft start`: where its settings come from, and how it refuses to start."""
+"""Tests where `tinykraft start` gets its settings, what it prints, and how it reports a failed start."""
 
 import signal
 import socket
@@ -16,12 +16,12 @@ from ..scraped_metrics import ScrapedMetrics
 
 @pytest.fixture(autouse=True)
 def no_variables(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nothing of the environment the tests run in."""
+    """Remove the broker's variables from the environment of the test run."""
     for name in ("KAFKA_NODE_ID", "KAFKA_LOG_DIRS", "CLUSTER_ID", "TINYKRAFT_METRICS"):
         monkeypatch.delenv(name, raising=False)
 
 
-def test_overrides_win_over_variables_and_these_over_the_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_overrides_win_over_variables_and_variables_over_the_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "server.properties"
     file.write_text(
         "node.id=3\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\n"
@@ -39,13 +39,13 @@ def test_overrides_win_over_variables_and_these_over_the_file(tmp_path: Path, mo
     )
 
 
-def test_without_a_file_kafkas_shipped_values_hold() -> None:
+def test_kafkas_shipped_settings_apply_without_a_file() -> None:
     config = load_config(None, [])
     assert config.node_id == 1
     assert config.value("offsets.topic.replication.factor") == 1
 
 
-def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
+def test_unreadable_file_raises_config_error(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"cannot read .*none: No such file"):
         load_config(str(tmp_path / "none"), [])
     (tmp_path / "binary").write_bytes(bytes(8) + b"\xff\xfe")
@@ -54,7 +54,7 @@ def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("override", ["node.id=x", "authorizer.class=x", "nonsense"])
-def test_bad_settings_are_one_line(override: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_settings_give_a_one_line_error(override: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--override", override]) == 1
     captured = capsys.readouterr()
     assert captured.out == ""
@@ -62,7 +62,7 @@ def test_bad_settings_are_one_line(override: str, capsys: pytest.CaptureFixture[
     assert override.partition("=")[0] in captured.err
 
 
-def test_a_bad_log_level_is_one_line(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_log_level_gives_a_one_line_error(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setenv("TINYKRAFT_LOG_LEVEL", "loud")
     assert main([]) == 1
     assert capsys.readouterr().err.startswith(
@@ -70,7 +70,7 @@ def test_a_bad_log_level_is_one_line(monkeypatch: pytest.MonkeyPatch, capsys: py
     )
 
 
-def test_the_log_level_has_an_alias_that_yields(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_log_level_variable_wins_over_its_alias(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("TINYKRAFT_LOG_LEVEL", raising=False)
     monkeypatch.setenv("BROKER_LOG_LEVEL", "trace")
     assert _log_level() == "INFO"
@@ -81,7 +81,7 @@ def test_the_log_level_has_an_alias_that_yields(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.full
-def test_variables_of_other_programs_are_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_variables_of_other_programs_give_a_warning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "kafka:9092")
     with subprocess.Popen(start_command(tmp_path, "127.0.0.1:0"), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout is not None
@@ -91,7 +91,7 @@ def test_variables_of_other_programs_are_named(tmp_path: Path, monkeypatch: pyte
 
 
 @pytest.mark.full
-def test_a_taken_port_is_named(tmp_path: Path) -> None:
+def test_port_in_use_is_reported_with_a_fix(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         done = subprocess.run(start_command(tmp_path, address), capture_output=True, text=True, timeout=60, check=False)
@@ -105,7 +105,7 @@ def test_a_taken_port_is_named(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_settings_without_effect_are_named(tmp_path: Path) -> None:
+def test_settings_without_effect_give_a_warning(tmp_path: Path) -> None:
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--override", "num.io.threads=16"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout is not None
@@ -116,7 +116,7 @@ def test_settings_without_effect_are_named(tmp_path: Path) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_it_says_when_it_is_ready_and_ends_by_signal(tmp_path: Path, number: signal.Signals) -> None:
+def test_broker_prints_a_ready_line_and_stops_on_a_signal(tmp_path: Path, number: signal.Signals) -> None:
     with subprocess.Popen(start_command(tmp_path, "127.0.0.1:0"), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout is not None
         ready = process.stdout.readline().decode().split()
@@ -127,7 +127,7 @@ def test_it_says_when_it_is_ready_and_ends_by_signal(tmp_path: Path, number: sig
 
 
 @pytest.mark.full
-def test_metrics_are_served_where_the_option_says(tmp_path: Path) -> None:
+def test_metrics_are_served_at_the_given_address(tmp_path: Path) -> None:
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--metrics", "127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
@@ -146,7 +146,7 @@ def test_metrics_are_served_where_the_option_says(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["9404", "localhost", "localhost:70000", "http://localhost:9404", "::1:9404"])
-def test_a_bad_address_for_metrics_is_one_line(
+def test_invalid_metrics_address_gives_a_one_line_error(
     text: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["--metrics", text]) == 1
@@ -157,7 +157,7 @@ def test_a_bad_address_for_metrics_is_one_line(
 
 
 @pytest.mark.full
-def test_a_broker_that_cannot_start_gives_its_address_for_metrics_back(tmp_path: Path) -> None:
+def test_failed_start_closes_the_metrics_listener(tmp_path: Path) -> None:
     (tmp_path / "notes.txt").write_text("mine")
     command = [*start_command(tmp_path, "127.0.0.1:0"), "--override", f"log.dirs={tmp_path}", "--metrics", "127.0.0.1:0"]
     command[1:1] = ["-W", "error"]
@@ -168,7 +168,7 @@ def test_a_broker_that_cannot_start_gives_its_address_for_metrics_back(tmp_path:
 
 
 @pytest.mark.full
-def test_a_taken_address_for_metrics_is_named(tmp_path: Path) -> None:
+def test_metrics_address_in_use_is_reported(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         command = [*start_command(tmp_path, "127.0.0.1:0"), "--metrics", address]
@@ -183,14 +183,20 @@ def test_a_taken_address_for_metrics_is_named(tmp_path: Path) -> None:
 def start_command(directory: Path, address: str) -> list[str]:
     listeners = f"listeners=PLAINTEXT://{address},CONTROLLER://127.0.0.1:0"
     overrides = [listeners, f"advertised.listeners=PLAINTEXT://{address}", f"log.dirs={directory / 'data'}"]
-    return [sys.executable, "-m", "tinykraft.cli.main", "start", *(part for one in overrides for part in ("--override", one))]
+    return [
+        sys.executable,
+        "-m",
+        "tinykraft.cli.main",
+        "start",
+        *(part for override in overrides for part in ("--override", override)),
+    ]
 
 
-def test_an_empty_number_is_the_default() -> None:
+def test_empty_numeric_setting_uses_the_default() -> None:
     assert load_config(None, ["log.flush.interval.messages="]).value("log.flush.interval.messages") == 2**63 - 1
 
 
-def test_bitnamis_cluster_id_names_only_a_new_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bitnamis_cluster_id_applies_only_to_a_new_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     given = []
     monkeypatch.setattr("tinykraft.cli.start.run", lambda config, cluster_id, *_, **__: given.append(cluster_id))
     monkeypatch.setenv("KAFKA_KRAFT_CLUSTER_ID", "new")

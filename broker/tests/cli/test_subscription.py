@@ -1,4 +1,4 @@
-"""A group's share of some topics: what is committed when, and how a member keeps up."""
+"""Tests the console consumer's record sources against a real broker: commits, rebalances and metadata changes."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -9,7 +9,7 @@ from tinykraft.cli.fetcher import Fetcher, FetcherSettings
 from tinykraft.cli.group_offsets import committed
 from tinykraft.cli.groups import describe_group
 from tinykraft.cli.membership import MemberSettings
-from tinykraft.cli.subscription import GroupShare, OnePartition
+from tinykraft.cli.subscription import GroupSubscription, OnePartition
 from tinykraft_wire.protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
 from waiting import wait_until
 
@@ -17,7 +17,7 @@ from .conftest import Fresh, MakeTopic, Run
 
 QUICK = MemberSettings(session_timeout_ms=5000, heartbeat_interval_ms=100, max_poll_interval_ms=10_000)
 EARLIEST = FetcherSettings(auto_offset_reset="earliest")
-Share = Callable[..., GroupShare]
+Share = Callable[..., GroupSubscription]
 
 
 @pytest.fixture
@@ -31,10 +31,10 @@ def share(bootstrap: str, group: str) -> Iterator[Share]:
 
     def make(
         topics: set[str], commit_interval_ms: int | None = 600_000, metadata_max_age_ms: int = 600_000, protocol: str = "classic"
-    ) -> GroupShare:
+    ) -> GroupSubscription:
         cluster = Cluster(bootstrap, "tests")
         clusters.append(cluster)
-        return GroupShare(
+        return GroupSubscription(
             cluster,
             group,
             QUICK._replace(group_protocol=protocol),
@@ -54,7 +54,7 @@ def fill(run: Run, topic: str, count: int) -> None:
     assert run("console-producer", "--topic", topic, stdin=lines).status == 0
 
 
-def poll_until(source: GroupShare, count: int) -> list[bytes | None]:
+def poll_until(source: GroupSubscription, count: int) -> list[bytes | None]:
     found: list[bytes | None] = []
     deadline = time.monotonic() + 60
     while len(found) < count:
@@ -64,10 +64,10 @@ def poll_until(source: GroupShare, count: int) -> list[bytes | None]:
 
 
 def offsets(cluster: Cluster, group: str) -> list[int]:
-    return sorted(one.offset for one in committed(cluster, group).values())
+    return sorted(stored.offset for stored in committed(cluster, group).values())
 
 
-def test_one_partition_without_a_group(cluster: Cluster, run: Run, make_topic: MakeTopic) -> None:
+def test_single_partition_is_read_without_a_group(cluster: Cluster, run: Run, make_topic: MakeTopic) -> None:
     topic = make_topic(2)
     fill(run, topic, 3)
     found = []
@@ -78,7 +78,7 @@ def test_one_partition_without_a_group(cluster: Cluster, run: Run, make_topic: M
     assert found == [b"0", b"1", b"2"]
 
 
-def test_what_was_taken_is_committed_at_the_end(
+def test_consumed_offsets_are_committed_on_close(
     cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str
 ) -> None:
     topic = make_topic()
@@ -98,7 +98,7 @@ def test_what_was_taken_is_committed_at_the_end(
     assert offsets(cluster, group) == [10]
 
 
-def test_commits_on_the_way(cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str) -> None:
+def test_offsets_are_committed_periodically(cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str) -> None:
     topic = make_topic()
     fill(run, topic, 3)
     source = share({topic}, commit_interval_ms=0)
@@ -108,7 +108,9 @@ def test_commits_on_the_way(cluster: Cluster, run: Run, make_topic: MakeTopic, s
     source.close()
 
 
-def test_no_commits_when_they_are_off(cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str) -> None:
+def test_nothing_is_committed_with_auto_commit_off(
+    cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str
+) -> None:
     topic = make_topic()
     fill(run, topic, 3)
     source = share({topic}, commit_interval_ms=None)
@@ -117,10 +119,10 @@ def test_no_commits_when_they_are_off(cluster: Cluster, run: Run, make_topic: Ma
     assert offsets(cluster, group) == []
 
 
-def test_a_second_member_takes_over_where_the_first_was(
+def test_second_member_resumes_where_the_first_stopped(
     cluster: Cluster, run: Run, make_topic: MakeTopic, share: Share, group: str
 ) -> None:
-    """In a rebalance offsets are committed before the partitions go: nothing is read twice or left out."""
+    """Offsets are committed before partitions are revoked, so no record is read twice or skipped."""
     topic = make_topic()
     fill(run, topic, 5)
     first, second = share({topic}), share({topic})
@@ -134,7 +136,7 @@ def test_a_second_member_takes_over_where_the_first_was(
 
 @pytest.mark.full
 @pytest.mark.parametrize("commit_interval_ms", [None, 600_000])
-def test_with_the_consumer_protocol_a_kept_partition_goes_on_and_a_moved_one_from_its_commit(
+def test_with_the_consumer_protocol_a_kept_partition_continues_and_a_moved_one_resumes_from_its_commit(
     run: Run, make_topic: MakeTopic, share: Share, commit_interval_ms: int | None
 ) -> None:
     topics = {make_topic(), make_topic()}
@@ -169,7 +171,7 @@ def test_with_the_consumer_protocol_a_removed_member_joins_again(
     assert (describe_group(cluster, group).state, offsets(cluster, group)) == ("Empty", [1])
 
 
-def test_new_partitions_are_seen(run: Run, make_topic: MakeTopic, share: Share) -> None:
+def test_added_partitions_are_consumed(run: Run, make_topic: MakeTopic, share: Share) -> None:
     topic = make_topic()
     source = share({topic}, metadata_max_age_ms=1)
     fill(run, topic, 1)
@@ -182,12 +184,12 @@ def test_new_partitions_are_seen(run: Run, make_topic: MakeTopic, share: Share) 
     source.close()
 
 
-def test_topics_that_come_to_match_later(run: Run, make_topic: MakeTopic, bootstrap: str, group: str) -> None:
+def test_topics_that_match_later_are_consumed(run: Run, make_topic: MakeTopic, bootstrap: str, group: str) -> None:
     topic = make_topic()
     fill(run, topic, 2)
     wanted: set[str] = set()
     with Cluster(bootstrap, "tests") as cluster:
-        source = GroupShare(
+        source = GroupSubscription(
             cluster,
             group,
             QUICK,

@@ -1,4 +1,4 @@
-"""Columns."""
+"""Tests the two table layouts of the command line."""
 
 import pytest
 from tinykraft.cli.tables import print_tabbed_table, print_table
@@ -14,6 +14,6 @@ def test_a_table_without_rows_has_its_header(capsys: pytest.CaptureFixture[str])
     assert capsys.readouterr().out == "\nA    B\n"
 
 
-def test_cells_that_end_with_a_tab(capsys: pytest.CaptureFixture[str]) -> None:
+def test_tabbed_table_ends_every_cell_with_a_tab(capsys: pytest.CaptureFixture[str]) -> None:
     print_tabbed_table(["A", "Wide"], [["long one", 1], ["y", 22]])
     assert capsys.readouterr().out == "A       \tWide\t\nlong one\t1   \t\ny       \t22  \t\n"

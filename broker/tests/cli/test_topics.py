@@ -1,4 +1,4 @@
-"""`tinykraft topics`: what each action does, and what it says when it cannot."""
+"""Tests the actions and error messages of `tinykraft topics` against a real broker."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from .conftest import Fresh, MakeTopic, Run
 from .fake_broker import free_address
 
 
-def test_a_topics_life(run: Run, fresh: Fresh) -> None:
+def test_topic_is_created_listed_described_altered_and_deleted(run: Run, fresh: Fresh) -> None:
     name = fresh("life")
     created = run("topics", "--create", "--topic", name, "--partitions", "2", "--config", "retention.ms=1000")
     assert (created.status, created.out, created.err) == (0, f"Created topic {name}.\n", "")
@@ -19,7 +19,7 @@ def test_a_topics_life(run: Run, fresh: Fresh) -> None:
     assert name not in run("topics", "--list").lines
 
 
-def test_what_exists_already(run: Run, make_topic: MakeTopic) -> None:
+def test_creating_an_existing_topic_fails_without_if_not_exists(run: Run, make_topic: MakeTopic) -> None:
     name = make_topic()
     again = run("topics", "--create", "--topic", name)
     assert (again.status, again.out) == (1, "")
@@ -29,14 +29,14 @@ def test_what_exists_already(run: Run, make_topic: MakeTopic) -> None:
 
 
 @pytest.mark.parametrize("action", [("--describe",), ("--alter", "--partitions", "9"), ("--delete",)])
-def test_what_does_not_exist(run: Run, action: tuple[str, ...]) -> None:
+def test_unknown_topic_fails_without_if_exists(run: Run, action: tuple[str, ...]) -> None:
     absent = run("topics", *action, "--topic", "nowhere")
     assert (absent.status, absent.out) == (1, "")
     assert "Topic 'nowhere' does not exist as expected" in absent.err
     assert run("topics", *action, "--topic", "nowhere", "--if-exists") == (0, "", "")
 
 
-def test_names_are_patterns(run: Run, fresh: Fresh) -> None:
+def test_topic_option_is_a_regular_expression(run: Run, fresh: Fresh) -> None:
     first, second = fresh("pattern"), fresh("pattern")
     for name in (first, second):
         run("topics", "--create", "--topic", name)
@@ -45,7 +45,7 @@ def test_names_are_patterns(run: Run, fresh: Fresh) -> None:
     assert run("topics", "--list", "--topic", "pattern-.*").lines == []
 
 
-def test_names_that_could_collide_in_metrics(run: Run, fresh: Fresh) -> None:
+def test_name_that_could_collide_in_metrics_gives_a_warning(run: Run, fresh: Fresh) -> None:
     assert "WARNING: Due to limitations in metric names" in run("topics", "--create", "--topic", f"{fresh('a')}.b").out
 
 
@@ -56,7 +56,7 @@ def test_internal_topics_can_be_left_out(run: Run, make_topic: MakeTopic, fresh:
     assert "__consumer_offsets" not in run("topics", "--list", "--exclude-internal").lines
 
 
-def test_replicas_of_ones_own_choice(run: Run, fresh: Fresh) -> None:
+def test_replica_assignment_is_accepted_by_create_and_alter(run: Run, fresh: Fresh) -> None:
     name = fresh("assigned")
     assert run("topics", "--create", "--topic", name, "--replica-assignment", "1,1").status == 0
     assert run("topics", "--alter", "--topic", name, "--partitions", "3", "--replica-assignment", "1,1,1").status == 0
@@ -96,7 +96,7 @@ def test_replicas_of_ones_own_choice(run: Run, fresh: Fresh) -> None:
         (("--list", "--command-config", "/nowhere/x"), "cannot read /nowhere/x"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: str) -> None:
+def test_invalid_options_give_a_one_line_error(run: Run, arguments: tuple[str, ...], words: str) -> None:
     found = run("topics", *arguments)
     assert (found.status, found.out) == (1, "")
     assert found.err.startswith("tinykraft topics: ")
@@ -104,14 +104,14 @@ def test_what_is_wrong_is_one_line(run: Run, arguments: tuple[str, ...], words: 
     assert found.err.count("\n") == 1
 
 
-def test_fewer_partitions_than_before(run: Run, make_topic: MakeTopic) -> None:
+def test_reducing_the_partition_count_is_rejected(run: Run, make_topic: MakeTopic) -> None:
     name = make_topic(3)
     fewer = run("topics", "--alter", "--topic", name, "--partitions", "2")
     assert fewer.status == 1
     assert f"cannot alter topic '{name}'" in fewer.err
 
 
-def test_no_broker(run: Run) -> None:
+def test_unreachable_broker_is_reported(run: Run) -> None:
     address = free_address()
     found = run("topics", "--list", server=address)
     assert (found.status, found.out) == (1, "")

@@ -1,4 +1,4 @@
-"""What `--describe` shows and what it leaves out."""
+"""Tests the lines, the pagination and the partition filters of `tinykraft topics --describe`."""
 
 import argparse
 from collections.abc import Sequence
@@ -18,7 +18,7 @@ from .conftest import MakeTopic, Run
 REPORTS = ("unavailable_partitions", "under_replicated_partitions", "under_min_isr_partitions", "at_min_isr_partitions")
 
 
-def test_a_line_for_the_topic_and_one_for_each_partition(run: Run, make_topic: MakeTopic) -> None:
+def test_describe_prints_a_line_for_the_topic_and_for_each_partition(run: Run, make_topic: MakeTopic) -> None:
     name = make_topic(2)
     topic, *partitions = run("topics", "--describe", "--topic", name).out.splitlines()
     assert topic.startswith(f"Topic: {name}\tTopicId: ")
@@ -28,15 +28,15 @@ def test_a_line_for_the_topic_and_one_for_each_partition(run: Run, make_topic: M
     ]
 
 
-def test_settings_that_are_no_defaults(run: Run, make_topic: MakeTopic) -> None:
-    """The minimum of the whole cluster is one (KIP-966), so Kafka's tool counts every topic among those with overrides."""
+def test_only_non_default_settings_are_shown(run: Run, make_topic: MakeTopic) -> None:
+    """min.insync.replicas is set for the whole cluster (KIP-966), so Kafka's tool too shows it as an override everywhere."""
     plain, own = make_topic(1), make_topic(1, "--config", "segment.bytes=1048576")
     lines = run("topics", "--describe", "--topics-with-overrides", "--topic", f"{plain}|{own}").lines
     shown = {line.split()[1]: line.rpartition("Configs: ")[2] for line in lines}
     assert shown == {plain: "min.insync.replicas=1", own: "min.insync.replicas=1,segment.bytes=1048576"}
 
 
-def test_more_partitions_than_one_answer_holds(run: Run, make_topic: MakeTopic, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_describe_follows_the_cursor_across_responses(run: Run, make_topic: MakeTopic, monkeypatch: pytest.MonkeyPatch) -> None:
     names = sorted([make_topic(5), make_topic(1), make_topic(4)])
     monkeypatch.setattr(topics_describe, "PARTITIONS_PER_RESPONSE", 3)
     shown = run("topics", "--describe", "--topic", "|".join(names)).out.splitlines()
@@ -63,8 +63,10 @@ def partition(index: int, leader: int, replicas: Sequence[int], isr: Sequence[in
         ("at_min_isr_partitions", [1]),
     ],
 )
-def test_reports(report: str, expected: list[int], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    """Of a topic with min.insync.replicas=2 on brokers 1 to 3, of which 3 is down."""
+def test_filter_options_select_the_matching_partitions(
+    report: str, expected: list[int], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """The topic has min.insync.replicas=2 and replicas on brokers 1 to 3, of which 3 is down."""
     topic = DescribeTopicPartitionsResponseTopic(
         name="t",
         partitions=[

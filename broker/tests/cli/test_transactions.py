@@ -1,4 +1,4 @@
-"""`tinykraft transactions`, and what the console consumer sees of transactions."""
+"""Tests `tinykraft transactions`, and the console consumer's isolation levels, against a real broker."""
 
 import time
 
@@ -58,7 +58,7 @@ def producer(cluster: Cluster, fresh: Fresh) -> Producer:
     return Producer(cluster, fresh("worker"))
 
 
-def test_list_and_describe(run: Run, producer: Producer, make_topic: MakeTopic) -> None:
+def test_list_and_describe_show_an_open_transaction(run: Run, producer: Producer, make_topic: MakeTopic) -> None:
     own = ("--transactional-id-pattern", producer.name)
     describe = ("transactions", "describe", "--transactional-id", producer.name)
     assert run(*describe).lines == [
@@ -99,7 +99,7 @@ def test_force_terminate_refuses_an_unknown_id(run: Run) -> None:
 
 @pytest.mark.full
 def test_a_hanging_transaction_is_found_and_aborted(run: Run) -> None:
-    """Only a broker that does not verify lets one begin."""
+    """A transaction can hang only on a broker that does not verify its partitions with the coordinator."""
     settings = {"transaction.partition.verification.enable": "false", "transaction.state.log.num.partitions": "1"}
     with BrokerProcess(settings) as broker, Cluster(broker.bootstrap_servers, "tests") as cluster:
 
@@ -158,7 +158,7 @@ def test_the_console_consumer_reads_by_its_isolation_level(run: Run, producer: P
         ("find-hanging --broker-id 1 --partition 0", "--partition needs --topic"),
     ],
 )
-def test_what_is_wrong_is_one_line(run: Run, make_topic: MakeTopic, arguments: str, words: str) -> None:
+def test_invalid_options_give_a_one_line_error(run: Run, make_topic: MakeTopic, arguments: str, words: str) -> None:
     found = run("transactions", *arguments.format(topic=make_topic()).split())
     assert (found.status, found.out, found.err.count("\n")) == (1, "", 1)
     assert words in found.err

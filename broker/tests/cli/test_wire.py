@@ -1,4 +1,4 @@
-"""A blocking connection: answers, several at once, and every way in which none comes."""
+"""Tests the commands' blocking `Connection`: responses, pipelining, and the error for each way in which a broker can fail."""
 
 import socket
 
@@ -25,10 +25,10 @@ def silent(connection: socket.socket) -> None:
         pass
 
 
-def test_one_request_and_its_response(bootstrap: str) -> None:
+def test_request_gets_its_response(bootstrap: str) -> None:
     connection = connect(bootstrap)
     response = connection.ask(ALL, MetadataResponse)
-    assert [f"{one.host}:{one.port}" for one in response.brokers] == [bootstrap]
+    assert [f"{broker.host}:{broker.port}" for broker in response.brokers] == [bootstrap]
     assert connection.usable
     connection.close()
 
@@ -40,13 +40,13 @@ def test_requests_are_begun_together_and_waited_for_in_any_order(bootstrap: str)
     connection.close()
 
 
-def test_nobody_listens() -> None:
+def test_refused_connection_raises_unavailable() -> None:
     address = free_address()
     with pytest.raises(Unavailable, match=rf"no broker responds at {address} \(Connection refused\)"):
         connect(address)
 
 
-def test_a_broker_that_says_nothing_is_waited_for_no_longer_than_told() -> None:
+def test_silent_broker_times_out_and_the_connection_becomes_unusable() -> None:
     with listening(silent) as address:
         connection = connect(address, 0.2)
         with pytest.raises(Unavailable, match=f"the broker at {address} does not respond: no response in time"):
@@ -57,7 +57,7 @@ def test_a_broker_that_says_nothing_is_waited_for_no_longer_than_told() -> None:
         connection.close()
 
 
-def test_a_broker_that_hangs_up() -> None:
+def test_closed_connection_raises_unavailable() -> None:
     with listening(lambda connection: None) as address:
         connection = connect(address)
         with pytest.raises(
@@ -67,7 +67,7 @@ def test_a_broker_that_hangs_up() -> None:
         connection.close()
 
 
-def test_something_that_is_no_broker() -> None:
+def test_server_with_another_protocol_raises_unavailable() -> None:
     with listening(lambda connection: connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")) as address:
         connection = connect(address)
         with pytest.raises(Unavailable, match=r"does not follow Kafka's protocol|Connection reset"):
@@ -75,7 +75,7 @@ def test_something_that_is_no_broker() -> None:
         connection.close()
 
 
-def test_a_request_that_the_agreed_version_cannot_say(bootstrap: str) -> None:
+def test_request_that_the_negotiated_version_cannot_encode_raises_and_keeps_the_connection(bootstrap: str) -> None:
     connection = connect(bootstrap)
     with pytest.raises(KafkaError, match="coordinator_keys"):
         connection.ask(FindCoordinatorRequest(coordinator_keys=["g"]), FindCoordinatorResponse, version_max=3)

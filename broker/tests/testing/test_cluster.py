@@ -1,4 +1,4 @@
-"""A cluster of real processes: it is up, loses brokers and gets them back, and is cut in two."""
+"""Tests `tinykraft.testing.Cluster` with real processes: inspecting it, killing and restarting brokers, and partitioning it."""
 
 from collections.abc import Iterator
 
@@ -22,7 +22,7 @@ def create(cluster: Cluster, name: str, replicas: list[int]) -> None:
     with Connections(cluster.bootstrap_servers, "tests") as connections:
         request = CreateTopicsRequest(topics=[topic], timeout_ms=TIMEOUT_MS)
         response = connections.any().ask(request, CreateTopicsResponse)
-    assert [one.error_code for one in response.topics] == [ErrorCode.NONE]
+    assert [topic.error_code for topic in response.topics] == [ErrorCode.NONE]
 
 
 @pytest.fixture(scope="module")
@@ -34,13 +34,13 @@ def cluster() -> Iterator[Cluster]:
 
 @pytest.fixture(autouse=True)
 def whole(cluster: Cluster) -> Iterator[None]:
-    """Every test finds a whole cluster."""
+    """Repair the shared cluster, so that every test starts with a healthy one."""
     yield
     cluster.mend()
 
 
 @pytest.mark.full
-def test_it_tells_what_it_looks_like(cluster: Cluster) -> None:
+def test_cluster_reports_its_leaders_isr_and_controller(cluster: Cluster) -> None:
     assert cluster.leader_of("t", 0) in cluster.ids
     assert cluster.isr_of("t", 0) == [1, 2, 3]
     assert cluster.controller_id() in cluster.ids
@@ -48,7 +48,7 @@ def test_it_tells_what_it_looks_like(cluster: Cluster) -> None:
 
 
 @pytest.mark.full
-def test_what_does_not_exist_is_named(cluster: Cluster) -> None:
+def test_unknown_partition_and_node_raise_lookup_errors(cluster: Cluster) -> None:
     with pytest.raises(LookupError, match=r"partition 0 of topic 'typo' does not exist"):
         cluster.leader_of("typo", 0, timeout_s=0)
     with pytest.raises(KeyError, match=r"no broker has the node id 7; the brokers are 1, 2, 3"):
@@ -75,14 +75,14 @@ def test_a_killed_controller_is_replaced(cluster: Cluster) -> None:
 
 
 @pytest.mark.full
-def test_all_are_killed_and_come_back(cluster: Cluster) -> None:
+def test_cluster_recovers_after_all_brokers_are_killed(cluster: Cluster) -> None:
     cluster.kill(*cluster.ids)
     cluster.start(*cluster.ids)
     cluster.wait_until_in_sync()
 
 
 @pytest.mark.full
-def test_an_orderly_restart(cluster: Cluster) -> None:
+def test_restarted_broker_rejoins_the_isr(cluster: Cluster) -> None:
     leader = cluster.leader_of("t", 0)
     cluster.restart(leader)
     cluster.wait_until_in_sync()
@@ -92,8 +92,8 @@ def test_an_orderly_restart(cluster: Cluster) -> None:
 @pytest.mark.full
 def test_a_controller_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     controller = cluster.controller_id()
-    cluster.partition([controller], [one for one in cluster.ids if one != controller])
-    others = [cluster.brokers[one].bootstrap_servers for one in cluster.ids if one != controller]
+    cluster.partition([controller], [node_id for node_id in cluster.ids if node_id != controller])
+    others = [cluster.brokers[node_id].bootstrap_servers for node_id in cluster.ids if node_id != controller]
     cluster._wait(lambda: cluster.controller_seen_by(others[0]) not in (controller, -1), "nobody else decides")
     cluster.heal()
     cluster.wait_until_in_sync()

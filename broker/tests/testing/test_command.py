@@ -1,4 +1,4 @@
-"""`tinykraft test-cluster` as a test in another language sees it: a process, a line of JSON, and HTTP."""
+"""Tests `tinykraft test-cluster` as a test in another language uses it: through a process, a line of JSON, and HTTP."""
 
 import http.client
 import json
@@ -101,7 +101,7 @@ def call(shared: Command) -> Command:
     return shared
 
 
-def test_topics(call: Command) -> None:
+def test_topics_are_created_described_and_deleted(call: Command) -> None:
     assert call("GET /topics/orders/partitions/1?timeout_s=0") == {"leader": 1, "isr": [1], "replicas": [1]}
     assert produce(call.line, "tiny") == KafkaError.MSG_SIZE_TOO_LARGE
     name = call("POST /topics", configs={"max.message.bytes": 20})["name"]
@@ -121,12 +121,17 @@ def test_faults_and_requests_outlast_a_restart(call: Command) -> None:
     call("POST /nodes/1/restart")
     assert produce(call.line) is None
     assert result_of(waiting) == call(f"DELETE /faults/{fault}") == {"id": fault, "hits": 1}
-    assert [one["fault"] for one in call("GET /requests?api=Produce")["requests"]] == ["disconnect after", "fail", "fail", None]
+    assert [request["fault"] for request in call("GET /requests?api=Produce")["requests"]] == [
+        "disconnect after",
+        "fail",
+        "fail",
+        None,
+    ]
     call("DELETE /requests")
     assert call("GET /requests?api=Produce")["count"] == 0
 
 
-def test_clearing_releases_responses_and_waits(call: Command) -> None:
+def test_clearing_faults_releases_delayed_responses_and_waiting_calls(call: Command) -> None:
     delay = call("POST /faults/delay", api="Produce", seconds=3600, times=None)["id"]
     rebalance = call("POST /faults/rebalance", group="nobody")["id"]
     assert "none arrived" in call(f"POST /faults/{rebalance}/wait", 504, timeout_s=0)["error"]
@@ -169,7 +174,7 @@ def test_clearing_releases_responses_and_waits(call: Command) -> None:
         ("GET /users/alice", "", 400, "--security"),
     ],
 )
-def test_a_bad_call_is_explained(call: Command, route: str, body: object, status: int, text: str) -> None:
+def test_invalid_call_gets_a_status_and_an_explanation(call: Command, route: str, body: object, status: int, text: str) -> None:
     assert text in result_of(call.send(route, body), status)["error"]
     assert call.states() == ["running"]
 
@@ -193,9 +198,9 @@ def test_a_cluster_fails_over_and_grows(tmp_path: Path) -> None:
         assert call.states() == ["running"] * 3
         added = call("POST /nodes", rack="a")
         assert produce({"librdkafka_properties": {"bootstrap.servers": added["address"]}}) is None
-        assert 4 in {one["node_id"] for one in call("GET /requests")["requests"]}
+        assert 4 in {request["node_id"] for request in call("GET /requests")["requests"]}
         call("DELETE /nodes/4")
-        assert {one["client_id"] for one in call("GET /requests")["requests"]} == {"shop"}
+        assert {request["client_id"] for request in call("GET /requests")["requests"]} == {"shop"}
         assert call("GET /nodes")["bootstrap_servers"] == call.line["bootstrap_servers"]
         assert "Add a broker" in call("DELETE /nodes/1", 409)["error"]
         call("POST /nodes", roles="broker,controller", rack="a")
@@ -206,7 +211,7 @@ def test_a_cluster_fails_over_and_grows(tmp_path: Path) -> None:
         assert produce(call.line) is None
 
 
-def test_two_brokers_say_why_they_do_not_fail_over(tmp_path: Path) -> None:
+def test_two_brokers_explain_why_they_do_not_fail_over(tmp_path: Path) -> None:
     with started(tmp_path, "--brokers=2", "--topic=orders") as call:
         os.kill(call("GET /nodes")["nodes"][0]["pid"], signal.SIGKILL)
         wait_until(lambda: call.states() == ["down", "running"], "node 1 has crashed")
@@ -240,7 +245,7 @@ def test_lookups_avoid_a_paused_or_isolated_node_and_starts_do_not_block_each_ot
         wait_until(lambda: call.states()[0] == "running", "node 1 waits for a quorum")
         call("POST /nodes/1/kill")
         result_of(alone, 409)
-        for waiting in [call.send(f"POST /nodes/{one}/start") for one in (1, 1, 2, 3)]:
+        for waiting in [call.send(f"POST /nodes/{node_id}/start") for node_id in (1, 1, 2, 3)]:
             result_of(waiting)
         assert produce(call.line) is None
 
@@ -263,7 +268,7 @@ def test_rights_are_changed_and_reset(tmp_path: Path, protocol: str) -> None:
         assert "sasl.scram.strict.enable=true" in subprocess.check_output(describe, text=True)
 
 
-def test_a_client_that_makes_no_tokens_gets_one(tmp_path: Path) -> None:
+def test_oauth_token_is_provided_for_clients_that_cannot_create_one(tmp_path: Path) -> None:
     def with_token(client):
         settings = {name: value for name, value in client["librdkafka_properties"].items() if "oauthbearer" not in name}
         return {"librdkafka_properties": settings | {"oauth_cb": lambda _: (client["oauth_token"], time.time() + 3600)}}
@@ -274,9 +279,9 @@ def test_a_client_that_makes_no_tokens_gets_one(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "end", ["closed", "SIGINT", "SIGKILL", *(pytest.param(one, marks=pytest.mark.soak) for one in ("SIGTERM", "SIGHUP"))]
+    "end", ["closed", "SIGINT", "SIGKILL", *(pytest.param(name, marks=pytest.mark.soak) for name in ("SIGTERM", "SIGHUP"))]
 )
-def test_nothing_is_left_of_a_paused_node_and_a_waiting_call(tmp_path: Path, end: str) -> None:
+def test_ending_the_command_cleans_up_despite_a_paused_node_and_a_waiting_call(tmp_path: Path, end: str) -> None:
     with started(tmp_path) as call:
         call("POST /nodes/1/pause")
         (node,) = call("GET /nodes")["nodes"]
@@ -294,15 +299,15 @@ def test_nothing_is_left_of_a_paused_node_and_a_waiting_call(tmp_path: Path, end
         assert not broker.exists()
 
 
-def test_nothing_is_left_after_a_signal_during_the_start(tmp_path: Path) -> None:
+def test_signal_during_startup_leaves_no_process_or_file(tmp_path: Path) -> None:
     with started(tmp_path, "--brokers=3", "--ignore-stdin", stdin=subprocess.DEVNULL) as call:
         wait_until(call.nodes, "a node's process exists")
         processes = call.nodes()
     assert call.process.returncode == 0
-    assert not any(one.exists() for one in processes + call.nodes())
+    assert not any(process.exists() for process in processes + call.nodes())
 
 
-def test_it_ends_when_nobody_reads_its_line(tmp_path: Path) -> None:
+def test_command_exits_when_its_standard_output_is_closed(tmp_path: Path) -> None:
     reading, writing = os.pipe()
     os.close(reading)
     with open(writing, "wb"), started(tmp_path, stdout=writing) as call:
@@ -319,7 +324,7 @@ def test_it_ends_when_nobody_reads_its_line(tmp_path: Path) -> None:
         ("--user=shop", 1, ["need --security"]),
     ],
 )
-def test_a_start_without_input_tells_how_it_went(tmp_path: Path, option: str, status: int, texts: list[str]) -> None:
+def test_command_with_empty_input_reports_whether_it_started(tmp_path: Path, option: str, status: int, texts: list[str]) -> None:
     with started(tmp_path, option, stdin=subprocess.DEVNULL) as call:
         output, errors = call.process.communicate(timeout=TIMEOUT_S)
     assert (call.process.returncode, len(output.splitlines())) == (status, 1 - status)

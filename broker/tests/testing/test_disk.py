@@ -1,4 +1,4 @@
-"""A disk that is full for a broker: what is refused, what goes on, and that it is as the kernel has it."""
+"""Tests the simulated full disk: which operations fail with ENOSPC, and that a real full file system behaves the same."""
 
 import errno
 import json
@@ -27,7 +27,7 @@ def storage(switch: Path) -> Iterator[FillableStorage]:
     made.close()
 
 
-def test_with_room_it_is_a_disk_like_any_other(storage: FillableStorage, tmp_path: Path) -> None:
+def test_storage_works_normally_while_not_full(storage: FillableStorage, tmp_path: Path) -> None:
     file = storage.open(str(tmp_path / "log"))
     assert (file.append([b"a", b"b"]), file.append([b"c"]), file.pread(9, 0)) == (0, 2, b"abc")
     storage.write_atomically(str(tmp_path / "small"), b"content")
@@ -51,7 +51,9 @@ def test_a_file_grows_to_the_end_of_its_block_and_no_further(storage: FillableSt
     file.close()
 
 
-def test_a_full_disk_takes_no_new_content_and_gives_what_it_has(storage: FillableStorage, switch: Path, tmp_path: Path) -> None:
+def test_full_disk_rejects_new_data_and_still_allows_reads_and_renames(
+    storage: FillableStorage, switch: Path, tmp_path: Path
+) -> None:
     kept, new = str(tmp_path / "kept"), str(tmp_path / "new")
     storage.write_atomically(kept, b"old")
     storage.make_directory(str(tmp_path / "there"))
@@ -73,7 +75,7 @@ def test_a_full_disk_takes_no_new_content_and_gives_what_it_has(storage: Fillabl
     file.close()
 
 
-def test_the_switch_outlives_the_broker(switch: Path) -> None:
+def test_full_switch_persists_in_its_file(switch: Path) -> None:
     throw_switch(switch, full=True)
     assert Switch(str(switch)).full
     throw_switch(switch, full=True)
@@ -89,12 +91,12 @@ directory, kind = Path(sys.argv[1]), sys.argv[2]
 from tinykraft.storage.real import RealStorage
 from tinykraft.testing.disk import FillableStorage, Switch, throw_switch
 
-told = []
+outcomes = []
 def attempt(do):
     try:
-        told.append(do())
+        outcomes.append(do())
     except OSError as error:
-        told.append(error.errno)
+        outcomes.append(error.errno)
 
 if kind == "kernel":
     storage = RealStorage(lambda callback: callback())
@@ -132,13 +134,13 @@ free()
 attempt(lambda: log.append([b"h" * 9000]))
 attempt(lambda: storage.write_atomically(small, b"new"))
 attempt(lambda: len(storage.read(str(directory / "log"))))
-print(json.dumps([told, log.size, sorted(name for name in os.listdir(directory))]))
+print(json.dumps([outcomes, log.size, sorted(name for name in os.listdir(directory))]))
 """
 # A file system of 256 KiB in a mount namespace of its own; without the right to make one the machine cannot be asked.
 MOUNTED = 'mount -t tmpfs -o size=256k none "$1" && exec "$2" -c "$3" "$1" kernel'
 
 
-def test_it_is_full_as_the_kernel_has_it(tmp_path: Path) -> None:
+def test_simulated_full_disk_behaves_like_a_real_one(tmp_path: Path) -> None:
     directory = tmp_path / "disk"
     directory.mkdir()
     own = [sys.executable, "-c", SCRIPT, str(directory), "switch"]

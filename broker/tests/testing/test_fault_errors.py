@@ -1,4 +1,4 @@
-"""Any request of a client can be answered with an error, in any version."""
+"""Tests that fault injection can build an error response for every client API, in every version."""
 
 import random
 
@@ -18,24 +18,30 @@ CODE = ErrorCode.REQUEST_TIMED_OUT
 
 @pytest.mark.full
 @pytest.mark.parametrize("api", [api for api in served_on(BROKER) if api.title not in LOGIN_APIS], ids=lambda api: api.title)
-def test_the_error_reaches_the_client(api) -> None:
+def test_error_survives_encoding_in_every_version(api) -> None:
     for version in range(api.first, api.last + 1):
         responses = [error_response(generate(api.request, version, random.Random(seed)), version, CODE) for seed in range(8)]
-        received = [codec.decode(type(one), version, b"".join(codec.encode(one, version))) for one in responses]
+        received = [codec.decode(type(response), version, b"".join(codec.encode(response, version))) for response in responses]
         assert any(map(has_error, received)), f"version {version}"
 
 
-def test_each_partition_of_a_fetch_has_the_error_and_its_session_none() -> None:
+def test_fetch_error_is_set_on_each_partition_and_not_at_the_top_level() -> None:
     topic = FetchTopic(topic="t", partitions=[FetchPartition(partition=4), FetchPartition(partition=7)])
     response = error_response(FetchRequest(topics=[topic]), 12, CODE)
     assert response.error_code == 0
     [result] = response.responses
-    assert [(result.topic, one.partition_index, one.error_code) for one in result.partitions] == [("t", 4, CODE), ("t", 7, CODE)]
+    assert [(result.topic, partition.partition_index, partition.error_code) for partition in result.partitions] == [
+        ("t", 4, CODE),
+        ("t", 7, CODE),
+    ]
 
 
-def test_plain_values_name_their_elements() -> None:
+def test_response_elements_are_named_after_plain_request_values() -> None:
     response = error_response(FindCoordinatorRequest(coordinator_keys=["a", "b"]), 6, CODE)
-    assert [(one.key, one.node_id, one.error_code) for one in response.coordinators] == [("a", -1, CODE), ("b", -1, CODE)]
+    assert [(coordinator.key, coordinator.node_id, coordinator.error_code) for coordinator in response.coordinators] == [
+        ("a", -1, CODE),
+        ("b", -1, CODE),
+    ]
 
 
 def test_a_request_that_names_nothing_has_no_place_for_an_error() -> None:

@@ -1,4 +1,4 @@
-"""Faults on demand, as real clients meet them."""
+"""Tests fault injection (`broker.faults()`) with real brokers and real Kafka clients."""
 
 import asyncio
 import secrets
@@ -54,7 +54,7 @@ def producer_of(brokers, **settings) -> Producer:
 
 
 def send(producer: Producer, topic: str) -> int | None:
-    """The offset of a new record, or the code of its error."""
+    """Produce a record, and return its offset or the name of its error."""
     outcomes = []
     producer.produce(topic, b"x", on_delivery=lambda error, message: outcomes.append(error.name() if error else message.offset()))
     assert producer.flush(TIMEOUT_S) == 0
@@ -65,10 +65,10 @@ def test_the_next_requests_fail_and_have_no_effect(broker, faults, topic) -> Non
     fault = faults.fail("produce", "not_enough_replicas", times=2)
     assert send(producer_of(broker), topic) == 0
     assert fault.hits == 2
-    assert [one.fault for one in faults.requests("Produce", topic=topic)] == ["fail", "fail", None]
+    assert [request.fault for request in faults.requests("Produce", topic=topic)] == ["fail", "fail", None]
 
 
-def test_a_fault_is_for_one_client(broker, faults, topic) -> None:
+def test_fault_can_be_limited_to_one_client(broker, faults, topic) -> None:
     faults.fail("Produce", KafkaError.TOPIC_AUTHORIZATION_FAILED, None, client_id="unlucky")
     assert send(producer_of(broker, client_id="lucky"), topic) == 0
     assert send(producer_of(broker, client_id="unlucky"), topic) == "TOPIC_AUTHORIZATION_FAILED"
@@ -82,19 +82,19 @@ def test_the_other_topics_of_a_request_are_served(broker, faults, topic, connect
     faults.fail("Metadata", "LEADER_NOT_AVAILABLE", topic=topic, client_id="by-hand")
     data = [PartitionProduceData(index=0, records=build_batch([Record(0, 1, None, b"x")]))]
     request = ProduceRequest(
-        acks=-1, timeout_ms=1000, topic_data=[TopicProduceData(name=one, partition_data=data) for one in (topic, other)]
+        acks=-1, timeout_ms=1000, topic_data=[TopicProduceData(name=name, partition_data=data) for name in (topic, other)]
     )
     responses = connection.ask(request, ProduceResponse, version_max=12).responses
-    assert {one.name: one.partition_responses[0].error_code for one in responses} == {
+    assert {result.name: result.partition_responses[0].error_code for result in responses} == {
         topic: ErrorCode.KAFKA_STORAGE_ERROR,
         other: 0,
     }
     metadata = connection.ask(MetadataRequest(topics=[MetadataRequestTopic(name=topic)]), MetadataResponse)
-    assert (len(metadata.brokers), [one.error_code for one in metadata.topics]) == (1, [ErrorCode.LEADER_NOT_AVAILABLE])
+    assert (len(metadata.brokers), [result.error_code for result in metadata.topics]) == (1, [ErrorCode.LEADER_NOT_AVAILABLE])
 
 
 @pytest.mark.parametrize(("when", "offset"), [("before", 0), ("after", 1)])
-def test_a_connection_is_dropped(broker, faults, topic, when, offset) -> None:
+def test_disconnect_drops_the_connection_before_or_after_the_write(broker, faults, topic, when, offset) -> None:
     faults.disconnect("Produce", when, topic=topic)
     assert send(producer_of(broker), topic) == offset
 
@@ -111,12 +111,12 @@ def test_a_delayed_response_comes_when_the_faults_end(broker, topic) -> None:
     assert send(producer, topic) == 1
 
 
-def test_a_delayed_response_comes_by_itself(broker, faults, topic) -> None:
+def test_delayed_response_arrives_after_its_delay(broker, faults, topic) -> None:
     fault = faults.delay("Produce", 0.12)
     assert (send(producer_of(broker), topic), fault.hits) == (0, 1)
 
 
-def test_a_fetch_in_a_session_is_made_to_name_its_topic(faults, topic, connection) -> None:
+def test_fetch_fault_forces_an_incremental_fetch_to_become_a_full_one(faults, topic, connection) -> None:
     whole = FetchRequest(session_epoch=0, topics=[FetchTopic(topic=topic, partitions=[FetchPartition(partition=0)])])
     session_id = connection.ask(whole, FetchResponse, version_max=12).session_id
     faults.fail("Fetch", "OFFSET_OUT_OF_RANGE", topic=topic)
@@ -128,7 +128,7 @@ def test_a_fetch_in_a_session_is_made_to_name_its_topic(faults, topic, connectio
 
 @pytest.mark.parametrize("protocol", [{"heartbeat.interval.ms": 50}, {"group.protocol": "consumer"}])
 @pytest.mark.full
-def test_a_group_rebalances(broker, faults, topic, protocol) -> None:
+def test_rebalance_fault_revokes_and_reassigns_partitions(broker, faults, topic, protocol) -> None:
     group, events = secrets.token_hex(4), []
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": group, **protocol}
     with closing(Consumer(settings)) as consumer:
@@ -152,7 +152,7 @@ def test_a_classic_member_of_a_consumer_group_rebalances(broker, faults, topic) 
     with closing(Consumer(settings | {"group.protocol": "consumer"})) as other:
         other.subscribe([f"{topic}-absent"])
         with Connections(broker.bootstrap_servers, "test") as cluster:
-            wait_until(lambda: group in [one.group_id for one in list_groups(cluster)], "the group to be made")
+            wait_until(lambda: group in [listed.group_id for listed in list_groups(cluster)], "the group to be made")
         with closing(Consumer(settings | {"heartbeat.interval.ms": 50})) as classic:
             classic.subscribe([topic], on_assign=lambda _, partitions: assignments.extend(partitions))
             wait_until(lambda: classic.poll(0.05) or assignments, "the first assignment")
@@ -176,23 +176,23 @@ def test_a_classic_member_of_a_consumer_group_rebalances(broker, faults, topic) 
         (lambda faults: faults.fail("Produce", 7, topic="never").wait(0), "0 of 1 Produce requests"),
     ],
 )
-def test_mistakes_are_named(faults, call, message) -> None:
+def test_invalid_faults_are_rejected_with_the_reason(faults, call, message) -> None:
     with pytest.raises((ValueError, TypeError, TimeoutError), match=message):
         call(faults)
 
 
-def test_what_has_happened_can_be_read_when_the_broker_is_gone() -> None:
+def test_hits_and_requests_stay_readable_after_the_broker_stops() -> None:
     with BrokerThread() as broker:
         with broker.faults() as first:
             fault = first.fail("Produce", "INVALID_RECORD")
             assert send(producer_of(broker), "t") == "INVALID_RECORD"
         with broker.faults():
             assert send(producer_of(broker), "t") == 0
-    assert (fault.hits, [one.fault for one in first.requests("Produce")]) == (1, ["fail"])
+    assert (fault.hits, [request.fault for request in first.requests("Produce")]) == (1, ["fail"])
 
 
 def through_kafka_python(broker, topic: str) -> list[int]:
-    """The offsets of a record as it was acknowledged, read and committed."""
+    """Produce, consume and commit a record, and return the offset seen at each step."""
     settings = broker.client().kafka_python | {"retry_backoff_ms": 10}
     with closing(kafka.KafkaProducer(**settings)) as producer:
         written = producer.send(topic, b"x").get(TIMEOUT_S)
@@ -221,7 +221,7 @@ def group_of(topic: str) -> dict[str, object]:
 
 @pytest.mark.full
 @pytest.mark.parametrize("through", [through_kafka_python, through_aiokafka])
-def test_other_clients_get_over_a_fault_at_every_step(broker, faults, topic, through) -> None:
+def test_other_client_libraries_recover_from_a_fault_at_every_step(broker, faults, topic, through) -> None:
     asked = [
         faults.fail("Produce", "NOT_ENOUGH_REPLICAS", topic=topic),
         faults.disconnect("Produce", "after", topic=topic),
@@ -236,7 +236,7 @@ def test_other_clients_get_over_a_fault_at_every_step(broker, faults, topic, thr
     assert [fault.hits for fault in asked] == [1] * len(asked)
 
 
-def test_faults_need_their_one_block(broker, faults) -> None:
+def test_faults_require_exactly_one_open_with_block(broker, faults) -> None:
     with pytest.raises(RuntimeError, match="last for a block"):
         broker.faults().fail("Produce", 7)
     with pytest.raises(RuntimeError, match="in use"), broker.faults():
@@ -244,7 +244,7 @@ def test_faults_need_their_one_block(broker, faults) -> None:
 
 
 @pytest.mark.full
-def test_a_cluster_counts_together_and_its_brokers_are_left_alone() -> None:
+def test_cluster_counts_hits_across_brokers_and_ignores_inter_broker_requests() -> None:
     with Cluster(3) as cluster, cluster.faults() as faults:
         topic = create_topic(cluster.bootstrap_servers, "t", 1, {})
         faults.fail("Fetch", "KAFKA_STORAGE_ERROR", None)
@@ -254,5 +254,5 @@ def test_a_cluster_counts_together_and_its_brokers_are_left_alone() -> None:
         cluster.kill(cluster.leader_of(topic, 0))
         assert send(producer, topic) == 1
         assert fault.hits == 1
-        assert {one.client_id for one in faults.requests()} == {"app"}
-        assert len({one.node_id for one in faults.requests("Produce")}) >= 2
+        assert {request.client_id for request in faults.requests()} == {"app"}
+        assert len({request.node_id for request in faults.requests("Produce")}) >= 2

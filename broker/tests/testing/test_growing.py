@@ -1,4 +1,4 @@
-"""A cluster of real processes gains and loses nodes."""
+"""Tests adding nodes to and removing nodes from a `tinykraft.testing.Cluster` of real processes."""
 
 from pathlib import Path
 from typing import Any
@@ -34,11 +34,11 @@ def test_every_node_of_a_secured_cluster_is_replaced(controllers: int, protocol:
         write(cluster)
         old = cluster.ids
         broker, controller = cluster.add_node(rack="a"), cluster.add_node("controller")
-        for one in old:
-            cluster.remove_node(one)
+        for node_id in old:
+            cluster.remove_node(node_id)
         cluster.restart(controller)
         cluster.restart(broker)
-        assert [(one.node_id, one.rack) for one in cluster.metadata().brokers] == [(broker, "a")]
+        assert [(node.node_id, node.rack) for node in cluster.metadata().brokers] == [(broker, "a")]
         assert (cluster.ids, cluster.controller_id(), read(cluster)) == ([broker, controller], controller, b"kept")
 
 
@@ -68,6 +68,8 @@ def test_a_dead_broker_is_removed_once_another_can_take_its_replicas() -> None:
         ({"controllers": 1}, lambda cluster: cluster.remove_node(3), "last controller"),
     ],
 )
-def test_what_cannot_be_done_is_refused(tmp_path: Path, arguments: dict[str, Any], change: Any, problem: str) -> None:
+def test_impossible_cluster_changes_raise_value_error(
+    tmp_path: Path, arguments: dict[str, Any], change: Any, problem: str
+) -> None:
     with pytest.raises(ValueError, match=problem):
         change(Cluster(2, directory=tmp_path, **arguments))

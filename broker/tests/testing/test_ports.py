@@ -1,4 +1,4 @@
-"""Ports that a server can have, and have again."""
+"""Tests the reservation of free ports for test servers, within one process and between processes."""
 
 import socket
 import subprocess
@@ -18,14 +18,14 @@ def outgoing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return file
 
 
-def test_they_are_different_and_below_those_of_outgoing_connections(outgoing: Path) -> None:
+def test_ports_are_distinct_and_below_the_ephemeral_range(outgoing: Path) -> None:
     outgoing.write_text("32768\t60999\n")
     found = free_ports(50)
     assert len(set(found)) == 50
     assert all(FIRST_PORT <= port < 32768 for port in found)
 
 
-def test_one_that_is_taken_is_passed_over(outgoing: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_port_in_use_is_skipped(outgoing: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     taken, free = free_ports(2)
     monkeypatch.setattr(ports, "_own", set())
     with socket.create_server((HOST, taken)):
@@ -33,7 +33,7 @@ def test_one_that_is_taken_is_passed_over(outgoing: Path, monkeypatch: pytest.Mo
         assert free_ports(1) == [free]
 
 
-def test_none_is_given_twice(outgoing: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_port_is_never_reserved_twice(outgoing: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The first server may not have started when the second asks."""
     first, second = free_ports(2)
     monkeypatch.setattr(ports, "_own", {first})
@@ -41,30 +41,30 @@ def test_none_is_given_twice(outgoing: Path, monkeypatch: pytest.MonkeyPatch) ->
     assert free_ports(1) == [second]
 
 
-def test_what_another_session_was_given_is_its_own_until_it_ends(outgoing: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nobody listens there yet, or any more."""
+def test_port_reserved_by_another_process_is_skipped_until_it_exits(outgoing: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The reservation holds even while nothing listens on the port."""
     program = "from tinykraft.testing.ports import free_ports; print(free_ports(1)[0], flush=True); input()"
     with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as other:
         assert other.stdout is not None
-        theirs = int(other.stdout.readline())
-        ours = free_ports(1)[0]
+        reserved = int(other.stdout.readline())
+        free = free_ports(1)[0]
         monkeypatch.setattr(ports, "_own", set())
-        monkeypatch.setattr(ports, "_candidates", lambda: iter([theirs, ours]))
-        assert free_ports(1) == [ours]
+        monkeypatch.setattr(ports, "_candidates", lambda: iter([reserved, free]))
+        assert free_ports(1) == [free]
         other.communicate("\n")
-    assert free_ports(1) == [theirs]
+    assert free_ports(1) == [reserved]
 
 
-def test_where_all_are_for_outgoing_connections_the_kernel_chooses(outgoing: Path) -> None:
+def test_kernel_chooses_if_all_ports_are_ephemeral(outgoing: Path) -> None:
     outgoing.write_text("1024\t65535\n")
     assert len(set(free_ports(5))) == 5
 
 
-def test_a_system_that_does_not_say_its_range_is_taken_to_have_the_usual_one(outgoing: Path) -> None:
+def test_default_ephemeral_range_is_assumed_if_the_system_has_none(outgoing: Path) -> None:
     assert all(FIRST_PORT <= port < ports.OUTGOING_BY_DEFAULT for port in free_ports(20))
 
 
-def test_too_many_are_an_error(outgoing: Path) -> None:
+def test_asking_for_too_many_ports_raises_os_error(outgoing: Path) -> None:
     outgoing.write_text("32768\t60999\n")
     with pytest.raises(OSError, match=f"found no {TRIED + 1} free ports on {HOST}"):
         free_ports(TRIED + 1)

@@ -1,4 +1,4 @@
-"""A broker in a process of its own: it finds everything again, its disk is filled and mended, and it ends with its starter."""
+"""Tests `BrokerProcess`: restarts on the same directory, a full disk, and ending together with its parent process."""
 
 import os
 import signal
@@ -33,18 +33,18 @@ signal.pause()
 
 
 def produce(broker: BrokerProcess, topic: str) -> tuple[int, int]:
-    """Error code and offset of a record that does not fit into what is left of a block."""
+    """Produce a record that needs a new disk block, and return its error code and offset."""
     with Connections(broker.bootstrap_servers, "tests") as connections:
         topic_id = connections.metadata([topic]).topics[0].topic_id
         data = PartitionProduceData(index=0, records=build_batch([(None, bytes(2 * BLOCK_BYTES))], 0))
-        told = TopicProduceData(name=topic, topic_id=topic_id, partition_data=[data])
-        request = ProduceRequest(acks=-1, timeout_ms=TIMEOUT_MS, topic_data=[told])
+        topic_data = TopicProduceData(name=topic, topic_id=topic_id, partition_data=[data])
+        request = ProduceRequest(acks=-1, timeout_ms=TIMEOUT_MS, topic_data=[topic_data])
         (response,) = connections.any().ask(request, ProduceResponse).responses[0].partition_responses
     return response.error_code, response.base_offset
 
 
 @pytest.mark.full
-def test_a_second_start_finds_port_and_records() -> None:
+def test_restart_keeps_the_port_and_the_records() -> None:
     with BrokerProcess() as broker:
         topic, port = create_topic(broker.bootstrap_servers, "t", 1, {}), broker.port
         assert produce(broker, topic) == (ErrorCode.NONE, 0)
@@ -56,7 +56,7 @@ def test_a_second_start_finds_port_and_records() -> None:
 
 
 @pytest.mark.full
-def test_a_full_disk_refuses_what_is_written_until_there_is_room() -> None:
+def test_full_disk_rejects_writes_until_it_is_freed() -> None:
     with BrokerProcess() as broker:
         topic = create_topic(broker.bootstrap_servers, "t", 1, {"retention_ms": 60_000})
         # From then on the partition has a log, whose writes can be refused.
@@ -69,7 +69,7 @@ def test_a_full_disk_refuses_what_is_written_until_there_is_room() -> None:
 
 
 @pytest.mark.full
-def test_it_ends_with_the_process_that_started_it_even_if_that_is_killed(tmp_path: Path) -> None:
+def test_broker_exits_when_its_parent_is_killed(tmp_path: Path) -> None:
     with subprocess.Popen([sys.executable, "-c", STARTS_ONE, str(tmp_path)], stdout=subprocess.PIPE, text=True) as starter:
         assert starter.stdout is not None
         broker, port, child = map(int, starter.stdout.readline().split())
@@ -90,7 +90,7 @@ def test_it_ends_with_the_process_that_started_it_even_if_that_is_killed(tmp_pat
     ("given", "passed_on"),
     [([], []), (["--override=a=b"], ["--override=a=b"]), ([__file__], [__file__]), (["faults", __file__], [__file__])],
 )
-def test_its_program_takes_the_directory_of_the_faults_or_none(given, passed_on, monkeypatch, tmp_path) -> None:
+def test_faults_directory_argument_is_optional(given, passed_on, monkeypatch, tmp_path) -> None:
     monkeypatch.setattr(start, "Switch", lambda path: None)
     monkeypatch.setattr(start, "_end_with", lambda parent: None)
     monkeypatch.setattr(start.start, "main", lambda arguments, world: arguments)

@@ -1,4 +1,4 @@
-"""Proxies between brokers: what is sent passes, is held back while the way is cut, and passes again."""
+"""Tests the TCP proxies between test brokers: they forward data, hold it back while a route is cut, and then resume."""
 
 import socket
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ SILENCE_S = 0.2
 
 
 class World:
-    """A server that a test plays, and a way to it from 1 to 2; another from 2 to 1 leads nowhere."""
+    """A listening socket with a proxy route from node 1 to node 2. A second route, from 2 to 1, has no listener."""
 
     def __init__(self) -> None:
         self.server = socket.create_server((HOST, 0))
@@ -40,8 +40,8 @@ class World:
         return near, far
 
     def close(self) -> None:
-        for one in self.open:
-            one.close()
+        for connection in self.open:
+            connection.close()
         self.proxies.stop()
 
 
@@ -72,14 +72,14 @@ def test_bytes_pass_both_ways(world: World) -> None:
 
 
 @pytest.mark.parametrize("ends", ["near", "far"])
-def test_the_end_of_a_connection_passes(world: World, ends: str) -> None:
+def test_closing_a_connection_is_forwarded(world: World, ends: str) -> None:
     near, far = world.pair()
     ending, other = (near, far) if ends == "near" else (far, near)
     ending.close()
     assert other.recv(1) == b""
 
 
-def test_a_cut_way_holds_everything_back(world: World) -> None:
+def test_cut_route_holds_data_back_until_it_is_healed(world: World) -> None:
     near, far = world.pair()
     world.proxies.cut(1, 2)
     near.sendall(b"late")
@@ -91,7 +91,7 @@ def test_a_cut_way_holds_everything_back(world: World) -> None:
     assert near.recv(100) == b"too"
 
 
-def test_over_a_cut_way_nobody_is_reached(world: World) -> None:
+def test_new_connection_over_a_cut_route_waits_until_it_is_healed(world: World) -> None:
     world.proxies.cut(1, 2)
     near = world.connect()
     near.sendall(b"hello")
@@ -105,13 +105,12 @@ def test_over_a_cut_way_nobody_is_reached(world: World) -> None:
     assert far.recv(100) == b"hello"
 
 
-def test_other_ways_are_not_cut(world: World) -> None:
+def test_cutting_one_route_leaves_the_others_open(world: World) -> None:
     near, far = world.pair()
     world.proxies.cut(2, 1)
     near.sendall(b"question")
     assert far.recv(100) == b"question"
 
 
-def test_a_target_that_is_not_there(world: World) -> None:
-    """Whoever connects is told at once, as by the target's own machine."""
+def test_connection_is_closed_at_once_if_the_target_is_not_listening(world: World) -> None:
     assert world.connect(world.nowhere).recv(1) == b""

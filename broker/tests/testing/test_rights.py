@@ -1,4 +1,4 @@
-"""Rights in a test's words."""
+"""Tests the parsing of rights, such as "read topic orders", into ACLs."""
 
 import pytest
 from tinykraft.testing.rights import acls_of
@@ -24,7 +24,7 @@ def test_rights_become_acls(rights: str | list[str], meant: list[str]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("right", "said"),
+    ("right", "message"),
     [
         ("alice-secret", "OPERATIONS TYPE NAME"),
         ("write orders", "no type of resource; there are topic, group"),
@@ -36,6 +36,6 @@ def test_rights_become_acls(rights: str | list[str], meant: list[str]) -> None:
         ("read group billing, read topic orders", "put ; between"),
     ],
 )
-def test_a_right_that_would_allow_nothing_is_refused(right: str, said: str) -> None:
-    with pytest.raises(ValueError, match=f"of 'alice'.*{said}"):
+def test_a_right_that_would_allow_nothing_is_refused(right: str, message: str) -> None:
+    with pytest.raises(ValueError, match=f"of 'alice'.*{message}"):
         acls_of("alice", right)

@@ -1,4 +1,4 @@
-"""Secured brokers for tests, with each client library that gets settings for them."""
+"""Tests secured test brokers with every client library for which `ClientSettings` has settings."""
 
 import asyncio
 from collections.abc import Iterator
@@ -69,7 +69,7 @@ def test_only_a_user_with_the_right_writes(broker: BrokerThread, send: Any) -> N
 
 
 @pytest.mark.full
-def test_the_properties_file_serves_a_command(broker: BrokerThread, capsys: pytest.CaptureFixture[str]) -> None:
+def test_properties_file_works_as_command_config(broker: BrokerThread, capsys: pytest.CaptureFixture[str]) -> None:
     topic = new_topic(broker)
     for user, is_seen in (("shop", True), ("guest", False)):
         options = ["--bootstrap-server", broker.bootstrap_servers, "--command-config", str(broker.client(user).properties_file)]
@@ -78,7 +78,7 @@ def test_the_properties_file_serves_a_command(broker: BrokerThread, capsys: pyte
 
 
 @pytest.mark.full
-def test_rights_are_changed_and_outlive_the_process(tmp_path: Path) -> None:
+def test_changed_rights_survive_a_restart(tmp_path: Path) -> None:
     security = Security(users=USERS, passwords=PASSWORD)
     with BrokerProcess({"super.users": "User:other"}, tmp_path, security=security) as broker:
         assert b"secret" not in Path(f"/proc/{broker.pid}/cmdline").read_bytes()
@@ -127,7 +127,7 @@ def test_a_plain_broker_has_settings_but_no_users() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         ({"protocol": "TLS"}, "one of SASL_SSL, SSL, SASL_PLAINTEXT"),
         ({"mechanism": "GSSAPI"}, "one of SCRAM-SHA-512"),
@@ -141,6 +141,6 @@ def test_a_plain_broker_has_settings_but_no_users() -> None:
         ({"passwords": {"alice": " x"}}, "librdkafka drops"),
     ],
 )
-def test_what_cannot_be_had_is_refused_before_a_start(arguments: dict[str, Any], said: str) -> None:
-    with pytest.raises((TypeError, ValueError), match=said):
+def test_invalid_security_arguments_are_rejected_before_startup(arguments: dict[str, Any], message: str) -> None:
+    with pytest.raises((TypeError, ValueError), match=message):
         Security(**arguments)

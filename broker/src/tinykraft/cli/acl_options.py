@@ -1,4 +1,4 @@
-"""The options of `tinykraft acls`, and the resources and entries that they stand for. Source: ``AclCommand``."""
+"""Defines the options of `tinykraft acls`, and converts them to ACL resources and entries. Source: Kafka's ``AclCommand``."""
 
 import argparse
 from collections.abc import Sequence
@@ -25,8 +25,10 @@ RESOURCE_OPTIONS = {
     "delegation-token": ResourceType.DELEGATION_TOKEN,
     "user-principal": ResourceType.USER,
 }
-OPERATION_NAMES = {one.name.title().replace("_", ""): one for one in AclOperation if one is not AclOperation.ANY}
-# What --producer and --consumer stand for.
+OPERATION_NAMES = {
+    operation.name.title().replace("_", ""): operation for operation in AclOperation if operation is not AclOperation.ANY
+}
+# The operations that --producer and --consumer grant, by resource type.
 ROLES: dict[str, dict[int, tuple[AclOperation, ...]]] = {
     "producer": {
         ResourceType.TOPIC: (AclOperation.WRITE, AclOperation.DESCRIBE, AclOperation.CREATE),
@@ -34,13 +36,13 @@ ROLES: dict[str, dict[int, tuple[AclOperation, ...]]] = {
     },
     "consumer": {ResourceType.TOPIC: (AclOperation.READ, AclOperation.DESCRIBE), ResourceType.GROUP: (AclOperation.READ,)},
 }
-# An option, and those that cannot stand beside it.
+# For each option, the options that cannot be combined with it.
 EXCLUSIONS = {
     "list": ("producer", "consumer", "allow-principal", "allow-host", "deny-principal", "deny-host"),
     "producer": ("operation", "deny-principal", "deny-host"),
     "consumer": ("operation", "deny-principal", "deny-host"),
 }
-# An option, and those that it needs.
+# For each option, the options that it requires.
 NEEDS = {
     "principal": ("list",),
     "idempotent": ("producer",),
@@ -52,7 +54,7 @@ NEEDS = {
 
 
 class Resource(NamedTuple):
-    """The first three fields of an ACL."""
+    """The resource pattern that an ACL applies to."""
 
     resource_type: int
     name: str
@@ -60,7 +62,7 @@ class Resource(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """The other four."""
+    """The part of an ACL that allows or denies a principal an operation from a host."""
 
     principal: str
     host: str
@@ -72,35 +74,37 @@ CLUSTER = Resource(ResourceType.CLUSTER, CLUSTER_NAME, PatternType.LITERAL)
 
 
 def parser(description: str | None) -> Parser:
-    made = make_parser("acls", description, controllers=True)
+    parser = make_parser("acls", description, controllers=True)
     for action in ("add", "remove", "list"):
-        made.add_argument(f"--{action}", action="store_true", help=f"{action} ACLs")
+        parser.add_argument(f"--{action}", action="store_true", help=f"{action} ACLs")
     for option in RESOURCE_OPTIONS:
-        made.add_argument(
+        parser.add_argument(
             f"--{option}", action="append", default=[], metavar="NAME", help="a resource, or '*' for all of its type"
         )
-    made.add_argument("--cluster", action="store_true", help="the cluster as a resource")
-    made.add_argument(
+    parser.add_argument("--cluster", action="store_true", help="the cluster as a resource")
+    parser.add_argument(
         "--resource-pattern-type",
         type=str.lower,
-        choices=[one.name.lower() for one in PatternType],
+        choices=[pattern_type.name.lower() for pattern_type in PatternType],
         default="literal",
         help="literal (default) or prefixed. To list or remove also any: both with that name; match: all that affect that name",
     )
     for verb in ("allow", "deny"):
-        made.add_argument(
+        parser.add_argument(
             f"--{verb}-principal", action="append", default=[], type=_principal, metavar="User:NAME", help="or 'User:*'"
         )
-        made.add_argument(f"--{verb}-host", action="append", default=[], type=str.strip, metavar="ADDRESS", help="default: '*'")
-    made.add_argument(
+        parser.add_argument(f"--{verb}-host", action="append", default=[], type=str.strip, metavar="ADDRESS", help="default: '*'")
+    parser.add_argument(
         "--operation", action="append", default=[], type=_operation, help=f"{', '.join(OPERATION_NAMES)}; default: All"
     )
-    made.add_argument("--principal", action="append", default=[], type=_principal, help="with --list: only its ACLs")
-    made.add_argument("--producer", action="store_true", help="Write, Describe and Create on topics; also for --transactional-id")
-    made.add_argument("--consumer", action="store_true", help="Read and Describe on topics, Read on groups")
-    made.add_argument("--idempotent", action="store_true", help="with --producer: IdempotentWrite on the cluster")
-    made.add_argument("--force", action="store_true", help="remove without asking")
-    return made
+    parser.add_argument("--principal", action="append", default=[], type=_principal, help="with --list: only its ACLs")
+    parser.add_argument(
+        "--producer", action="store_true", help="Write, Describe and Create on topics; also for --transactional-id"
+    )
+    parser.add_argument("--consumer", action="store_true", help="Read and Describe on topics, Read on groups")
+    parser.add_argument("--idempotent", action="store_true", help="with --producer: IdempotentWrite on the cluster")
+    parser.add_argument("--force", action="store_true", help="remove without asking")
+    return parser
 
 
 def _principal(text: str) -> str:
@@ -122,9 +126,9 @@ def check_options(options: argparse.Namespace) -> None:
     if len(given & {"add", "remove", "list"}) != 1:
         raise UsageError("exactly one of --list, --add and --remove is needed")
     for option in sorted(given):
-        if other := next((one for one in EXCLUSIONS.get(option, ()) if one in given), None):
+        if other := next((excluded for excluded in EXCLUSIONS.get(option, ()) if excluded in given), None):
             raise UsageError(f"--{option} cannot be used with --{other}")
-        if other := next((one for one in NEEDS.get(option, ()) if one not in given), None):
+        if other := next((needed for needed in NEEDS.get(option, ()) if needed not in given), None):
             raise UsageError(f"--{option} needs --{other}")
     if options.consumer and not options.producer and given & {"cluster", "transactional-id"}:
         raise UsageError("--consumer takes no --cluster and no --transactional-id")
@@ -147,17 +151,16 @@ def resources(options: argparse.Namespace) -> list[Resource]:
 
 
 def entries_by_resource(options: argparse.Namespace) -> dict[Resource, list[Entry]]:
-    """What is to be added or removed; no entries stand for all.
-
-    Raises UsageError if the options do not name valid resources and entries.
-    """
+    """Return the entries to add or remove. An empty list means all. Raises UsageError for an invalid resource or operation."""
     if not resources(options):
         raise UsageError("a resource is needed: --topic, --group, --transactional-id or --cluster")
     found = {}
     for resource in resources(options):
         operations = _operations(resource, options)
-        if wrong := [one for one in operations if one not in (AclOperation.ALL, *OPERATIONS[resource.resource_type])]:
-            allowed = ", ".join(one.name for one in OPERATIONS[resource.resource_type])
+        if wrong := [
+            operation for operation in operations if operation not in (AclOperation.ALL, *OPERATIONS[resource.resource_type])
+        ]:
+            allowed = ", ".join(operation.name for operation in OPERATIONS[resource.resource_type])
             raise UsageError(
                 f"{ResourceType(resource.resource_type).name} has no operation {wrong[0].name}, only {allowed} and ALL"
             )
@@ -191,7 +194,7 @@ def _entries(options: argparse.Namespace, operations: Sequence[AclOperation]) ->
 
 
 def _spellings(host: str, *, is_new: bool) -> list[str]:
-    """Brokers compare the text of an address. A new ACL gets their spelling; one that another tool has added may have any."""
+    """Brokers compare addresses as text, so a new ACL gets their form. Removal also tries the form that was typed."""
     if is_new and host != WILDCARD and address_of(host) is None:
         raise UsageError(f"the host {host} would match no client: brokers compare with one IP address, not a name or a range")
     return [acl_host(host)] if is_new else [host, acl_host(host)]

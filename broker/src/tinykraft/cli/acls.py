@@ -46,7 +46,11 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _list(node: Connection, wanted: list[Resource], principals: list[str]) -> None:
-    found = {acl for one in [AclFilter(*resource) for resource in wanted] or [EVERY_ACL] for acl in describe_acls(node, one)}
+    found = {
+        acl
+        for acl_filter in [AclFilter(*resource) for resource in wanted] or [EVERY_ACL]
+        for acl in describe_acls(node, acl_filter)
+    }
     if not principals:
         _print(found)
     for principal in principals:
@@ -66,9 +70,17 @@ def describe_acls(node: Connection, wanted: AclFilter = EVERY_ACL) -> list[Acl]:
     response = node.ask(DescribeAclsRequest(**_filter_fields(wanted)), DescribeAclsResponse)
     check(response.error_code, "listing ACLs", response.error_message)
     return [
-        Acl(of.resource_type, of.resource_name, of.pattern_type, one.principal, one.host, one.operation, one.permission_type)
-        for of in response.resources
-        for one in of.acls
+        Acl(
+            resource.resource_type,
+            resource.resource_name,
+            resource.pattern_type,
+            acl.principal,
+            acl.host,
+            acl.operation,
+            acl.permission_type,
+        )
+        for resource in response.resources
+        for acl in resource.acls
     ]
 
 
@@ -103,33 +115,33 @@ def _is_confirmed(resource: Resource, entries: list[Entry]) -> bool:
 
 
 def _remove(node: Connection, resource: Resource, entries: list[Entry]) -> None:
-    """Without `entries`, all ACLs of the resource."""
+    """Remove these entries, or all ACLs of the resource if `entries` is empty."""
     every = AclFilter(*resource)
     wanted = [every._replace(**entry._asdict()) for entry in entries] or [every]
     removed = _delete(node, wanted)
     warn(of_acls((), removed))
     if not removed:
-        # Kafka's tool says nothing, and people believe that a permission is gone.
+        # Kafka's tool prints nothing here, so users wrongly believe that the permission is gone.
         print(f"tinykraft acls: no ACL of `{_resource_text(resource)}` matched, so none was removed", file=sys.stderr)
 
 
 def delete_acls(node: Connection, wanted: Iterable[Acl | AclFilter]) -> bool:
-    """Whether any matched."""
+    """Delete the matching ACLs, and return whether there were any."""
     return bool(_delete(node, wanted))
 
 
 def _delete(node: Connection, wanted: Iterable[Acl | AclFilter]) -> list[Acl]:
-    request = DeleteAclsRequest(filters=[DeleteAclsFilter(**_filter_fields(one)) for one in wanted])
+    request = DeleteAclsRequest(filters=[DeleteAclsFilter(**_filter_fields(acl_filter)) for acl_filter in wanted])
     results = node.ask(request, DeleteAclsResponse).filter_results
     for result in results:
         check(result.error_code, "removing ACLs", result.error_message)
-        for one in result.matching_acls:
-            check(one.error_code, "removing ACLs", one.error_message)
+        for acl in result.matching_acls:
+            check(acl.error_code, "removing ACLs", acl.error_message)
     return [Acl._make(getattr(acl, name) for name in Acl._fields) for result in results for acl in result.matching_acls]
 
 
 def _filter_fields(wanted: Acl | AclFilter) -> dict[str, Any]:
-    """Both messages have the fields of a filter, in its order."""
+    """Return a filter as keyword arguments. DescribeAcls and DeleteAcls have the same filter fields, in the same order."""
     return {field.name: value for field, value in zip(DeleteAclsFilter.FIELDS, wanted, strict=True)}
 
 
@@ -148,4 +160,4 @@ def _lines(entries: list[Entry]) -> str:
 
 
 def _name(kind: type[IntEnum], code: int) -> str:
-    return next((one.name for one in kind if one == code), "UNKNOWN")
+    return next((member.name for member in kind if member == code), "UNKNOWN")

@@ -105,7 +105,7 @@ class Balancer:
                 continue
             others = [load for load in remaining if load not in reached]
             if any(self._movable(source, target) for source in reached for target in others):
-                # Only dearer moves lead further. This brings each of them one step nearer to being tight.
+                # Only more expensive moves lead further. This brings each of them one step nearer to being tight.
                 for load in reached:
                     load.potential -= 1
             else:
@@ -140,7 +140,7 @@ class Balancer:
             target = source
 
     def _choose(self, source: _Load, target: _Load, candidates: int) -> int:
-        """A replica of the most uneven topics. Finding these is slow, so they are cached until half of their surplus is gone."""
+        """Pick a replica of the most uneven topics. Finding them is slow, so they are cached until half their surplus is gone."""
         # Replicas of this size close the gap in bytes just when they close the gap in counts.
         size = (source.bytes - target.bytes) // max(2, source.count - target.count)
         surplus, uneven = self._uneven.get((source, target), (0, 0))
@@ -243,9 +243,9 @@ def _fullness(load: _Load) -> tuple[int, int]:
     return load.count, load.potential
 
 
-def _without(these: int, those: int) -> int:
+def _without(bits: int, removed: int) -> int:
     """The difference of two bitsets. It avoids `~`, because Python is slow with long negative integers."""
-    return these ^ (these & those)
+    return bits ^ (bits & removed)
 
 
 def _most_uneven(source: _Load, target: _Load, candidates: int) -> tuple[int, int]:
@@ -255,10 +255,10 @@ def _most_uneven(source: _Load, target: _Load, candidates: int) -> tuple[int, in
     for here in sorted(source.by_topic_count, reverse=True):
         if here - at_target[0] < surplus:
             break
-        some = candidates & source.by_topic_count[here]
+        on_source = candidates & source.by_topic_count[here]
         for there in at_target:
-            if not some or here - there < surplus:
+            if not on_source or here - there < surplus:
                 break
-            if both := some & target.by_topic_count[there]:
+            if both := on_source & target.by_topic_count[there]:
                 surplus, found = here - there, both | found if here - there == surplus else both
     return surplus, found

@@ -1,6 +1,6 @@
-"""What Bitnami's image makes of its own variables and certificate files: the settings of SASL and TLS, and the first SCRAM users.
+"""Derives SASL and TLS settings and the initial SCRAM users from the variables and certificate files of Bitnami's Kafka image.
 
-Settings that are given win over these. Unlike the image, nothing has a default password: a user exists only if it is named.
+Explicit settings override the derived ones. Unlike in the image, there are no default passwords: only named users exist.
 """
 
 import os
@@ -26,12 +26,12 @@ CONTROLLER = ("KAFKA_CONTROLLER_USER", "KAFKA_CONTROLLER_PASSWORD")
 
 
 def derived_settings(config: BrokerConfig, environment: Mapping[str, str]) -> dict[str, str]:
-    """For the listeners of `config`. Raises ConfigError or UsageError if the variables cannot be used."""
+    """Return the SASL and TLS settings for the listeners of `config`. Raises ConfigError or UsageError for invalid variables."""
     return _sasl_settings(config, environment) | _tls_settings(config, environment)
 
 
 def first_users(config: BrokerConfig, environment: Mapping[str, str]) -> list[Record]:
-    """The SCRAM credentials that a new cluster begins with."""
+    """Return the SCRAM credentials with which a new cluster is formatted."""
     if not config.sasl_listener_names:
         return []
     enabled = {name.upper() for listener in config.sasl_listener_names for name in config.listener_value(listener, ENABLED)}
@@ -45,7 +45,7 @@ def first_users(config: BrokerConfig, environment: Mapping[str, str]) -> list[Re
 
 
 def _users(environment: Mapping[str, str], variables: tuple[str, str]) -> dict[str, str]:
-    """Passwords by user. Only the variables of clients are lists."""
+    """Return the passwords by user name. Only the variables for clients may hold lists."""
     names, passwords = (environment.get(name, "") for name in variables)
     if variables is CLIENTS:
         users, secrets = (re.findall(r"[^,;\s]+", text) for text in (names, passwords))
@@ -81,7 +81,7 @@ def _tls_settings(config: BrokerConfig, environment: Mapping[str, str]) -> dict[
     if not config.tls_listener_names:
         return {}
     found = {} if any(name.startswith("ssl.keystore.") for name in config.given) else _stores(environment)
-    # With its own files, the image requires certificates of clients unless it is told otherwise.
+    # Like the image, require client certificates by default when its certificate files are used.
     if client_auth := environment.get("KAFKA_TLS_CLIENT_AUTH") or ("required" if found else ""):
         found["ssl.client.auth"] = client_auth
     for listener in config.tls_listener_names:
@@ -93,7 +93,7 @@ def _tls_settings(config: BrokerConfig, environment: Mapping[str, str]) -> dict[
 
 
 def _stores(environment: Mapping[str, str]) -> dict[str, str]:
-    """Empty when the image's directories have no key store."""
+    """Return the key store and trust store settings, or an empty dict if the image's directories have no key store."""
     ending = "pem" if environment.get("KAFKA_TLS_TYPE", "").upper() == "PEM" else "jks"
     for directory in CERTIFICATE_DIRECTORIES:
         store = f"{directory}/kafka.keystore.{ending}"

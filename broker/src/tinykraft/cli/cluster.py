@@ -1,7 +1,4 @@
-"""All brokers of a cluster, found through some of them: which one leads a partition, which one coordinates a group.
-
-A connection that was lost is made again when it is next needed.
-"""
+"""Connects the commands to a Kafka cluster: finds brokers, partition leaders and coordinators, and reconnects when needed."""
 
 import time
 from typing import NamedTuple
@@ -22,7 +19,7 @@ from tinykraft.cli.failures import Unavailable, UsageError, check
 from tinykraft.cli.retrying import RETRY_S, Clock, with_retries
 from tinykraft.cli.wire import REQUEST_TIMEOUT_S, Connection
 
-# How long a topic may take that a broker is about to create.
+# How long to wait for a topic that a broker is auto-creating.
 CREATION_S = 5.0
 # How long `any` waits for a broker's first response before it tries the next broker.
 PASS_OVER_S = 2.0
@@ -43,9 +40,10 @@ class Node(NamedTuple):
 
 
 class Cluster:
-    """A context manager: leaving it closes all connections. Raises UsageError if `bootstrap` is no list of host:port.
+    """Cached connections to the brokers of a cluster. Leaving the context closes them all.
 
-    `option` says where `bootstrap` comes from. Of controllers only what `describe` and `any` give can be asked.
+    `bootstrap` is a list of host:port; UsageError is raised if it is malformed. `option` is the command line option that it came
+    from. With --bootstrap-controller, use `describe`, `any` and `active_controller`, because controllers serve no Metadata.
     """
 
     def __init__(
@@ -57,19 +55,19 @@ class Cluster:
         option: str = BOOTSTRAP_SERVER,
         security: ClientSecurity = PLAINTEXT,
     ) -> None:
-        self._bootstrap = [_address(one, option) for one in bootstrap.split(",") if one.strip()]
+        self._bootstrap = [_address(address, option) for address in bootstrap.split(",") if address.strip()]
         if not self._bootstrap:
             raise UsageError(f"{option} is empty: at least one host:port is needed")
         self._option = option
         self._security = security
         self.client_id = client_id
-        # The time by which `rebalance` and `decommission` wait. The simulation replaces it, and the connections.
+        # `rebalance` and `decommission` wait by this clock. The simulation replaces it, and the connections.
         self.clock: Clock = time
         self.request_timeout_s = request_timeout_s
         self._nodes: dict[int, Node] = {}
         self._connections: dict[tuple[str, int], Connection] = {}
         self._coordinators: dict[str, Connection] = {}
-        self._passed_over: set[tuple[str, int]] = set()
+        self._skipped: set[tuple[str, int]] = set()
 
     def __enter__(self) -> "Cluster":
         return self
@@ -86,11 +84,11 @@ class Cluster:
     # Brokers.
 
     def any(self) -> Connection:
-        """Any broker that responds; the bootstrap servers first, then those of the metadata."""
+        """Return a connection to any broker that responds, trying the bootstrap servers first. Raises Unavailable otherwise."""
         failures, slow = [], []
         addresses = [*self._bootstrap, *((node.host, node.port) for node in self._nodes.values())]
         # A frozen broker still accepts connections, so one whose connection has failed comes last.
-        failed = self._passed_over | {address for address, held in self._connections.items() if not held.usable}
+        failed = self._skipped | {address for address, held in self._connections.items() if not held.usable}
         for address in sorted(dict.fromkeys(addresses), key=lambda address: address in failed):
             try:
                 connection = self._connection(address)
@@ -98,17 +96,17 @@ class Cluster:
                 failures.append(str(error))
             else:
                 if connection.wait_until_ready(min(PASS_OVER_S, self.request_timeout_s)):
-                    self._passed_over.discard(address)
+                    self._skipped.discard(address)
                     return connection
                 slow.append(connection)
-            self._passed_over.add(address)
+            self._skipped.add(address)
         if slow:
             # The request gets its full timeout there, or the error with which the connection has ended.
             return max(slow, key=lambda connection: connection.usable)
         raise Unavailable(f"{'; '.join(failures)}: is it running, and is {self._option} correct?")
 
     def node(self, node_id: int) -> Connection:
-        """One broker by its id."""
+        """Return the connection to a broker. Raises Unavailable if it is not running."""
         if node_id not in self._nodes:
             self.metadata([])
         if node_id not in self._nodes:
@@ -117,20 +115,20 @@ class Cluster:
         return self._connection((found.host, found.port))
 
     def node_ids(self) -> list[int]:
-        """All brokers that are alive."""
+        """Return the sorted ids of the live brokers."""
         self.metadata([])
         return sorted(self._nodes)
 
     def describe(self) -> DescribeClusterResponse:
-        """The brokers, or the controllers when it is them who are asked; in the latter case with the active one."""
+        """Send DescribeCluster. It lists the brokers, or with --bootstrap-controller the controllers and the active one."""
         kind = CONTROLLERS if self._option == BOOTSTRAP_CONTROLLER else BROKERS
         response = self.any().ask(DescribeClusterRequest(endpoint_type=kind), DescribeClusterResponse)
         check(response.error_code, self._option, response.error_message)
-        self._nodes = {one.broker_id: Node(one.broker_id, one.host, one.port) for one in response.brokers}
+        self._nodes = {broker.broker_id: Node(broker.broker_id, broker.host, broker.port) for broker in response.brokers}
         return response
 
     def active_controller(self) -> Connection:
-        """Found through a controller; waits while there is none."""
+        """Return the connection to the active controller, retrying during an election. Needs --bootstrap-controller."""
 
         def find() -> Connection:
             controller_id = self.describe().controller_id
@@ -151,14 +149,14 @@ class Cluster:
     # Topics.
 
     def metadata(self, topics: list[str] | None, *, create: bool = False) -> MetadataResponse:
-        """Brokers and topics; None for all topics."""
-        asked = None if topics is None else [MetadataRequestTopic(name=name) for name in topics]
-        response = self.any().ask(MetadataRequest(topics=asked, allow_auto_topic_creation=create), MetadataResponse)
+        """Fetch the brokers and these topics, or all topics for None. `create` allows auto-creation."""
+        requested = None if topics is None else [MetadataRequestTopic(name=name) for name in topics]
+        response = self.any().ask(MetadataRequest(topics=requested, allow_auto_topic_creation=create), MetadataResponse)
         self._nodes = {broker.node_id: Node(broker.node_id, broker.host, broker.port) for broker in response.brokers}
         return response
 
     def topic(self, name: str, *, create: bool = False) -> MetadataResponseTopic:
-        """One topic. Raises KafkaError if there is none, with the way to make it; waits for one that is being made."""
+        """Return a topic's metadata, retrying while it is being created. Raises KafkaError if it does not exist."""
 
         def find() -> MetadataResponseTopic:
             found = self.metadata([name], create=create).topics[0]
@@ -174,13 +172,10 @@ class Cluster:
         return with_retries(find, retriable, CREATION_S)
 
     def leaders(self, name: str, *, create: bool = False) -> dict[int, int]:
-        """Partition -> leader, for every partition of a topic; waits while one has no leader.
-
-        Raises KafkaError as `topic` does.
-        """
+        """Return each partition's leader, retrying while one has none. Raises KafkaError if the topic does not exist."""
 
         def find() -> dict[int, int]:
-            found = {one.partition_index: one.leader_id for one in self.topic(name, create=create).partitions}
+            found = {partition.partition_index: partition.leader_id for partition in self.topic(name, create=create).partitions}
             missing = [index for index, leader in found.items() if leader == NO_LEADER]
             if missing:
                 raise KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, f"{name}-{missing[0]} has no leader: is its broker running?")
@@ -191,11 +186,11 @@ class Cluster:
     # Coordinators.
 
     def coordinator_node(self, group: str) -> Node:
-        """The broker that coordinates a group; waits while there is none yet."""
+        """Return the broker that coordinates a group, retrying while there is none."""
         return self._find_coordinator(GROUP_KEY, group, f"group '{group}'")
 
     def transaction_coordinator(self, transactional_id: str) -> Node:
-        """As `coordinator_node`, for a transactional id."""
+        """Return the broker that coordinates a transactional id, retrying while there is none."""
         return self._find_coordinator(TRANSACTION_KEY, transactional_id, f"transactional id '{transactional_id}'")
 
     def _find_coordinator(self, key_type: int, key: str, what: str) -> Node:
@@ -208,7 +203,7 @@ class Cluster:
         return with_retries(find, STALE_COORDINATOR, RETRY_S)
 
     def coordinator(self, group: str) -> Connection:
-        """A connection of its own to a group's coordinator, so that waiting for records holds up no heartbeat."""
+        """Return a dedicated connection to a group's coordinator, so that a waiting Fetch does not delay heartbeats."""
         held = self._coordinators.get(group)
         if held is None or not held.usable:
             self.forget_coordinator(group)
@@ -218,7 +213,7 @@ class Cluster:
         return held
 
     def forget_coordinator(self, group: str) -> None:
-        """It moved: look for it again."""
+        """Close the connection to a group's coordinator, so that the next request looks it up again."""
         held = self._coordinators.pop(group, None)
         if held is not None:
             held.close()

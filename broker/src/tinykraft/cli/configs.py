@@ -53,24 +53,24 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("configs", __doc__, controllers=True)
-    action = made.add_mutually_exclusive_group(required=True)
+    parser = make_parser("configs", __doc__, controllers=True)
+    action = parser.add_mutually_exclusive_group(required=True)
     action.add_argument("--alter", action="store_true", help="change the settings of one entity")
     action.add_argument("--describe", action="store_true", help="show those of one entity, or of all of a type")
-    made.add_argument("--all", action="store_true", help="with --describe: also defaults and settings from files")
-    made.add_argument("--entity-type", dest="types", action="append", default=[], choices=TYPES)
-    made.add_argument("--entity-name", dest="names", action="append", default=[], metavar="NAME")
-    made.add_argument("--entity-default", dest="names", action="append_const", const=DEFAULT, help="the default of a type")
+    parser.add_argument("--all", action="store_true", help="with --describe: also defaults and settings from files")
+    parser.add_argument("--entity-type", dest="types", action="append", default=[], choices=TYPES)
+    parser.add_argument("--entity-name", dest="names", action="append", default=[], metavar="NAME")
+    parser.add_argument("--entity-default", dest="names", action="append_const", const=DEFAULT, help="the default of a type")
     for kind in TYPES:
-        made.add_argument(f"--{kind[:-1]}", dest=kind, metavar="NAME", help=f"as --entity-type {kind} --entity-name NAME")
+        parser.add_argument(f"--{kind[:-1]}", dest=kind, metavar="NAME", help=f"as --entity-type {kind} --entity-name NAME")
         if kind not in (TOPICS, GROUPS):
-            made.add_argument(f"--{kind[:-1]}-defaults", dest=kind, action="store_const", const=DEFAULT, help="its default")
-    added = made.add_mutually_exclusive_group()
+            parser.add_argument(f"--{kind[:-1]}-defaults", dest=kind, action="store_const", const=DEFAULT, help="its default")
+    added = parser.add_mutually_exclusive_group()
     added.add_argument("--add-config", action="append", default=[], metavar="K=V,K=[V,V]", help="settings to set")
     added.add_argument("--add-config-file", metavar="FILE", help="a properties file of them; keeps a password out of `ps`")
-    made.add_argument("--delete-config", action="append", default=[], metavar="K,K", help="settings to remove")
-    made.refuse("--broker-logger", "--client-metrics")
-    return made
+    parser.add_argument("--delete-config", action="append", default=[], metavar="K,K", help="settings to remove")
+    parser.refuse("--broker-logger", "--client-metrics")
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -128,7 +128,7 @@ def _entity(options: argparse.Namespace) -> Entity:
 
 
 def parse_added(text: str) -> dict[str, str]:
-    """`k1=v1,k2=[v2,v3]`. Raises UsageError if it is malformed, and does not repeat the text: it may have a password."""
+    """Parse `k1=v1,k2=[v2,v3]`. Raises UsageError if it is malformed, without quoting the text, which may hold a password."""
     found, position = {}, 0
     while text[position:].strip():
         pair = _ADDED.match(text, position)
@@ -153,7 +153,7 @@ def _alter(broker: Connection, kind: str, name: str, added: dict[str, str], dele
 
 def _describe(cluster: Cluster, kind: str, name: str | None, *, everything: bool, controllers: bool) -> None:
     if kind == BROKERS:
-        existing = [*(str(node_id) for node_id in sorted(one.broker_id for one in cluster.describe().brokers)), DEFAULT]
+        existing = [*(str(node_id) for node_id in sorted(broker.broker_id for broker in cluster.describe().brokers)), DEFAULT]
     elif controllers and name is not None:
         existing = [name]
     elif kind == GROUPS:
@@ -163,15 +163,15 @@ def _describe(cluster: Cluster, kind: str, name: str | None, *, everything: bool
     if name is not None and name not in existing and not everything:
         print(f"The {kind[:-1]} '{name}' doesn't exist and doesn't have dynamic config.")
         return
-    for one in existing if name is None else [name]:
-        broker = cluster.node(int(one)) if kind == BROKERS and one else cluster.any()
-        resource = DescribeConfigsResource(resource_type=RESOURCES[kind], resource_name=one, configuration_keys=None)
+    for entity_name in existing if name is None else [name]:
+        broker = cluster.node(int(entity_name)) if kind == BROKERS and entity_name else cluster.any()
+        resource = DescribeConfigsResource(resource_type=RESOURCES[kind], resource_name=entity_name, configuration_keys=None)
         (result,) = broker.ask(
             DescribeConfigsRequest(resources=[resource], include_synonyms=True), DescribeConfigsResponse
         ).results
-        check(result.error_code, f"{kind[:-1]} '{one}'" if one else kind, result.error_message)
-        if one:
-            print(f"{'All' if everything else 'Dynamic'} configs for {kind[:-1]} {one} are:")
+        check(result.error_code, f"{kind[:-1]} '{entity_name}'" if entity_name else kind, result.error_message)
+        if entity_name:
+            print(f"{'All' if everything else 'Dynamic'} configs for {kind[:-1]} {entity_name} are:")
             own = OWN_SOURCES[kind]
         else:
             print(f"Default configs for {kind} in the cluster are:")
@@ -182,11 +182,11 @@ def _describe(cluster: Cluster, kind: str, name: str | None, *, everything: bool
 
 
 def _groups(cluster: Cluster) -> list[str]:
-    """Those that exist, and those that only have settings so far."""
+    """Return the ids of the existing groups, and of groups that have settings but were never joined."""
     request = ListConfigResourcesRequest(resource_types=[GROUP_RESOURCE])
-    found = {one.resource_name for one in cluster.any().ask(request, ListConfigResourcesResponse).config_resources}
+    found = {resource.resource_name for resource in cluster.any().ask(request, ListConfigResourcesResponse).config_resources}
     for node_id in cluster.node_ids():
-        found |= {one.group_id for one in cluster.node(node_id).ask(ListGroupsRequest(), ListGroupsResponse).groups}
+        found |= {group.group_id for group in cluster.node(node_id).ask(ListGroupsRequest(), ListGroupsResponse).groups}
     return sorted(found)
 
 
@@ -194,5 +194,7 @@ def _line(entry: DescribeConfigsResourceResult) -> str:
     def pair(name: str, value: str | None) -> str:
         return f"{name}={'null' if value is None else value}"
 
-    synonyms = ", ".join(f"{SOURCES.get(one.source, 'UNKNOWN')}:{pair(one.name, one.value)}" for one in entry.synonyms)
+    synonyms = ", ".join(
+        f"{SOURCES.get(synonym.source, 'UNKNOWN')}:{pair(synonym.name, synonym.value)}" for synonym in entry.synonyms
+    )
     return f"  {pair(entry.name, entry.value)} sensitive={str(entry.is_sensitive).lower()} synonyms={{{synonyms}}}"

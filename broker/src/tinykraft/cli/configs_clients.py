@@ -1,4 +1,4 @@
-"""The part of `tinykraft configs` that is about users, client ids and addresses: their quotas, and the passwords of SCRAM."""
+"""Describes and alters the quotas of users, client ids and IP addresses, and SCRAM passwords, for `tinykraft configs`."""
 
 import math
 from decimal import Decimal
@@ -24,9 +24,9 @@ from tinykraft.cli.wire import Connection
 
 USERS, CLIENTS, IPS = "users", "clients", "ips"
 DEFAULT = ""
-# For each type a name, DEFAULT, or None for all.
+# Maps each entity type to a name, to DEFAULT, or to None for all entities of that type.
 Entity = dict[str, str | None]
-# The types in requests, and in the output.
+# The names of the entity types in requests, and in the output.
 QUOTA_TYPES = {USERS: "user", CLIENTS: "client-id", IPS: "ip"}
 SHOWN_TYPES = {"user": "user-principal", "client-id": "client-id", "ip": "ip"}
 # Match types of DescribeClientQuotas.
@@ -47,24 +47,24 @@ def alter(broker: Connection, entity: Entity, added: dict[str, str], deleted: li
 
 def describe(broker: Connection, entity: Entity) -> None:
     for entry in _quotas(broker, entity):
-        names = {one.entity_type: one.entity_name for one in entry.entity}
-        whose = [
+        names = {part.entity_type: part.entity_name for part in entry.entity}
+        owners = [
             f"the default {shown}" if names[kind] is None else f"{shown} '{names[kind]}'"
             for kind, shown in SHOWN_TYPES.items()
             if kind in names
         ]
-        values = ", ".join(f"{one.key}={_as_in_java(one.value)}" for one in entry.values)
-        print(f"Quota configs for {', '.join(whose)} are {values}")
+        values = ", ".join(f"{quota.key}={_as_in_java(quota.value)}" for quota in entry.values)
+        print(f"Quota configs for {', '.join(owners)} are {values}")
     if entity.keys() == {USERS} and entity[USERS] != DEFAULT:
         _describe_passwords(broker, entity[USERS])
 
 
 def _alter_passwords(broker: Connection, user: str, added: dict[str, str], deleted: list[str]) -> None:
-    """One request for each mechanism, as a request may have only one change of a user."""
+    """Send one request for each mechanism, because a request may change a user only once."""
     if not all(key.upper() in SCRAMS for key in (*added, *deleted)):
         raise UsageError(f"the mechanism is not one of {', '.join(SCRAMS)}")
     deletions = [ScramCredentialDeletion(name=user, mechanism=SCRAMS[key.upper()].code) for key in deleted]
-    requests = [AlterUserScramCredentialsRequest(deletions=[one]) for one in deletions]
+    requests = [AlterUserScramCredentialsRequest(deletions=[deletion]) for deletion in deletions]
     requests += [AlterUserScramCredentialsRequest(upsertions=[upsertion(key, text, user)]) for key, text in added.items()]
     for request in requests:
         for result in broker.ask(request, AlterUserScramCredentialsResponse).results:
@@ -79,20 +79,21 @@ def _describe_passwords(broker: Connection, user: str | None) -> None:
         if result.error_code != ErrorCode.RESOURCE_NOT_FOUND:
             check(result.error_code, f"user '{result.user}'", result.error_message)
             infos = ", ".join(
-                f"{SCRAMS_BY_CODE[one.mechanism].name}=iterations={one.iterations}" for one in result.credential_infos
+                f"{SCRAMS_BY_CODE[credential.mechanism].name}=iterations={credential.iterations}"
+                for credential in result.credential_infos
             )
             print(f"SCRAM credential configs for user-principal '{result.user}' are {infos}")
 
 
 def _alter_quotas(broker: Connection, entity: Entity, added: dict[str, str], deleted: list[str]) -> None:
     if deleted:
-        existing = {one.key for entry in _quotas(broker, entity) for one in entry.values}
+        existing = {quota.key for entry in _quotas(broker, entity) for quota in entry.values}
         if missing := [key for key in deleted if key not in existing]:
             raise UsageError(f"Invalid config(s): {','.join(missing)}")
     operations = [altering.OpData(key=key, value=_quota(key, text)) for key, text in added.items()]
     operations += [altering.OpData(key=key, remove=True) for key in deleted]
-    whose = [altering.EntityData(entity_type=QUOTA_TYPES[kind], entity_name=name or None) for kind, name in entity.items()]
-    request = altering.AlterClientQuotasRequest(entries=[altering.EntryData(entity=whose, ops=operations)])
+    owners = [altering.EntityData(entity_type=QUOTA_TYPES[kind], entity_name=name or None) for kind, name in entity.items()]
+    request = altering.AlterClientQuotasRequest(entries=[altering.EntryData(entity=owners, ops=operations)])
     for result in broker.ask(request, altering.AlterClientQuotasResponse).entries:
         check(result.error_code, "quotas", result.error_message)
 
@@ -123,7 +124,7 @@ def _quotas(broker: Connection, entity: Entity) -> list[describing.EntryData]:
 
 
 def _as_in_java(value: float) -> str:
-    """``Double.toString``: 1048576.0, and 1.048576E7."""
+    """Format a number like Java's ``Double.toString``, as in 1048576.0 and 1.048576E7."""
     if value == 0 or 1e-3 <= abs(value) < 1e7 or not math.isfinite(value):
         return repr(value)
     digits, _, exponent = f"{Decimal(repr(value)).normalize():E}".partition("E")

@@ -30,7 +30,7 @@ from tinykraft.cli.options import (
     read_properties,
     run,
 )
-from tinykraft.cli.subscription import GroupShare, OnePartition, Source
+from tinykraft.cli.subscription import GroupSubscription, OnePartition, Source
 from tinykraft.metadata.topic_names import INTERNAL
 
 NAME = "console-consumer"
@@ -55,10 +55,10 @@ KNOWN = frozenset(
         "metadata.max.age.ms",
     }
 )
-# Settings that a protocol has no use for. With the newer one the coordinator sets the times.
+# The settings that each group protocol rejects. With the consumer protocol (KIP-848), the coordinator sets the timeouts.
 NOT_WITH_PROTOCOL = {"classic": ("group.remote.assignor",), "consumer": ("session.timeout.ms", "heartbeat.interval.ms")}
 FORMATTERS = frozenset({"org.apache.kafka.tools.consumer.DefaultMessageFormatter", "kafka.tools.DefaultMessageFormatter"})
-# At least this often heartbeats, time-outs and commits are looked at.
+# The longest poll, so that heartbeats, timeouts and commits are checked at least this often.
 POLL_MS = 500
 UNLIMITED = -1
 
@@ -68,41 +68,41 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser(NAME, __doc__)
-    made.add_argument("--topic")
-    made.add_argument("--include", metavar="REGEX", help="read the topics whose whole name matches")
-    made.add_argument("--partition", type=int, help="read this partition only, without a group")
-    made.add_argument("--offset", help="start offset in --partition: a number, earliest or latest (default)")
-    made.add_argument("--from-beginning", action="store_true", help="without a committed offset, start at the earliest one")
-    made.add_argument("--group", help="join this group, and commit offsets")
-    made.add_argument("--max-messages", type=int, default=UNLIMITED, metavar="N", help="exit after this number of records")
-    made.add_argument("--timeout-ms", type=int, default=-1, metavar="MS", help="exit when no record arrives for this time")
-    made.add_argument("--isolation-level", choices=("read_uncommitted", "read_committed"))
-    made.add_argument("--skip-message-on-error", action="store_true", help="skip records that cannot be printed")
+    parser = make_parser(NAME, __doc__)
+    parser.add_argument("--topic")
+    parser.add_argument("--include", metavar="REGEX", help="read the topics whose whole name matches")
+    parser.add_argument("--partition", type=int, help="read this partition only, without a group")
+    parser.add_argument("--offset", help="start offset in --partition: a number, earliest or latest (default)")
+    parser.add_argument("--from-beginning", action="store_true", help="without a committed offset, start at the earliest one")
+    parser.add_argument("--group", help="join this group, and commit offsets")
+    parser.add_argument("--max-messages", type=int, default=UNLIMITED, metavar="N", help="exit after this number of records")
+    parser.add_argument("--timeout-ms", type=int, default=-1, metavar="MS", help="exit when no record arrives for this time")
+    parser.add_argument("--isolation-level", choices=("read_uncommitted", "read_committed"))
+    parser.add_argument("--skip-message-on-error", action="store_true", help="skip records that cannot be printed")
     for option in ("--formatter-property", "--property"):
-        made.add_argument(option, action="append", default=[], metavar="KEY=VALUE", help="e.g. print.key=true, key.separator=:")
-    made.add_argument("--formatter-config", metavar="FILE", help="a properties file with formatter properties")
-    made.add_argument("--formatter", help="only the default formatter is supported")
-    made.add_argument("--key-deserializer", metavar="CLASS", help="String, ByteArray, Short, Integer or LongDeserializer")
-    made.add_argument("--value-deserializer", metavar="CLASS", help="as --key-deserializer")
+        parser.add_argument(option, action="append", default=[], metavar="KEY=VALUE", help="e.g. print.key=true, key.separator=:")
+    parser.add_argument("--formatter-config", metavar="FILE", help="a properties file with formatter properties")
+    parser.add_argument("--formatter", help="only the default formatter is supported")
+    parser.add_argument("--key-deserializer", metavar="CLASS", help="String, ByteArray, Short, Integer or LongDeserializer")
+    parser.add_argument("--value-deserializer", metavar="CLASS", help="as --key-deserializer")
     for option in ("--command-property", "--consumer-property"):
-        made.add_argument(option, action="append", default=[], metavar="KEY=VALUE", help="a consumer property")
-    made.add_argument("--consumer.config", dest="consumer_config", metavar="FILE", help="as --command-config")
-    made.refuse("--enable-systest-events", value=False)
-    return made
+        parser.add_argument(option, action="append", default=[], metavar="KEY=VALUE", help="a consumer property")
+    parser.add_argument("--consumer.config", dest="consumer_config", metavar="FILE", help="as --command-config")
+    parser.refuse("--enable-systest-events", value=False)
+    return parser
 
 
 # Options.
 
 
 def _check_options(options: argparse.Namespace) -> None:
-    for one, other in (
+    for option, older_name in (
         ("command_property", "consumer_property"),
         ("command_config", "consumer_config"),
         ("formatter_property", "property"),
     ):
-        if getattr(options, one) and getattr(options, other):
-            raise UsageError(f"--{one.replace('_', '-')} and its older name cannot be used together")
+        if getattr(options, option) and getattr(options, older_name):
+            raise UsageError(f"--{option.replace('_', '-')} and its older name cannot be used together")
     if (options.topic is None) == (options.include is None):
         raise UsageError("exactly one of --topic and --include is needed")
     if options.partition is None and options.offset is not None:
@@ -125,7 +125,7 @@ def _formatter(options: argparse.Namespace) -> Formatter:
 
 
 def _settings(options: argparse.Namespace) -> dict[str, str]:
-    """The consumer's settings, with what options say of them."""
+    """Merge the consumer's properties with the options that imply one. Raises UsageError if they conflict."""
     pairs = options.command_property + options.consumer_property
     settings = client_settings(options.command_config or options.consumer_config, pairs, KNOWN)
     settings["group.protocol"] = settings.get("group.protocol", "classic").strip().lower()
@@ -148,7 +148,7 @@ def _settings(options: argparse.Namespace) -> dict[str, str]:
 
 
 def fetcher_settings(settings: dict[str, str]) -> FetcherSettings:
-    """Raises UsageError for a value that is none."""
+    """Parse the consumer properties that control fetching. Raises UsageError for an invalid value."""
     default = FetcherSettings()
     isolation = choice(settings, "isolation.level", "read_uncommitted", ("read_uncommitted", "read_committed"))
     return FetcherSettings(
@@ -162,7 +162,7 @@ def fetcher_settings(settings: dict[str, str]) -> FetcherSettings:
 
 
 def member_settings(settings: dict[str, str]) -> MemberSettings:
-    """Raises UsageError for a value that is none."""
+    """Parse the consumer properties that control group membership. Raises UsageError for an invalid value."""
     default = MemberSettings()
     return MemberSettings(
         session_timeout_ms=number(settings, "session.timeout.ms", default.session_timeout_ms, 1),
@@ -182,17 +182,17 @@ def _run(options: argparse.Namespace) -> int:
     formatter = _formatter(options)
     settings = _settings(options)
     with connect(options, NAME, settings) as cluster:
-        copy = _Copy(formatter, options)
+        printer = _Printer(formatter, options)
         source = _source(cluster, options, settings)
         try:
-            copy.run(source)
+            printer.run(source)
         except BrokenPipeError:
             hush_stdout()
         finally:
             try:
                 source.close()
             finally:
-                print(f"Processed a total of {copy.count} messages", file=sys.stderr)
+                print(f"Processed a total of {printer.count} messages", file=sys.stderr)
     return 0
 
 
@@ -203,14 +203,14 @@ def _source(cluster: Cluster, options: argparse.Namespace, settings: dict[str, s
         if not 0 <= options.partition < count:
             text = f"topic '{options.topic}' has no partition {options.partition}, it has 0 to {count - 1}"
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text)
-        offset, reset = _begin(options, settings["auto.offset.reset"])
+        offset, reset = _start_position(options, settings["auto.offset.reset"])
         fetcher = Fetcher(cluster, fetcher_settings(settings | {"auto.offset.reset": reset}))
         return OnePartition(fetcher, (options.topic, options.partition), offset)
     group = settings.get("group.id")
-    # Without a group of its own it is a member of one nobody else is in, which leaves no offsets behind.
+    # Without a group id, the consumer joins a random group and by default commits no offsets.
     commits = flag(settings, "enable.auto.commit", group is not None)
     interval_ms = number(settings, "auto.commit.interval.ms", 5000, 0)
-    return GroupShare(
+    return GroupSubscription(
         cluster,
         group or f"{NAME}-{random.randrange(100_000)}",
         member_settings(settings),
@@ -221,8 +221,8 @@ def _source(cluster: Cluster, options: argparse.Namespace, settings: dict[str, s
     )
 
 
-def _begin(options: argparse.Namespace, reset: str) -> tuple[int | None, str]:
-    """The offset to begin with in --partition, or none and where to reset to."""
+def _start_position(options: argparse.Namespace, reset: str) -> tuple[int | None, str]:
+    """Return the start offset for --partition (None if there is no explicit one) and the auto.offset.reset policy."""
     if options.offset is None:
         return None, reset
     if options.offset.lower() in RESETS:
@@ -233,7 +233,7 @@ def _begin(options: argparse.Namespace, reset: str) -> tuple[int | None, str]:
 
 
 def _topics(cluster: Cluster, options: argparse.Namespace, *, create: bool) -> Callable[[], set[str]]:
-    """The topics that are wanted, as of now."""
+    """Return a function that lists the topics which currently match --topic or --include."""
     if options.topic is not None:
         topic: str = options.topic
 
@@ -254,8 +254,8 @@ def _topics(cluster: Cluster, options: argparse.Namespace, *, create: bool) -> C
     }
 
 
-class _Copy:
-    """Records from a source to standard output, and how many."""
+class _Printer:
+    """Prints the records of a source to standard output, and counts them."""
 
     def __init__(self, formatter: Formatter, options: argparse.Namespace) -> None:
         self._formatter, self._options = formatter, options
@@ -263,7 +263,7 @@ class _Copy:
         self.count = 0
 
     def run(self, source: Source) -> None:
-        """Raises BrokenPipeError if nobody reads."""
+        """Print until --max-messages or --timeout-ms is reached. Raises BrokenPipeError if standard output is closed."""
         limit, timeout_ms = self._options.max_messages, self._options.timeout_ms
         last = time.monotonic()
         while limit == UNLIMITED or self.count < limit:

@@ -30,7 +30,7 @@ from tinykraft.cli.sender import ALL_REPLICAS, Sender, SenderSettings
 
 NAME = "console-producer"
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "0": 0, "1": 1}
-# Options of the script that stand for a setting of the producer; the option wins when both are given.
+# Options that are shorthands for a producer property. The option wins if both are given.
 AS_SETTINGS = {
     "compression_codec": "compression.type",
     "batch_size": "batch.size",
@@ -41,20 +41,20 @@ AS_SETTINGS = {
     "request_timeout_ms": "request.timeout.ms",
 }
 KNOWN = frozenset({*AS_SETTINGS.values(), "delivery.timeout.ms", "enable.idempotence"})
-# As Kafka's script has it; the producer's own default is 5.
+# The default of kafka-console-producer.sh. That of the Java producer itself is 5.
 LINGER_MS = 1000
 READ_BYTES = 64 << 10
 
 
 class Lines:
-    """The lines of a file descriptor as they come, without their ends, which are those that Java's readers know."""
+    """Reads lines from a file descriptor as they arrive. As in Java, a line ends with LF, CR or CRLF, which is removed."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
         self._rest = b""
 
     def read(self, timeout_s: float | None) -> list[bytes] | None:
-        """What came within the time; None at the end of the input. None as time waits for the next."""
+        """Return the lines that arrive within the timeout (None waits indefinitely), or None at the end of the input."""
         if not select.select([self._descriptor], [], [], timeout_s)[0]:
             return []
         data = os.read(self._descriptor, READ_BYTES)
@@ -72,32 +72,32 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser(NAME, __doc__)
-    made.add_argument("--topic", required=True)
-    made.add_argument("--sync", action="store_true", help="wait for each record's acknowledgement before the next")
-    made.add_argument(
+    parser = make_parser(NAME, __doc__)
+    parser.add_argument("--topic", required=True)
+    parser.add_argument("--sync", action="store_true", help="wait for each record's acknowledgement before the next")
+    parser.add_argument(
         "--compression-codec", nargs="?", const="gzip", metavar="CODEC", help=f"{', '.join(CODEC_NAMES)}; gzip without a value"
     )
-    made.add_argument("--batch-size", metavar="BYTES", help="batch.size (default: 16384)")
-    made.add_argument("--message-send-max-retries", metavar="N", help="retries (default: 3)")
-    made.add_argument("--retry-backoff-ms", metavar="MS", help="retry.backoff.ms (default: 100)")
-    made.add_argument("--timeout", metavar="MS", help=f"linger.ms (default: {LINGER_MS})")
-    made.add_argument("--request-required-acks", metavar="ACKS", help="acks: all, -1, 1 or 0 (default: all)")
-    made.add_argument("--request-timeout-ms", metavar="MS", help="request.timeout.ms (default: 30000)")
+    parser.add_argument("--batch-size", metavar="BYTES", help="batch.size (default: 16384)")
+    parser.add_argument("--message-send-max-retries", metavar="N", help="retries (default: 3)")
+    parser.add_argument("--retry-backoff-ms", metavar="MS", help="retry.backoff.ms (default: 100)")
+    parser.add_argument("--timeout", metavar="MS", help=f"linger.ms (default: {LINGER_MS})")
+    parser.add_argument("--request-required-acks", metavar="ACKS", help="acks: all, -1, 1 or 0 (default: all)")
+    parser.add_argument("--request-timeout-ms", metavar="MS", help="request.timeout.ms (default: 30000)")
     for option in ("--command-property", "--producer-property"):
-        made.add_argument(option, action="append", default=[], metavar="KEY=VALUE", help="a producer property")
-    made.add_argument("--producer.config", dest="producer_config", metavar="FILE", help="as --command-config")
+        parser.add_argument(option, action="append", default=[], metavar="KEY=VALUE", help="a producer property")
+    parser.add_argument("--producer.config", dest="producer_config", metavar="FILE", help="as --command-config")
     for option in ("--reader-property", "--property"):
-        made.add_argument(option, action="append", default=[], metavar="KEY=VALUE", help="e.g. parse.key=true, key.separator=:")
-    made.add_argument("--reader-config", metavar="FILE", help="a properties file with reader properties")
-    made.refuse("--line-reader", why="only the behaviour of LineMessageReader is available")
-    made.refuse("--max-memory-bytes", "--max-partition-memory-bytes", "--metadata-expiry-ms", "--socket-buffer-size")
-    made.refuse("--max-block-ms", why="the wait for a topic has a fixed limit")
-    return made
+        parser.add_argument(option, action="append", default=[], metavar="KEY=VALUE", help="e.g. parse.key=true, key.separator=:")
+    parser.add_argument("--reader-config", metavar="FILE", help="a properties file with reader properties")
+    parser.refuse("--line-reader", why="only the behaviour of LineMessageReader is available")
+    parser.refuse("--max-memory-bytes", "--max-partition-memory-bytes", "--metadata-expiry-ms", "--socket-buffer-size")
+    parser.refuse("--max-block-ms", why="the wait for a topic has a fixed limit")
+    return parser
 
 
 def sender_settings(settings: dict[str, str]) -> SenderSettings:
-    """The producer's settings, checked. Raises UsageError if one is invalid."""
+    """Parse the producer properties. Raises UsageError for an invalid value."""
     acks = ACKS[choice(settings, "acks", "all", ACKS)]
     idempotent = flag(settings, "enable.idempotence", acks == ALL_REPLICAS)
     if idempotent and acks != ALL_REPLICAS:
@@ -116,13 +116,13 @@ def sender_settings(settings: dict[str, str]) -> SenderSettings:
 
 
 def _settings(options: argparse.Namespace) -> dict[str, str]:
-    for one, other in (
+    for option, older_name in (
         ("command_property", "producer_property"),
         ("command_config", "producer_config"),
         ("reader_property", "property"),
     ):
-        if getattr(options, one) and getattr(options, other):
-            raise UsageError(f"--{one.replace('_', '-')} and its older name cannot be used together")
+        if getattr(options, option) and getattr(options, older_name):
+            raise UsageError(f"--{option.replace('_', '-')} and its older name cannot be used together")
     pairs = options.command_property + options.producer_property
     settings = client_settings(options.command_config or options.producer_config, pairs, KNOWN)
     given = {name: getattr(options, option) for option, name in AS_SETTINGS.items() if getattr(options, option) is not None}
@@ -132,21 +132,23 @@ def _settings(options: argparse.Namespace) -> dict[str, str]:
 def _run(options: argparse.Namespace) -> int:
     settings = _settings(options)
     linger_ms = number(settings, "linger.ms", LINGER_MS, 0)
-    how = sender_settings(settings)
+    producer_settings = sender_settings(settings)
     reader = LineReader(
         read_properties(options.reader_config) | key_values(options.reader_property + options.property, "--reader-property")
     )
     with connect(options, NAME, settings) as cluster:
-        sender = Sender(cluster, options.topic, how, lambda text: print(f"tinykraft {NAME}: {text}", file=sys.stderr))
+        sender = Sender(
+            cluster, options.topic, producer_settings, lambda text: print(f"tinykraft {NAME}: {text}", file=sys.stderr)
+        )
         try:
-            _copy(Lines(sys.stdin.fileno()), reader, sender, linger_ms, sync=options.sync)
+            _send_lines(Lines(sys.stdin.fileno()), reader, sender, linger_ms, sync=options.sync)
         finally:
-            # What was read is sent, also before a line that is wrong and on Ctrl-C.
+            # Send the lines read so far, even after a malformed line or Ctrl-C.
             sender.flush()
     return 1 if sender.failed else 0
 
 
-def _copy(lines: Lines, reader: LineReader, sender: Sender, linger_ms: int, *, sync: bool) -> None:
+def _send_lines(lines: Lines, reader: LineReader, sender: Sender, linger_ms: int, *, sync: bool) -> None:
     interactive = sys.stdin.isatty() and sys.stdout.isatty()
     due: float | None = None
     while True:

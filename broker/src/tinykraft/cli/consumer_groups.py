@@ -14,7 +14,7 @@ from tinykraft.cli import group_command as command
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Failure, check, meaning
 from tinykraft.cli.group_command import ACTIONS
-from tinykraft.cli.group_offsets import asking_coordinator
+from tinykraft.cli.group_offsets import with_coordinator_retries
 from tinykraft.cli.groups import CLASSIC, CONSUMER, STATES, describe_group, list_groups
 from tinykraft.cli.groups_describe import print_members, print_offsets, print_state
 from tinykraft.cli.groups_reset import reset_offsets
@@ -31,10 +31,10 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = command.group_parser(NAME, __doc__)
-    made.add_argument("--type", nargs="?", const="", metavar="TYPES", help="with --list: types, or the groups of a type")
-    made.add_argument("--validate-regex", metavar="REGEX", help="tell whether a consumer could subscribe with this pattern")
-    return made
+    parser = command.group_parser(NAME, __doc__)
+    parser.add_argument("--type", nargs="?", const="", metavar="TYPES", help="with --list: types, or the groups of a type")
+    parser.add_argument("--validate-regex", metavar="REGEX", help="tell whether a consumer could subscribe with this pattern")
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -55,7 +55,7 @@ def _group_ids(cluster: Cluster, options: argparse.Namespace) -> list[str]:
 
 
 def _validate_regex(regex: str) -> int:
-    """As with Kafka's tool, either result is a success."""
+    """Print whether the pattern is valid. As with Kafka's tool, the exit status is 0 either way."""
     try:
         translate(regex)
     except PatternError as error:
@@ -125,9 +125,13 @@ def _delete_offsets(cluster: Cluster, options: argparse.Namespace) -> int:
     def ask() -> list[tuple[TopicPartition, int]]:
         response = cluster.coordinator(group).ask(request, OffsetDeleteResponse)
         check(response.error_code, f"group '{group}'")
-        return [((topic.name, one.partition_index), one.error_code) for topic in response.topics for one in topic.partitions]
+        return [
+            ((topic.name, partition.partition_index), partition.error_code)
+            for topic in response.topics
+            for partition in topic.partitions
+        ]
 
-    outcomes = asking_coordinator(cluster, group, ask)
+    outcomes = with_coordinator_retries(cluster, group, ask)
     failed = any(code != ErrorCode.NONE for _, code in outcomes)
     if not failed:
         print(f"Request succeeded for deleting offsets from group {group}.")

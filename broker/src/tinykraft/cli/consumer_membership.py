@@ -1,7 +1,7 @@
-"""A member of a consumer group (KIP-848): heartbeats alone join, bring assignments and confirm them.
+"""Group membership with the consumer protocol (KIP-848), in which heartbeats join, deliver assignments and confirm them.
 
-A heartbeat that brings another assignment raises Rejoin. The caller commits, and its next `join` confirms that assignment.
-Every heartbeat has all fields, so one that is lost needs no special care. Source: ``ConsumerHeartbeatRequestManager``.
+A heartbeat response with a new assignment raises Rejoin. The caller then commits, and its next `join` confirms the assignment.
+Every heartbeat carries all fields, so a lost one needs no handling. Source: Kafka's ``ConsumerHeartbeatRequestManager``.
 """
 
 import contextlib
@@ -22,16 +22,13 @@ from tinykraft.cli.membership import NO_GENERATION, RESPONSE_MARGIN_S, Member, M
 from tinykraft.cli.offsets import TopicPartition
 
 JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH = 0, -1, -2
-# The member has lost its partitions, and joins again.
+# These errors mean that the member has lost its partitions and must join again.
 FENCED = frozenset({ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND})
 Partitions = frozenset[tuple[UUID, int]]
 
 
 class ConsumerMember(Member):
-    """A member of a consumer group of KIP-848, which joins and gets assignments through heartbeats.
-
-    Its generation is its member epoch.
-    """
+    """A member of a KIP-848 consumer group. It keeps its member epoch where a classic member keeps the generation id."""
 
     def __init__(self, cluster: Cluster, group: str, settings: MemberSettings) -> None:
         super().__init__(cluster, group, settings, lambda topics: {})
@@ -40,7 +37,7 @@ class ConsumerMember(Member):
         self._names: dict[UUID, str] = {}
         self._owned: Partitions = frozenset()
         self._assigned: Partitions = frozenset()
-        # Owned without a break since the last `join` returned.
+        # The partitions owned without interruption since the last `join` returned.
         self._kept: Partitions = frozenset()
 
     def join(self, topics: set[str]) -> list[TopicPartition]:
@@ -72,16 +69,16 @@ class ConsumerMember(Member):
         )
         response = self._ask(lambda: request, ConsumerGroupHeartbeatResponse, lambda result: result.error_code)
         self._generation_id = response.member_epoch
-        self._next_beat = time.monotonic() + response.heartbeat_interval_ms / 1000
+        self._next_heartbeat = time.monotonic() + response.heartbeat_interval_ms / 1000
         if response.assignment is not None:
             self._assigned = self._known(response.assignment)
         if self._assigned != self._owned:
             raise Rejoin
 
     def _known(self, assignment: Assignment) -> Partitions:
-        """Without topics whose names the brokers do not tell yet: the next heartbeat brings them again."""
+        """Return the assigned partitions, without topics that the metadata lacks so far. The next heartbeat repeats them."""
         if any(topic.topic_id not in self._names for topic in assignment.topic_partitions):
-            self._names |= {one.topic_id: one.name for one in self._cluster.metadata(self._topics).topics if one.name}
+            self._names |= {topic.topic_id: topic.name for topic in self._cluster.metadata(self._topics).topics if topic.name}
         known = [topic for topic in assignment.topic_partitions if topic.topic_id in self._names]
         return frozenset((topic.topic_id, index) for topic in known for index in topic.partitions)
 
@@ -89,7 +86,7 @@ class ConsumerMember(Member):
         return sorted((self._names[topic_id], index) for topic_id, index in partitions)
 
     def leave(self) -> None:
-        """The partitions of a static member wait for it until its session is over."""
+        """Leave the group. A static member's partitions stay reserved for it until its session times out."""
         if not self.joined:
             return
         instance_id = self._settings.group_instance_id
@@ -108,6 +105,6 @@ class ConsumerMember(Member):
             self._generation_id, self._assigned = NO_GENERATION, frozenset()
             raise Rejoin
         if code is ErrorCode.STALE_MEMBER_EPOCH:
-            # The response with its epoch was lost, and the next heartbeat brings it.
+            # The response with the new epoch was lost. The next heartbeat returns it again.
             raise Rejoin
         check(code, f"group '{self._group}'", message)

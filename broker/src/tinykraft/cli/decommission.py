@@ -107,7 +107,7 @@ def _empty(cluster: Cluster, mover: Mover, layout: Layout, leaving: int, *, dry_
 
 
 def _check_nothing_is_hidden(cluster: Cluster, layout: Layout, leaving: int) -> None:
-    """A running broker reports all its replicas. For one that is down, only the topics that the user may describe tell."""
+    """Raise Failure if ACLs may hide replicas of the broker. Only a running broker can list all of its replicas."""
     unlisted = layout.unlisted.get(leaving, [])
     if denied := set(denied_topics(cluster, {topic for topic, _ in unlisted})):
         names = first_few([name_of(key) for key in unlisted if key[0] in denied])
@@ -117,7 +117,7 @@ def _check_nothing_is_hidden(cluster: Cluster, layout: Layout, leaving: int) -> 
 
 
 def _unregister(cluster: Cluster, broker: int) -> None:
-    """Raises Unavailable, so that it is called again, until the metadata lacks the broker."""
+    """Unregister a stopped broker. Raises Unavailable, so that the caller retries, until it is gone from the metadata."""
     described = cluster.any().ask(DescribeClusterRequest(include_fenced_brokers=True), DescribeClusterResponse)
     check(described.error_code, "listing brokers", described.error_message)
     registered = next((found for found in described.brokers if found.broker_id == broker), None)

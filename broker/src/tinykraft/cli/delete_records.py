@@ -25,7 +25,7 @@ from tinykraft.cli.risks import warn
 from tinykraft.cli.share_offsets import share_offsets
 from tinykraft.controller.risks import Risk, of_deleted_records
 
-# How long the replicas may take.
+# How long the leader waits for its followers to delete the records.
 TIMEOUT_MS = 30_000
 FORMAT = '{"partitions": [{"topic": "foo", "partition": 1, "offset": 1}], "version": 1}'
 
@@ -35,11 +35,11 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("delete-records", __doc__)
-    made.add_argument(
+    parser = make_parser("delete-records", __doc__)
+    parser.add_argument(
         "--offset-json-file", metavar="FILE", help=f"the new start offset of each partition (-1: its end): {FORMAT}"
     )
-    return made
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -57,7 +57,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _delete(cluster: Cluster, offsets: dict[TopicPartition, int]) -> list[str]:
-    """One line for each partition."""
+    """Send DeleteRecords to the leaders, and return a line of output for each partition."""
     leaders = {topic: cluster.leaders(topic) for topic in sorted({topic for topic, _ in offsets})}
     lines, starts = [], {}
     for leader, topics in by_leader(sorted(offsets), leaders).items():
@@ -65,19 +65,19 @@ def _delete(cluster: Cluster, offsets: dict[TopicPartition, int]) -> list[str]:
             topics=[
                 DeleteRecordsTopic(
                     name=topic,
-                    partitions=[DeleteRecordsPartition(partition_index=one, offset=offsets[topic, one]) for one in indexes],
+                    partitions=[DeleteRecordsPartition(partition_index=index, offset=offsets[topic, index]) for index in indexes],
                 )
                 for topic, indexes in topics.items()
             ],
             timeout_ms=TIMEOUT_MS,
         )
         for topic in cluster.node(leader).ask(request, DeleteRecordsResponse, timeout_s=2 * TIMEOUT_MS / 1000).topics:
-            for one in topic.partitions:
-                code = error_of(one.error_code)
-                told = f"error: {meaning(code)}" if code else f"low_watermark: {one.low_watermark}"
-                lines.append(f"partition: {topic.name}-{one.partition_index}\t{told}")
+            for partition in topic.partitions:
+                code = error_of(partition.error_code)
+                outcome = f"error: {meaning(code)}" if code else f"low_watermark: {partition.low_watermark}"
+                lines.append(f"partition: {topic.name}-{partition.partition_index}\t{outcome}")
                 if not code:
-                    starts[topic.name, one.partition_index] = one.low_watermark
+                    starts[topic.name, partition.partition_index] = partition.low_watermark
     warn(_risks(cluster, starts) if starts else ())
     return lines
 

@@ -1,18 +1,17 @@
-"""Why a tool could not do what it was asked, as one line for a person; the exit status is then 1.
+"""The exceptions of the command line, and readable messages for Kafka's error codes.
 
-`UsageError`: the options; `Unavailable`: no broker, or no response; `Refused`: the login; `KafkaError`: a broker's refusal.
+A command prints a `Failure` or a `KafkaError` as one line on standard error, and exits with status 1.
 """
 
 from tinykraft_wire.client.retriable import error_of
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 
-# What a refusal means, where the broker gives no text of its own. The words are Kafka's.
+# The message for an error code if the broker sends none. The wording follows Apache Kafka.
 MEANINGS = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "This server does not host this topic-partition.",
     ErrorCode.LEADER_NOT_AVAILABLE: (
         "There is no leader for this topic-partition as we are in the middle of a leadership election."
     ),
-    ErrorCode.OFFSET_OUT_OF_RANGE: "The requested offset is not within the range of offsets maintained by the server.",
     ErrorCode.POLICY_VIOLATION: "Request parameters do not satisfy the configured policy.",
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS: "The coordinator is loading and hence can't process requests.",
     ErrorCode.COORDINATOR_NOT_AVAILABLE: "The coordinator is not available.",
@@ -51,7 +50,7 @@ MEANINGS = {
 
 
 class Failure(Exception):
-    """The text names the thing and, where there is one, the fix."""
+    """An expected failure of a command. Its message says what failed and, if possible, how to fix it."""
 
 
 class UsageError(Failure):
@@ -63,17 +62,17 @@ class Unavailable(Failure):
 
 
 class Refused(Failure):
-    """A password or certificate is not accepted. Nothing tries again."""
+    """Authentication failed, because of a password or a certificate. It is never retried."""
 
 
 def meaning(code: int, message: str | None = None) -> str:
-    """A refusal in words: the broker's, else ours, else the error's name."""
+    """Return the message for an error code: the broker's `message`, else the one in `MEANINGS`, else the code's name."""
     error = error_of(code)
     return message or MEANINGS.get(error, error.name)
 
 
 def check(code: int, what: str = "", message: str | None = None) -> None:
-    """Raises KafkaError for any code but NONE; `what` names the thing, e.g. `group 'x'`."""
+    """Raise KafkaError unless `code` is NONE. `what` is the prefix of its message, such as `group 'x'`."""
     if code != ErrorCode.NONE:
-        said = meaning(code, message)
-        raise KafkaError(error_of(code), f"{what}: {said}" if what else said)
+        text = meaning(code, message)
+        raise KafkaError(error_of(code), f"{what}: {text}" if what else text)

@@ -1,7 +1,4 @@
-"""`--feature` and `--release-version`, as `tinykraft features` and `tinykraft format` read them.
-
-Raises UsageError, in Kafka's words, if they are invalid.
-"""
+"""Parses `--feature` and `--release-version` for `tinykraft features` and `format`. Invalid values raise UsageError."""
 
 import re
 from collections.abc import Iterable
@@ -11,13 +8,13 @@ from tinykraft.metadata.features import within_support
 from tinykraft.metadata.records import METADATA_VERSION, METADATA_VERSION_FEATURE, SUPPORTED_FEATURES
 from tinykraft.metadata.releases import FEATURES, level_of_release, levels_of_release, unmet_dependency
 
-# A level travels as 16 bits with a sign.
+# A feature level is a signed 16-bit integer in the protocol.
 LEVELS = range(-(1 << 15), 1 << 15)
 NAME_BYTES_MAX = 249
 
 
 def release_level(text: str) -> int:
-    """The metadata version of a release."""
+    """Return the metadata.version level of a Kafka release, such as "4.1"."""
     try:
         return level_of_release(text)
     except ValueError as error:
@@ -25,7 +22,7 @@ def release_level(text: str) -> int:
 
 
 def named_levels(pairs: Iterable[str]) -> dict[str, int]:
-    """`name=level` options as a mapping."""
+    """Parse `name=level` options into a dict. The error messages are those of Kafka's tools."""
     levels: dict[str, int] = {}
     for pair in pairs:
         name, separator, text = (part.strip() for part in pair.partition("="))
@@ -42,7 +39,7 @@ def named_levels(pairs: Iterable[str]) -> dict[str, int]:
 
 
 def first_levels(release: str | None, pairs: Iterable[str]) -> dict[str, int]:
-    """What a new cluster is to begin with: the levels of a release as far as they are built, and over them the named ones."""
+    """Return a new cluster's feature levels: the supported levels of the release, overridden by the `name=level` pairs."""
     named = named_levels(pairs)
     for name, level in named.items():
         if name not in SUPPORTED_FEATURES and name not in FEATURES:

@@ -33,7 +33,7 @@ from tinykraft.metadata.releases import DEPENDENCIES, FEATURES, KRAFT_FEATURE, R
 
 DESCRIBE, UPGRADE, DOWNGRADE, DISABLE = "describe", "upgrade", "downgrade", "disable"
 MAPPING, DEPENDS = "version-mapping", "feature-dependencies"
-# Each command, and the options that go with it.
+# For each subcommand, the options that it accepts.
 COMMANDS = {
     DESCRIBE: ("node_id",),
     UPGRADE: ("feature", "release_version", "metadata", "dry_run"),
@@ -49,15 +49,15 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("features", __doc__, controllers=True)
-    made.add_argument("command", choices=COMMANDS)
-    made.add_argument("--feature", action="append", metavar="NAME=LEVEL", help="one feature; only its name with disable")
-    made.add_argument("--release-version", metavar="RELEASE", help="all features at the levels of a release, such as 4.3")
-    made.add_argument("--metadata", metavar="RELEASE", help="only metadata.version; deprecated in Apache Kafka")
-    made.add_argument("--dry-run", action="store_true", default=None, help="only check whether it can be done")
-    made.add_argument("--unsafe", action="store_true", default=None, help="downgrade even if metadata may be lost")
-    made.add_argument("--node-id", type=int, help="with describe: the node to ask")
-    return made
+    parser = make_parser("features", __doc__, controllers=True)
+    parser.add_argument("command", choices=COMMANDS)
+    parser.add_argument("--feature", action="append", metavar="NAME=LEVEL", help="one feature; only its name with disable")
+    parser.add_argument("--release-version", metavar="RELEASE", help="all features at the levels of a release, such as 4.3")
+    parser.add_argument("--metadata", metavar="RELEASE", help="only metadata.version; deprecated in Apache Kafka")
+    parser.add_argument("--dry-run", action="store_true", default=None, help="only check whether it can be done")
+    parser.add_argument("--unsafe", action="store_true", default=None, help="downgrade even if metadata may be lost")
+    parser.add_argument("--node-id", type=int, help="with describe: the node to ask")
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -73,38 +73,40 @@ def _run(options: argparse.Namespace) -> int:
     levels = {} if options.command == DESCRIBE else _wanted(options)
     with connect(options, "features", client_settings(options.command_config, [])) as cluster:
         if options.command == DESCRIBE:
-            _describe(abilities(_described_node(cluster, options.node_id)))
+            _describe(api_versions(_described_node(cluster, options.node_id)))
         else:
             _update(cluster, options, levels)
     return 0
 
 
-def abilities(node: Connection) -> ApiVersionsResponse:
-    """The APIs and features that a node has, and the levels that its cluster has agreed on."""
+def api_versions(node: Connection) -> ApiVersionsResponse:
+    """Ask a node for its supported APIs and features, and for the finalized feature levels of its cluster."""
     request = ApiVersionsRequest(client_software_name="tinykraft", client_software_version=__version__)
     return node.ask(request, ApiVersionsResponse)
 
 
-# Looking.
+# Describing.
 
 
 def _described_node(cluster: Cluster, node_id: int | None) -> Connection:
     if node_id is not None and node_id < 0:
         raise UsageError(f"Invalid node id {node_id}: must be non-negative.")
-    # This also refuses an address of the other kind than its option says.
-    known = sorted(one.broker_id for one in cluster.describe().brokers)
+    # This also rejects a controller's address in --bootstrap-server, and the reverse.
+    known = sorted(broker.broker_id for broker in cluster.describe().brokers)
     if node_id is not None and node_id not in known:
         raise UsageError(f"node {node_id} is not available; these are: {', '.join(map(str, known))}")
     return cluster.any() if node_id is None else cluster.node(node_id)
 
 
-def _describe(told: ApiVersionsResponse) -> None:
-    finalized = {one.name: one.max_version_level for one in told.finalized_features}
-    epoch = told.finalized_features_epoch if told.finalized_features_epoch >= 0 else "-"
-    for one in sorted(told.supported_features, key=lambda one: one.name):
-        lowest, highest, level = (_shown(one.name, at) for at in (one.min_version, one.max_version, finalized.get(one.name, 0)))
+def _describe(versions: ApiVersionsResponse) -> None:
+    finalized = {feature.name: feature.max_version_level for feature in versions.finalized_features}
+    epoch = versions.finalized_features_epoch if versions.finalized_features_epoch >= 0 else "-"
+    for feature in sorted(versions.supported_features, key=lambda feature: feature.name):
+        lowest, highest, level = (
+            _shown(feature.name, at) for at in (feature.min_version, feature.max_version, finalized.get(feature.name, 0))
+        )
         print(
-            f"Feature: {one.name:<40}  SupportedMinVersion: {lowest:<15}  SupportedMaxVersion: {highest:<15}  "
+            f"Feature: {feature.name:<40}  SupportedMinVersion: {lowest:<15}  SupportedMaxVersion: {highest:<15}  "
             f"FinalizedVersionLevel: {level:<15}  Epoch: {epoch}"
         )
 
@@ -121,7 +123,7 @@ def _print_mapping(release: str) -> None:
 def _print_dependencies(pairs: list[str] | None) -> None:
     if not pairs:
         raise UsageError(f"{DEPENDS} needs --feature NAME=LEVEL")
-    for name, level in (one for pair in pairs for one in named_levels([pair]).items()):
+    for name, level in (named_level for pair in pairs for named_level in named_levels([pair]).items()):
         if name == METADATA_VERSION_FEATURE:
             if level not in RELEASES:
                 raise UsageError(f"Unknown metadata.version {level}")
@@ -140,7 +142,7 @@ def _print_dependencies(pairs: list[str] | None) -> None:
 
 
 def _wanted(options: argparse.Namespace) -> dict[str, int]:
-    """The levels that the options ask for."""
+    """Return the feature levels that the options ask for."""
     pairs = options.feature or []
     if options.release_version is not None:
         if pairs or options.metadata is not None:
@@ -160,53 +162,53 @@ def _wanted(options: argparse.Namespace) -> dict[str, int]:
 
 
 def _update(cluster: Cluster, options: argparse.Namespace, levels: dict[str, int]) -> None:
-    def asked() -> Connection:
+    def node() -> Connection:
         return cluster.any() if options.bootstrap_controller is None else cluster.active_controller()
 
     cluster.describe()
-    told = abilities(asked())
-    if all(api.api_key != ApiKey.UPDATE_FEATURES for api in told.api_keys):
-        raise Failure(f"the release of {asked().address} cannot change feature levels: restart every node on this release first")
+    versions = api_versions(node())
+    if all(api.api_key != ApiKey.UPDATE_FEATURES for api in versions.api_keys):
+        raise Failure(f"the release of {node().address} cannot change feature levels: restart every node on this release first")
     if options.release_version is not None:
-        levels = _built(levels, told)
+        levels = _supported(levels, versions)
     kind = UpgradeType.UNSAFE_DOWNGRADE if options.unsafe else UpgradeType.SAFE_DOWNGRADE
     kind = UpgradeType.UPGRADE if options.command == UPGRADE else kind
     request = UpdateFeaturesRequest(
-        # The broker's word that no controller decides comes before our own time-out.
+        # Shorter than the client's timeout, so that the broker's error arrives first if no controller is active.
         timeout_ms=int(cluster.request_timeout_s * 900),
         feature_updates=[FeatureUpdateKey(feature=name, max_version_level=at, upgrade_type=kind) for name, at in levels.items()],
         validate_only=bool(options.dry_run),
     )
 
     def send() -> UpdateFeaturesResponse:
-        response = asked().ask(request, UpdateFeaturesResponse)
+        response = node().ask(request, UpdateFeaturesResponse)
         if response.error_code == ErrorCode.NOT_CONTROLLER:
             raise KafkaError(ErrorCode.NOT_CONTROLLER, "no controller is active: are most of the controllers running?")
         return response
 
     failures = _failures(levels, with_retries(send, [ErrorCode.NOT_CONTROLLER]))
-    before = {feature.name: feature.max_version_level for feature in told.finalized_features}
+    before = {feature.name: feature.max_version_level for feature in versions.finalized_features}
     warn(of_features(before, {name: level for name, level in levels.items() if name not in failures}))
     _report(options, levels, failures)
 
 
-def _built(levels: Mapping[str, int], told: ApiVersionsResponse) -> dict[str, int]:
-    """A release without the features that the brokers lack; one of them would make the whole request fail."""
-    built = {one.name for one in told.supported_features if one.max_version}
-    if lacking := sorted(name for name, level in levels.items() if level and name not in built):
+def _supported(levels: Mapping[str, int], versions: ApiVersionsResponse) -> dict[str, int]:
+    """Drop the features that the brokers do not support from a release's levels, since one would fail the whole request."""
+    supported = {feature.name for feature in versions.supported_features if feature.max_version}
+    if lacking := sorted(name for name, level in levels.items() if level and name not in supported):
         print(f"tinykraft features: left at 0, since the brokers lack them: {', '.join(lacking)}", file=sys.stderr)
-    is_dynamic = any(one.name == KRAFT_FEATURE and one.max_version_level for one in told.finalized_features)
-    if KRAFT_FEATURE in built and levels.get(KRAFT_FEATURE) and not is_dynamic:
+    is_dynamic = any(feature.name == KRAFT_FEATURE and feature.max_version_level for feature in versions.finalized_features)
+    if KRAFT_FEATURE in supported and levels.get(KRAFT_FEATURE) and not is_dynamic:
         print(f"tinykraft features: left at 0, since there is no way back: {KRAFT_FEATURE}; --feature raises it", file=sys.stderr)
-        built.remove(KRAFT_FEATURE)
-    return {name: level for name, level in levels.items() if name in built}
+        supported.remove(KRAFT_FEATURE)
+    return {name: level for name, level in levels.items() if name in supported}
 
 
 def _failures(names: Iterable[str], response: UpdateFeaturesResponse) -> dict[str, str]:
-    """Why each feature was not changed. Apache Kafka before 4.0 decides on each by itself."""
+    """Return the error message of each feature that failed. Before 4.0, Apache Kafka could fail features individually."""
     if response.error_code != ErrorCode.NONE:
         return dict.fromkeys(names, meaning(response.error_code, response.error_message))
-    return {one.feature: meaning(one.error_code, one.error_message) for one in response.results if one.error_code}
+    return {result.feature: meaning(result.error_code, result.error_message) for result in response.results if result.error_code}
 
 
 def _report(options: argparse.Namespace, levels: Mapping[str, int], failures: Mapping[str, str]) -> None:

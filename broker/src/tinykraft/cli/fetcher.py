@@ -1,7 +1,7 @@
-"""Records of partitions from their leaders, in offset order for each partition.
+"""Fetches records from partition leaders for the console consumer, in offset order within each partition.
 
-Invariant: a partition's position is the offset after the last record that was handed out. Control batches and, when only
-committed records are wanted, aborted ones are skipped.
+Invariant: a partition's position is the offset after the last record returned. Control batches are skipped, and so are aborted
+transactions with read_committed.
 """
 
 import time
@@ -22,17 +22,17 @@ from tinykraft.cli.formatter import Consumed
 from tinykraft.cli.offsets import EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED, TopicPartition, by_leader, list_offsets
 from tinykraft.cli.retrying import PAUSE_S
 
-# The newest version that names topics, not their ids.
+# The newest Fetch version that uses topic names instead of topic ids.
 FETCH_VERSION = 12
-# What a broker may take longer to respond than it may wait for records.
+# Added to the fetch's maximum wait to get the request timeout.
 RESPONSE_MARGIN_S = 30.0
-# How long leaders may be away before reading is given up.
+# How long to retry while leaders are unavailable.
 UNAVAILABLE_S = 60.0
 RESETS = {"earliest": EARLIEST, "latest": LATEST}
 
 
 class FetcherSettings(NamedTuple):
-    """As the settings of Kafka's consumer with these names; `auto_offset_reset` may be `none`."""
+    """The fetch settings of Kafka's consumer. `auto_offset_reset` is earliest, latest or none."""
 
     auto_offset_reset: str = "latest"
     min_bytes: int = 1
@@ -55,13 +55,13 @@ class Fetcher:
         self.positions: dict[TopicPartition, int] = {}
 
     def assign(self, positions: dict[TopicPartition, int | None]) -> None:
-        """Read these partitions from these offsets on; None is where auto.offset.reset says. What was fetched is forgotten."""
+        """Replace the assigned partitions and discard fetched records. A position of None applies auto.offset.reset."""
         self._ready.clear()
         self.positions = {partition: offset for partition, offset in positions.items() if offset is not None}
         self.reset([partition for partition, offset in positions.items() if offset is None])
 
     def reset(self, partitions: Iterable[TopicPartition]) -> None:
-        """Go where auto.offset.reset says. Raises KafkaError if it says `none`."""
+        """Move these partitions to the position that auto.offset.reset chooses. Raises KafkaError if it is `none`."""
         wanted = list(partitions)
         if not wanted:
             return
@@ -73,7 +73,7 @@ class Fetcher:
         self.positions |= list_offsets(self._cluster, wanted, time_wanted, self._isolation)
 
     def poll(self, max_wait_ms: int) -> Iterator[Consumed]:
-        """Available records; none if none arrive in time. Positions advance with the iterator."""
+        """Yield the records that arrive within the wait, if any. Positions advance as the iterator is consumed."""
         if not self._ready:
             self._fetch(min(max_wait_ms, self._settings.max_wait_ms))
         while self._ready:
@@ -83,7 +83,7 @@ class Fetcher:
             self._ready.popleft()
 
     def _fetch(self, max_wait_ms: int) -> None:
-        """Ask every leader at once. Leaders that moved or are away are looked for again, for UNAVAILABLE_S."""
+        """Fetch from all leaders in parallel. If one has moved or is down, refresh the leaders, for up to UNAVAILABLE_S."""
         try:
             self._ask_leaders(max_wait_ms)
         except (Unavailable, KafkaError) as error:
@@ -111,9 +111,9 @@ class Fetcher:
             timeout_s = max_wait_ms / 1000 + RESPONSE_MARGIN_S
             pending.append((connection, connection.begin(request, timeout_s=timeout_s, version_max=FETCH_VERSION)))
         failed: KafkaError | Unavailable | None = None
-        for connection, one in pending:
+        for connection, sent in pending:
             try:
-                response = connection.wait(one, FetchResponse)
+                response = connection.wait(sent, FetchResponse)
                 check(response.error_code, f"fetching from {connection.address}")
                 for result in response.responses:
                     for data in result.partitions:
@@ -158,7 +158,7 @@ class Fetcher:
             self._ready.append(self._records(partition, data.records, aborted))
 
     def _records(self, partition: TopicPartition, data: memoryview, aborted: AbortedBatches) -> Iterator[Consumed]:
-        """The records from the position on."""
+        """Yield the records at and after the partition's position."""
         for header, batch in iter_batches(data):
             check_crc(batch, header)
             is_aborted = aborted.is_aborted(header, batch)
@@ -168,7 +168,7 @@ class Fetcher:
                 for record in iter_records(batch, header):
                     if record.offset >= self.positions[partition]:
                         yield Consumed(*partition, header.timestamp_type, record)
-            # Also over records that were passed over.
+            # Advance past skipped records too.
             self.positions[partition] = header.next_offset
 
 

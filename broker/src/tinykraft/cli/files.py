@@ -1,4 +1,4 @@
-"""The one way in which the commands read a file that a person wrote."""
+"""Reads the text files that users pass to commands, such as properties, JSON and CSV files."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from tinykraft.cli.failures import UsageError
 
 
 def read_text(file: str) -> str:
-    """The text, in whatever encoding an editor saved it. Raises UsageError if the file cannot be read."""
+    """Return a file's text, detecting its encoding. Raises UsageError if the file cannot be read or is binary."""
     try:
         text = decode(Path(file).read_bytes(), file)
     except OSError as error:

@@ -1,4 +1,4 @@
-"""Records as lines, as the DefaultMessageFormatter of Kafka's console consumer prints them."""
+"""Formats records as lines for the console consumer, like Kafka's ``DefaultMessageFormatter``."""
 
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
@@ -9,7 +9,7 @@ from tinykraft_wire.record.records import Record
 from tinykraft.cli.failures import Failure, UsageError
 from tinykraft.cli.options import flag
 
-# In the order they are printed; only the value is printed unless told otherwise.
+# The columns in output order. By default only the value is printed.
 COLUMNS = ("timestamp", "partition", "offset", "epoch", "headers", "key", "value")
 SEPARATORS = {"key.separator": "\t", "line.separator": "\n", "headers.separator": ",", "null.literal": "null"}
 DESERIALIZERS = ("key.deserializer", "value.deserializer", "headers.deserializer")
@@ -23,7 +23,7 @@ class Unreadable(Failure):
 
 
 class Consumed(NamedTuple):
-    """A record and where it was."""
+    """A fetched record with its topic and partition."""
 
     topic: str
     partition: int
@@ -66,10 +66,7 @@ class Formatter:
         self._key, self._value, self._header = (_reader(properties.get(name)) for name in DESERIALIZERS)
 
     def format(self, consumed: Consumed) -> bytes:
-        """The line of a record, with its end; nothing when no column is wanted.
-
-        Raises Unreadable if the record cannot be deserialized.
-        """
+        """Return a record's line with its separator, or b"" if no column is enabled. Raises Unreadable if deserializing fails."""
         if not self._columns:
             return b""
         return self._column_separator.join(self._cell(column, consumed) for column in self._columns) + self._line_separator
@@ -88,7 +85,7 @@ class Formatter:
                 pairs = (name.encode() + b":" + self._read(content, self._header) for name, content in record.headers)
                 shown = self._headers_separator.join(pairs) or b"NO_HEADERS"
             case "epoch":
-                # Kafka's console consumer hands no epoch to its formatter.
+                # Kafka's console consumer passes no epoch to its formatter either.
                 shown = b"Epoch:NOT_PRESENT"
             case "partition":
                 shown = b"Partition:%d" % consumed.partition

@@ -11,9 +11,9 @@ from tinykraft.cli.options import Parser, client_settings, compile_pattern, conn
 from tinykraft.metadata.topic_names import INTERNAL
 
 TIMES = {"latest": LATEST, "earliest": EARLIEST, "max-timestamp": MAX_TIMESTAMP}
-# Special times of tiered storage, which there is none of.
+# The special --time values for tiered storage, which this broker does not have.
 TIERED = ("earliest-local", "latest-tiered", "earliest-pending-upload", "-4", "-5", "-6")
-PATTERN = re.compile(r"(?P<topic>[^:,]*)(?::(?:(?P<one>[0-9]+)|(?P<low>[0-9]*)(?P<range>-)(?P<high>[0-9]*))?)?")
+PATTERN = re.compile(r"(?P<topic>[^:,]*)(?::(?:(?P<index>[0-9]+)|(?P<low>[0-9]*)(?P<range>-)(?P<high>[0-9]*))?)?")
 Filter = Callable[[str, int], bool]
 
 
@@ -22,15 +22,15 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("get-offsets", __doc__)
-    made.add_argument("--topic", help="a regular expression (default: all topics)")
-    made.add_argument("--partitions", metavar="0,1,…", help="only these partitions")
-    made.add_argument("--topic-partitions", metavar="topic1:1,topic2:0-3,topic3,topic4:5-", help="topics and their partitions")
-    made.add_argument(
+    parser = make_parser("get-offsets", __doc__)
+    parser.add_argument("--topic", help="a regular expression (default: all topics)")
+    parser.add_argument("--partitions", metavar="0,1,…", help="only these partitions")
+    parser.add_argument("--topic-partitions", metavar="topic1:1,topic2:0-3,topic3,topic4:5-", help="topics and their partitions")
+    parser.add_argument(
         "--time", default="latest", help="milliseconds since the epoch, or latest (-1), earliest (-2), max-timestamp (-3)"
     )
-    made.add_argument("--exclude-internal-topics", action="store_true")
-    return made
+    parser.add_argument("--exclude-internal-topics", action="store_true")
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -66,27 +66,29 @@ def _timestamp(text: str) -> int:
 
 
 def _all_partitions(cluster: Cluster) -> list[TopicPartition]:
-    return [(topic.name or "", one.partition_index) for topic in cluster.metadata(None).topics for one in topic.partitions]
+    return [
+        (topic.name or "", partition.partition_index) for topic in cluster.metadata(None).topics for partition in topic.partitions
+    ]
 
 
 def _topic_and_partitions(topic: str | None, partitions: str | None) -> Filter:
     pattern = compile_pattern(topic or ".*", "--topic")
     try:
-        numbers = {int(one) for one in partitions.split(",")} if partitions else None
+        numbers = {int(index) for index in partitions.split(",")} if partitions else None
     except ValueError:
         raise UsageError(f"--partitions {partitions} is not of the form 0,1,2") from None
     return lambda name, index: pattern.fullmatch(name) is not None and (numbers is None or index in numbers)
 
 
 def _rule(text: str) -> Filter:
-    """`topic`, `topic:2`, `topic:0-3` (without 3), `topic:5-`, `topic:-3`, all of them also without the topic."""
+    """Parse `topic`, `topic:2`, `topic:0-3` (3 is excluded), `topic:5-` or `topic:-3`. The topic may be left out."""
     found = PATTERN.fullmatch(text.strip())
     if found is None:
         raise UsageError(f"--topic-partitions {text} is not of the form topic, topic:1, topic:0-3, topic:5- or topic:-3")
     pattern = compile_pattern(found["topic"] or ".*", "--topic-partitions")
     low, high = found["low"], found["high"]
-    if found["one"]:
-        wanted = range(int(found["one"]), int(found["one"]) + 1)
+    if found["index"]:
+        wanted = range(int(found["index"]), int(found["index"]) + 1)
     else:
         wanted = range(int(low or 0), int(high) if high else 2**31)
     return lambda name, index: pattern.fullmatch(name) is not None and index in wanted

@@ -1,4 +1,4 @@
-"""What `tinykraft consumer-groups` and `share-groups` have in common: their options, and acting on one group after the other."""
+"""The options and the per-group loops that `tinykraft consumer-groups` and `tinykraft share-groups` have in common."""
 
 import argparse
 import sys
@@ -9,13 +9,13 @@ from tinykraft_wire.protocol.messages.delete_groups import DeleteGroupsRequest, 
 
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import UsageError, check, meaning
-from tinykraft.cli.group_offsets import asking_coordinator
+from tinykraft.cli.group_offsets import with_coordinator_retries
 from tinykraft.cli.groups_reset import SCENARIOS, Plan, export_plans, print_plans
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser
 
 ACTIONS = ("list", "describe", "delete", "reset_offsets", "delete_offsets")
 VIEWS = ("members", "offsets", "state")
-# Which actions an option is for.
+# For each option, the actions that accept it.
 FOR_ACTIONS = {
     "members": ("describe",),
     "offsets": ("describe",),
@@ -34,36 +34,36 @@ TIMEOUT_MS = 30_000
 
 
 def group_parser(command: str, doc: str | None) -> Parser:
-    made = make_parser(command, doc)
+    parser = make_parser(command, doc)
     for name in ACTIONS:
-        made.add_argument(_option(name), action="store_true")
-    made.add_argument("--group", action="append", metavar="GROUP", help="a group; can be repeated")
-    made.add_argument("--all-groups", action="store_true")
-    made.add_argument("--topic", action="append", metavar="TOPIC[:0,1,…]", help="a topic or some partitions; can be repeated")
-    made.add_argument("--all-topics", action="store_true", help="all topics that the group has offsets for")
-    made.add_argument("--members", action="store_true", help="describe the members")
-    made.add_argument("--offsets", action="store_true", help="describe offsets and lag (default)")
-    made.add_argument(
+        parser.add_argument(_option(name), action="store_true")
+    parser.add_argument("--group", action="append", metavar="GROUP", help="a group; can be repeated")
+    parser.add_argument("--all-groups", action="store_true")
+    parser.add_argument("--topic", action="append", metavar="TOPIC[:0,1,…]", help="a topic or some partitions; can be repeated")
+    parser.add_argument("--all-topics", action="store_true", help="all topics that the group has offsets for")
+    parser.add_argument("--members", action="store_true", help="describe the members")
+    parser.add_argument("--offsets", action="store_true", help="describe offsets and lag (default)")
+    parser.add_argument(
         "--state",
         nargs="?",
         const="",
         metavar="STATES",
         help="with --describe: the state; with --list: states, or the groups in a state",
     )
-    made.add_argument("--verbose", action="store_true", help="show more details")
-    made.add_argument("--to-offset", type=int, metavar="OFFSET")
-    made.add_argument("--shift-by", type=int, metavar="N", help="shift by N records; backwards when negative")
-    made.add_argument("--to-datetime", metavar="YYYY-MM-DDThh:mm:ss.sss", help="the first record at or after this time, in UTC")
-    made.add_argument("--by-duration", metavar="PnDTnHnMnS", help="the first record of the last PnDTnHnMnS")
-    made.add_argument("--to-earliest", action="store_true")
-    made.add_argument("--to-latest", action="store_true")
-    made.add_argument("--to-current", action="store_true", help="the group's offset; without one the log end offset")
-    made.add_argument("--from-file", metavar="FILE", help="a CSV file that --export printed")
-    made.add_argument("--dry-run", action="store_true", help="only show the new offsets (default)")
-    made.add_argument("--execute", action="store_true", help="set the new offsets")
-    made.add_argument("--export", action="store_true", help="show the new offsets as CSV")
-    made.add_argument("--timeout", type=int, default=TIMEOUT_MS, metavar="MS", help=f"request time-out (default: {TIMEOUT_MS})")
-    return made
+    parser.add_argument("--verbose", action="store_true", help="show more details")
+    parser.add_argument("--to-offset", type=int, metavar="OFFSET")
+    parser.add_argument("--shift-by", type=int, metavar="N", help="shift by N records; backwards when negative")
+    parser.add_argument("--to-datetime", metavar="YYYY-MM-DDThh:mm:ss.sss", help="the first record at or after this time, in UTC")
+    parser.add_argument("--by-duration", metavar="PnDTnHnMnS", help="the first record of the last PnDTnHnMnS")
+    parser.add_argument("--to-earliest", action="store_true")
+    parser.add_argument("--to-latest", action="store_true")
+    parser.add_argument("--to-current", action="store_true", help="the group's offset; without one the log end offset")
+    parser.add_argument("--from-file", metavar="FILE", help="a CSV file that --export printed")
+    parser.add_argument("--dry-run", action="store_true", help="only show the new offsets (default)")
+    parser.add_argument("--execute", action="store_true", help="set the new offsets")
+    parser.add_argument("--export", action="store_true", help="show the new offsets as CSV")
+    parser.add_argument("--timeout", type=int, default=TIMEOUT_MS, metavar="MS", help=f"request time-out (default: {TIMEOUT_MS})")
+    return parser
 
 
 def _option(name: str) -> str:
@@ -71,7 +71,7 @@ def _option(name: str) -> str:
 
 
 def chosen_action(options: argparse.Namespace, actions: Sequence[str]) -> str:
-    """Raises UsageError unless the options name one action and fit it."""
+    """Return the action that the options select. Raises UsageError unless there is exactly one, and the other options suit it."""
     chosen = [name for name in actions if getattr(options, name) not in (None, False)]
     if len(chosen) != 1:
         raise UsageError(f"exactly one action is needed: {', '.join(map(_option, actions))}")
@@ -80,7 +80,7 @@ def chosen_action(options: argparse.Namespace, actions: Sequence[str]) -> str:
 
 
 def _check_combination(options: argparse.Namespace, action: str) -> None:
-    """Raises UsageError for an option that the action has no use for, or that it lacks."""
+    """Raise UsageError if an option does not apply to the action, or a required one is missing."""
     for name, actions in FOR_ACTIONS.items():
         if getattr(options, name, None) not in (None, False) and action not in actions:
             raise UsageError(f"{_option(name)} cannot be used with {_option(action)}")
@@ -111,13 +111,13 @@ def _check_reset(options: argparse.Namespace) -> None:
 
 
 def choices(text: str | None, known: tuple[str, ...], option: str) -> list[str]:
-    """`stable,empty` as the names that brokers know."""
+    """Parse a list such as `stable,empty` into the spellings in `known`. Raises UsageError for an unknown value."""
     by_lower = {name.lower(): name for name in known}
-    found = [one.strip() for one in (text or "").split(",") if one.strip()]
-    for one in found:
-        if one.lower() not in by_lower:
-            raise UsageError(f"{option} {one} is not supported, only {', '.join(known)}")
-    return [by_lower[one.lower()] for one in found]
+    found = [part.strip() for part in (text or "").split(",") if part.strip()]
+    for value in found:
+        if value.lower() not in by_lower:
+            raise UsageError(f"{option} {value} is not supported, only {', '.join(known)}")
+    return [by_lower[value.lower()] for value in found]
 
 
 def perform(command: str, options: argparse.Namespace, act: Callable[[Cluster, argparse.Namespace], int]) -> int:
@@ -168,7 +168,7 @@ def delete_each(
             check(response.results[0].error_code, f"Group '{group}' could not be deleted")
 
         check_first(group)
-        asking_coordinator(cluster, group, ask)
+        with_coordinator_retries(cluster, group, ask)
         deleted.append(group)
 
     status = each(command, groups, delete)

@@ -1,4 +1,4 @@
-"""A group's committed offsets: reading them and writing them, asked of its coordinator."""
+"""Reads and commits a consumer group's offsets at its coordinator."""
 
 from collections.abc import Callable, Mapping
 from typing import NamedTuple, TypeVar
@@ -18,7 +18,7 @@ from tinykraft.cli.failures import Unavailable, check
 from tinykraft.cli.offsets import TopicPartition
 from tinykraft.cli.retrying import RETRY_S, with_retries
 
-# The newest versions that name topics, not their ids.
+# The newest versions that use topic names instead of topic ids.
 OFFSET_COMMIT_VERSION = 9
 OFFSET_FETCH_VERSION = 9
 NO_OFFSET = -1
@@ -27,16 +27,16 @@ T = TypeVar("T")
 
 
 class Committed(NamedTuple):
-    """A committed offset and the leader epoch it was committed with, -1 for none."""
+    """A committed offset and its leader epoch, which is -1 if unknown."""
 
     offset: int
     leader_epoch: int
 
 
-def asking_coordinator(cluster: Cluster, group: str, ask: Callable[[], T]) -> T:
-    """What `ask` gives; the coordinator is looked for again while it moves or loads, and once when it does not respond.
+def with_coordinator_retries(cluster: Cluster, group: str, ask: Callable[[], T]) -> T:
+    """Call `ask`, and look the coordinator up again while it moves or loads. `ask` must be idempotent.
 
-    A connection that lay idle may have ended without anybody noticing. What is asked here does no harm twice.
+    If the coordinator does not respond, `ask` is retried once, because an idle connection may have been closed unnoticed.
     """
 
     def ask_once() -> T:
@@ -54,7 +54,7 @@ def asking_coordinator(cluster: Cluster, group: str, ask: Callable[[], T]) -> T:
 
 
 def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
-    """Every partition the group has an offset for."""
+    """Return all committed offsets of a group."""
 
     def ask() -> dict[TopicPartition, Committed]:
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
@@ -63,13 +63,15 @@ def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
         check(result.error_code, f"group '{group}'")
         found = {}
         for topic in result.topics:
-            for one in topic.partitions:
-                check(one.error_code, f"group '{group}', {topic.name}-{one.partition_index}")
-                if one.committed_offset != NO_OFFSET:
-                    found[topic.name, one.partition_index] = Committed(one.committed_offset, one.committed_leader_epoch)
+            for partition in topic.partitions:
+                check(partition.error_code, f"group '{group}', {topic.name}-{partition.partition_index}")
+                if partition.committed_offset != NO_OFFSET:
+                    found[topic.name, partition.partition_index] = Committed(
+                        partition.committed_offset, partition.committed_leader_epoch
+                    )
         return found
 
-    return asking_coordinator(cluster, group, ask)
+    return with_coordinator_retries(cluster, group, ask)
 
 
 def commit(
@@ -81,7 +83,7 @@ def commit(
     member_id: str = "",
     group_instance_id: str | None = None,
 ) -> None:
-    """Commit; without a member only to a group that has none. Raises KafkaError that names the partition that was refused."""
+    """Commit offsets. Without `member_id` the group must be empty. Raises KafkaError, which names the rejected partition."""
     topics: dict[str, list[OffsetCommitRequestPartition]] = {}
     for (topic, index), offset in sorted(offsets.items()):
         part = OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata="")
@@ -99,8 +101,8 @@ def commit(
     def ask() -> None:
         response = cluster.coordinator(group).ask(request, OffsetCommitResponse, version_max=OFFSET_COMMIT_VERSION)
         for topic in response.topics:
-            for one in topic.partitions:
-                if one.error_code != ErrorCode.NONE:
-                    check(one.error_code, f"group '{group}', {topic.name}-{one.partition_index}")
+            for partition in topic.partitions:
+                if partition.error_code != ErrorCode.NONE:
+                    check(partition.error_code, f"group '{group}', {topic.name}-{partition.partition_index}")
 
-    asking_coordinator(cluster, group, ask)
+    with_coordinator_retries(cluster, group, ask)

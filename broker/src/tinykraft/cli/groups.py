@@ -1,4 +1,4 @@
-"""Groups as their coordinators know them: listing and describing. `tinykraft groups` lists them as kafka-groups.sh does."""
+"""Lists and describes consumer groups of both protocols, classic and KIP-848, by asking their coordinators."""
 
 import argparse
 from collections.abc import Iterable, Sequence
@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.messages.list_groups import ListedGroup, ListGroups
 
 from tinykraft.cli.cluster import Cluster, Node
 from tinykraft.cli.failures import UsageError, check
-from tinykraft.cli.group_offsets import asking_coordinator
+from tinykraft.cli.group_offsets import with_coordinator_retries
 from tinykraft.cli.offsets import TopicPartition
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, run
 from tinykraft.cli.retrying import with_retries
@@ -29,16 +29,16 @@ COLUMN_WIDTH = 20
 CLASSIC, CONSUMER = "Classic", "Consumer"
 EMPTY, DEAD, STABLE = "Empty", "Dead", "Stable"
 STATES = ("PreparingRebalance", "CompletingRebalance", STABLE, DEAD, EMPTY, "Assigning", "Reconciling")
-# What a broker answers that does not know all of its groups yet.
+# The errors of a broker that has not loaded all of its groups yet.
 GROUPS_NOT_LOADED = (ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE)
 # Groups that only commit have no protocol type.
 CONSUMER_PROTOCOL_TYPES = frozenset({"", PROTOCOL_TYPE})
-# By the member type of ConsumerGroupDescribe, whose first version has none.
+# Maps the member type of ConsumerGroupDescribe to `GroupMember.upgraded`. Version 0 has no member type.
 UPGRADED = {0: False, 1: True}
 
 
 class GroupMember(NamedTuple):
-    """A member and what it was assigned. Only in a consumer group it has the rest; `upgraded`: it uses the newer protocol."""
+    """A group member and its assignment. Classic groups lack the last three fields. `upgraded` means that it uses KIP-848."""
 
     member_id: str
     instance_id: str
@@ -51,7 +51,7 @@ class GroupMember(NamedTuple):
 
 
 class Group(NamedTuple):
-    """`protocol` is the assignor, empty when there is none. A classic group has no epochs."""
+    """A described group. `protocol` is the assignor's name, or empty. A classic group has no epochs."""
 
     group_id: str
     state: str
@@ -63,13 +63,13 @@ class Group(NamedTuple):
 
 
 def list_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterable[str] = ()) -> list[ListedGroup]:
-    """The groups of consumers, with either protocol, by id."""
+    """Return the consumer groups of both protocols, sorted by id."""
     found = list_all_groups(cluster, states, list(types) or [CLASSIC, CONSUMER])
     return [group for group in found if group.protocol_type in CONSUMER_PROTOCOL_TYPES]
 
 
 def list_all_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterable[str] = ()) -> list[ListedGroup]:
-    """The groups of all brokers, by id. A broker that still loads some of its groups is asked again."""
+    """Return the groups of all brokers, sorted by id. A broker that is still loading its groups is retried."""
     request = ListGroupsRequest(states_filter=list(states), types_filter=list(types))
 
     def ask(node_id: int) -> list[ListedGroup]:
@@ -85,11 +85,11 @@ def list_all_groups(cluster: Cluster, states: Iterable[str] = (), types: Iterabl
 
 
 def describe_group(cluster: Cluster, group_id: str) -> Group:
-    """Raises KafkaError(GROUP_ID_NOT_FOUND) if there is no group of consumers with this id."""
+    """Describe a consumer group of either protocol. Raises KafkaError(GROUP_ID_NOT_FOUND) if there is none with this id."""
     # Each API knows one type, and the group may be converted between two requests.
     for describe in (_consumer_group, _classic_group, _consumer_group):
         try:
-            return asking_coordinator(cluster, group_id, partial(describe, cluster, group_id))
+            return with_coordinator_retries(cluster, group_id, partial(describe, cluster, group_id))
         except KafkaError as error:
             if error.code not in (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION):
                 raise
@@ -140,7 +140,7 @@ def _classic_group(cluster: Cluster, group_id: str) -> Group:
 
 
 def _assignment(data: bytes) -> list[TopicPartition]:
-    """Nothing for bytes of another protocol."""
+    """Decode a classic member's assignment. It is empty if the group uses another protocol type, as Kafka Connect does."""
     try:
         return decode_assignment(data)
     except MalformedMessage:
@@ -155,15 +155,15 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser(NAME, "List the groups of all types, as kafka-groups.sh does.")
-    made.add_argument("--list", action="store_true", required=True)
-    made.add_argument("--group-type", type=str.lower, choices=TYPES, help="only groups of this type")
-    made.add_argument("--protocol", help="only groups with this protocol type, such as consumer or connect")
-    kind = made.add_mutually_exclusive_group()
+    parser = make_parser(NAME, "List the groups of all types, as kafka-groups.sh does.")
+    parser.add_argument("--list", action="store_true", required=True)
+    parser.add_argument("--group-type", type=str.lower, choices=TYPES, help="only groups of this type")
+    parser.add_argument("--protocol", help="only groups with this protocol type, such as consumer or connect")
+    kind = parser.add_mutually_exclusive_group()
     kind.add_argument("--consumer", action="store_true", help="only groups of consumers, classic or not")
     kind.add_argument("--share", action="store_true", help="only share groups")
     kind.add_argument("--streams", action="store_true", help="only streams groups")
-    return made
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -171,7 +171,10 @@ def _run(options: argparse.Namespace) -> int:
         raise UsageError("--consumer, --share and --streams cannot be used with --group-type or --protocol")
     with connect(options, NAME, client_settings(options.command_config, [])) as cluster:
         found = [group for group in list_all_groups(cluster) if _is_wanted(group, options)]
-    rows = [("GROUP", "TYPE", "PROTOCOL"), *((one.group_id, one.group_type.capitalize(), one.protocol_type) for one in found)]
+    rows = [
+        ("GROUP", "TYPE", "PROTOCOL"),
+        *((group.group_id, group.group_type.capitalize(), group.protocol_type) for group in found),
+    ]
     width = max(COLUMN_WIDTH, *(len(cell) for row in rows for cell in row))
     for row in rows:
         print(" ".join(cell.ljust(width) for cell in row))

@@ -1,4 +1,4 @@
-"""What `tinykraft consumer-groups --describe` prints: offsets and lag, members, or the state of each group."""
+"""Prints the tables of `tinykraft consumer-groups --describe`: offsets and lag, members, or the state of a group."""
 
 import sys
 from collections.abc import Mapping, Sequence
@@ -15,7 +15,7 @@ NO_EPOCH = -1
 
 
 class OffsetRow(NamedTuple):
-    """A partition of a group."""
+    """One row of the offsets table. `member` is None if the partition is not assigned."""
 
     topic: str
     partition: int
@@ -25,9 +25,9 @@ class OffsetRow(NamedTuple):
 
 
 def print_offsets(cluster: Cluster, group: Group, *, verbose: bool) -> None:
-    """Committed offset, log end offset and lag of each partition, those of members first."""
+    """Print the committed offset, log end offset and lag of each partition."""
     rows = offset_rows(cluster, group)
-    if not _tell_state(group) or not rows:
+    if not _note_state(group) or not rows:
         return
     header = ["GROUP", "TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-END-OFFSET", "LAG", "CONSUMER-ID", "HOST", "CLIENT-ID"]
     widths = [15, 15, 10, 15, 15, 15, 15, 15, 0]
@@ -42,7 +42,7 @@ def print_offsets(cluster: Cluster, group: Group, *, verbose: bool) -> None:
 
 
 def offset_rows(cluster: Cluster, group: Group) -> list[OffsetRow]:
-    """Members with most partitions first, then partitions that nobody has."""
+    """Return the rows by member, those with the most partitions first, followed by the unassigned partitions."""
     offsets = committed(cluster, group.group_id)
     owned = {partition for member in group.members for partition in member.partitions}
     ends = log_end_offsets(cluster, owned | offsets.keys())
@@ -59,17 +59,17 @@ def offset_rows(cluster: Cluster, group: Group) -> list[OffsetRow]:
 
 
 def log_end_offsets(cluster: Cluster, partitions: set[TopicPartition]) -> Mapping[TopicPartition, int]:
-    """Without partitions that are gone or have no leader."""
+    """Return the log end offsets, leaving out partitions that were deleted or have no leader."""
     topics = sorted({topic for topic, _ in partitions})
     if not topics:
         return {}
-    there = {
-        (topic.name or "", one.partition_index)
+    available = {
+        (topic.name or "", partition.partition_index)
         for topic in cluster.metadata(topics).topics
-        for one in topic.partitions
-        if one.leader_id != NO_LEADER
+        for partition in topic.partitions
+        if partition.leader_id != NO_LEADER
     }
-    return list_offsets(cluster, partitions & there, LATEST)
+    return list_offsets(cluster, partitions & available, LATEST)
 
 
 def _offset_cells(group_id: str, row: OffsetRow) -> list[object]:
@@ -77,13 +77,13 @@ def _offset_cells(group_id: str, row: OffsetRow) -> list[object]:
     end = MISSING if row.log_end_offset is None else row.log_end_offset
     lag = MISSING if row.committed is None or row.log_end_offset is None else row.log_end_offset - row.committed.offset
     member = row.member
-    who = [MISSING] * 3 if member is None else [member.member_id, member.host, member.client_id]
-    return [group_id, row.topic, row.partition, current, end, lag, *who]
+    owner = [MISSING] * 3 if member is None else [member.member_id, member.host, member.client_id]
+    return [group_id, row.topic, row.partition, current, end, lag, *owner]
 
 
 def print_members(group: Group, *, verbose: bool) -> None:
-    """Members and how many partitions each has, or which."""
-    _tell_state(group)
+    """Print the members with their number of partitions, and with `verbose` also their assignments."""
+    _note_state(group)
     static = any(member.instance_id for member in group.members)
     header, widths = ["GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID", "#PARTITIONS"], [15, 15, 15, 15, 15]
     if static:
@@ -114,7 +114,7 @@ def _epoch_text(epoch: int | None) -> str:
 
 
 def assignment_text(partitions: Sequence[TopicPartition]) -> str:
-    """`topic1:0,1;topic2:0`."""
+    """Format partitions as `topic1:0,1;topic2:0`."""
     topics: dict[str, list[int]] = {}
     for topic, index in sorted(partitions):
         topics.setdefault(topic, []).append(index)
@@ -122,8 +122,8 @@ def assignment_text(partitions: Sequence[TopicPartition]) -> str:
 
 
 def print_state(group: Group, *, verbose: bool) -> None:
-    """Coordinator, assignor, state, how many members."""
-    if not _tell_state(group):
+    """Print the group's coordinator, assignor, state and number of members."""
+    if not _note_state(group):
         return
     node = group.coordinator
     header = ["GROUP", "COORDINATOR (ID)", "ASSIGNMENT-STRATEGY", "STATE", "#MEMBERS"]
@@ -142,8 +142,8 @@ def print_state(group: Group, *, verbose: bool) -> None:
     print_table(header, [row], widths)
 
 
-def _tell_state(group: Group) -> bool:
-    """Say on standard error what is unusual; whether there is anything to show."""
+def _note_state(group: Group) -> bool:
+    """Print a note on standard error if the group is empty or rebalancing. Return False if it is dead."""
     if group.state == EMPTY:
         print(f"\nConsumer group '{group.group_id}' has no active members.", file=sys.stderr)
     elif group.state not in (STABLE, DEAD):

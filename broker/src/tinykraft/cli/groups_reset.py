@@ -1,6 +1,6 @@
-"""What `--reset-offsets` of `consumer-groups` and `share-groups` plans: new offsets for partitions of an inactive group.
+"""Computes the new offsets for `--reset-offsets` of `consumer-groups` and `share-groups`, and reads and writes them as CSV.
 
-Offsets beyond a log's ends are set to them, with a warning. The plan comes from one of eight scenarios.
+One of the options in `SCENARIOS` chooses the offsets. An offset outside the log is clamped to its start or end, with a warning.
 """
 
 import argparse
@@ -31,7 +31,7 @@ Plan = dict[TopicPartition, int]
 
 
 def reset_offsets(cluster: Cluster, group: str, options: argparse.Namespace) -> Plan:
-    """The plan for a group, carried out with --execute. Raises KafkaError if it has members."""
+    """Return a group's new offsets, and commit them with --execute. Raises KafkaError if the group has members."""
     try:
         state = describe_group(cluster, group).state
     except KafkaError as error:
@@ -41,7 +41,7 @@ def reset_offsets(cluster: Cluster, group: str, options: argparse.Namespace) -> 
     if state not in (EMPTY, DEAD):
         text = f"Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP, f"{text} Stop its members first.")
-    current = {key: one.offset for key, one in committed(cluster, group).items()}
+    current = {key: stored.offset for key, stored in committed(cluster, group).items()}
     plan = plan_offsets(cluster, group, options, lambda: current)
     if options.execute:
         commit(cluster, group, plan)
@@ -50,7 +50,7 @@ def reset_offsets(cluster: Cluster, group: str, options: argparse.Namespace) -> 
 
 
 def plan_offsets(cluster: Cluster, group: str, options: argparse.Namespace, current: Callable[[], Plan]) -> Plan:
-    """`current()` asks for the group's offsets; -1 is none."""
+    """Return the new offsets that the options select. `current()` fetches the group's offsets, in which -1 means none."""
     if options.from_file is not None:
         plans = read_plan(options.from_file, options.group or [])
         if group not in plans:
@@ -69,34 +69,34 @@ def plan_offsets(cluster: Cluster, group: str, options: argparse.Namespace, curr
 
 
 def _from_current(cluster: Cluster, offsets: Plan, wanted: list[TopicPartition], shift_by: int | None) -> Plan:
-    """--shift-by, or --to-current without it: where nothing is committed, the log's end."""
+    """Apply --shift-by, or --to-current if `shift_by` is None. The latter uses the log end where no offset is committed."""
     current = {partition: offset for partition, offset in offsets.items() if offset >= 0}
     absent = [partition for partition in wanted if partition not in current]
-    there = {partition: current[partition] for partition in wanted if partition in current}
+    present = {partition: current[partition] for partition in wanted if partition in current}
     if shift_by is None:
-        return there | list_offsets(cluster, absent, LATEST)
+        return present | list_offsets(cluster, absent, LATEST)
     if absent:
         topic, index = absent[0]
         raise UsageError(f"Cannot shift offset for partition {topic}-{index} since there is no current committed offset")
-    return within_ends(cluster, {partition: offset + shift_by for partition, offset in there.items()})
+    return within_ends(cluster, {partition: offset + shift_by for partition, offset in present.items()})
 
 
 def _partitions(cluster: Cluster, options: argparse.Namespace) -> list[TopicPartition]:
-    """The partitions of --topic. Raises KafkaError that names one that does not exist."""
+    """Return the partitions that --topic names. Raises KafkaError if one does not exist."""
     wanted = []
     for text in options.topic:
         topic, indexes = partitions_of(text)
-        there = cluster.leaders(topic)
-        missing = [index for index in indexes or [] if index not in there]
+        existing = cluster.leaders(topic)
+        missing = [index for index in indexes or [] if index not in existing]
         if missing:
             names = ",".join(f"{topic}-{index}" for index in missing)
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f'The partitions "{names}" do not exist')
-        wanted += [(topic, index) for index in (indexes or there)]
+        wanted += [(topic, index) for index in (indexes or existing)]
     return sorted(set(wanted))
 
 
 def within_ends(cluster: Cluster, asked: Mapping[TopicPartition, int]) -> Plan:
-    """Offsets brought back to the ends of their logs."""
+    """Clamp each offset to the start and end of its log, and warn about those that change."""
     starts, ends = list_offsets(cluster, asked, EARLIEST), list_offsets(cluster, asked, LATEST)
     plan = {}
     for partition, offset in asked.items():
@@ -120,7 +120,7 @@ def _at_time(cluster: Cluster, wanted: list[TopicPartition], timestamp: int) -> 
 
 
 def moment_ms(text: str) -> int:
-    """`YYYY-MM-DDThh:mm:ss.sss`, in UTC unless it names an offset. Raises UsageError if the text has another form."""
+    """Parse `YYYY-MM-DDThh:mm:ss.sss` (UTC by default) into epoch milliseconds. Raises UsageError if it is malformed."""
     try:
         moment = datetime.fromisoformat(text)
         if "T" not in text:
@@ -134,7 +134,7 @@ def moment_ms(text: str) -> int:
 
 
 def duration_ms(text: str) -> int:
-    """`PnDTnHnMnS` as Java reads it. Raises UsageError if the text has another form."""
+    """Parse an ISO 8601 duration, `PnDTnHnMnS`, into milliseconds. Raises UsageError if it is malformed."""
     milliseconds = parse_duration_ms(text)
     if milliseconds is None:
         raise UsageError(f"--by-duration {text} is not of the form PnDTnHnMnS, e.g. PT1H30M or P7D")
@@ -145,7 +145,7 @@ def duration_ms(text: str) -> int:
 
 
 def read_plan(file: str, groups: list[str]) -> dict[str, Plan]:
-    """A file of --export: `topic,partition,offset`, or with the group before it. Raises UsageError for a malformed line."""
+    """Read a CSV file from --export, whose rows are `[group,]topic,partition,offset`. Raises UsageError for a malformed row."""
     plans: dict[str, Plan] = {}
     for number, written in enumerate(csv.reader(io.StringIO(read_text(file), newline=None)), 1):
         row = [cell.strip(BLANKS) for cell in written]
@@ -165,7 +165,7 @@ def read_plan(file: str, groups: list[str]) -> dict[str, Plan]:
 
 
 def export_plans(plans: Mapping[str, Plan], *, with_group: bool) -> str:
-    """The plans as `read_plan` reads them."""
+    """Return the plans as the CSV text that `read_plan` accepts."""
     out = io.StringIO()
     writer = csv.writer(out, lineterminator="\n")
     for group, topic, partition, offset in _rows(plans):
@@ -174,7 +174,6 @@ def export_plans(plans: Mapping[str, Plan], *, with_group: bool) -> str:
 
 
 def print_plans(plans: Mapping[str, Plan]) -> None:
-    """The plans as a table."""
     print_table(["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"], list(_rows(plans)), [15, 15, 10, 0])
 
 

@@ -41,7 +41,7 @@ def representative_names(patterns: Collection[str]) -> list[str]:
 
 
 def denied_topics(cluster: Cluster, names: Collection[str]) -> list[str]:
-    """The names that the user may not describe."""
+    """Return the topic names that the user is not authorized to describe."""
     ordered, denied = sorted(names), []
     for start in range(0, len(ordered), NAMES_PER_REQUEST):
         topics = cluster.metadata(ordered[start : start + NAMES_PER_REQUEST]).topics

@@ -78,7 +78,7 @@ def _listed_voters(text: str, config: BrokerConfig) -> VoterSet:
             raise UsageError(f"--initial-controllers: {entry!r} is not of the form {ENTRY_FORM}")
         endpoint = Endpoint(config.quorum_listener_name, found[2].strip("[]"), int(found[3]))
         voter = Voter(int(found[1]), parse_directory_id(found[4], "--initial-controllers"), (endpoint,))
-        if any(voter.node_id == one.node_id or voter.directory_id == one.directory_id for one in voters):
+        if any(voter.node_id == earlier.node_id or voter.directory_id == earlier.directory_id for earlier in voters):
             raise UsageError(f"--initial-controllers: {entry} repeats a node id or a directory id; each voter needs its own")
         voters.append(voter)
     if all(voter.node_id != config.node_id for voter in voters):

@@ -1,4 +1,4 @@
-"""Reads from a cluster what the planner needs, and prints what a plan would change."""
+"""Reads a cluster's brokers, replicas and sizes for the rebalancing planner, and prints what a plan would change."""
 
 from collections import Counter
 from collections.abc import Collection, Mapping
@@ -26,7 +26,7 @@ from tinykraft.cli.tables import print_table
 
 
 class Layout(NamedTuple):
-    """Where the replicas are. In `partitions`, one that is being moved already has its target."""
+    """A snapshot of where the replicas are. In `partitions`, a partition that is being moved already has its target replicas."""
 
     brokers: list[Broker]
     partitions: list[Partition]
@@ -39,18 +39,18 @@ class Layout(NamedTuple):
 
 
 def read_layout(cluster: Cluster, topics: Collection[str] | None) -> Layout:
-    """Raises Unavailable while a broker neither responds nor is fenced."""
+    """Read the layout of these topics, or of all for None. Raises Unavailable if an unfenced broker does not respond."""
     moves = list_moves(cluster.any())
     described = cluster.any().ask(DescribeClusterRequest(include_fenced_brokers=True), DescribeClusterResponse)
     check(described.error_code, "listing brokers", described.error_message)
     brokers, sizes, free = [], {}, {}
-    for one in described.brokers:
-        directories = [] if one.is_fenced else log_directories(cluster, one.broker_id)
-        sizes[one.broker_id] = replica_sizes(directories)
+    for broker in described.brokers:
+        directories = [] if broker.is_fenced else log_directories(cluster, broker.broker_id)
+        sizes[broker.broker_id] = replica_sizes(directories)
         if (usable := free_bytes(directories)) is not None:
-            free[one.broker_id] = usable
-        cordoned = not one.is_fenced and all(directory.is_cordoned for directory in directories)
-        brokers.append(Broker(one.broker_id, one.rack, one.is_fenced, cordoned))
+            free[broker.broker_id] = usable
+        cordoned = not broker.is_fenced and all(directory.is_cordoned for directory in directories)
+        brokers.append(Broker(broker.broker_id, broker.rack, broker.is_fenced, cordoned))
     states = partition_states(cluster, topics, must_exist=True)
     partitions = []
     for key, state in states.items():
@@ -61,35 +61,58 @@ def read_layout(cluster: Cluster, topics: Collection[str] | None) -> Layout:
 
 
 def print_plan(layout: Layout, moves: Moves, *, each_partition: bool) -> None:
-    """A summary, and the load of each broker before and after."""
-    moved = sorted(one for one in layout.partitions if one.key in moves)
-    copies = [one.size for one in moved for _ in moves[one.key].adding]
+    """Print a summary of the moves, and the load of each broker before and after them."""
+    moved = sorted(partition for partition in layout.partitions if partition.key in moves)
+    copies = [partition.size for partition in moved for _ in moves[partition.key].adding]
     print(f"Plan: change {len(moves)} partition(s), copy {len(copies)} replica(s) with {in_units(sum(copies))}.")
     if each_partition:
-        rows = [[name_of(one.key), joined(one.replicas), joined(moves[one.key].target), in_units(one.size)] for one in moved]
+        rows = [
+            [name_of(partition.key), joined(partition.replicas), joined(moves[partition.key].target), in_units(partition.size)]
+            for partition in moved
+        ]
         print_table(["PARTITION", "FROM", "TO", "SIZE"], rows, [10, 8, 8, 4])
     print_loads(layout, moves)
 
 
 def print_loads(layout: Layout, moves: Moves) -> None:
-    """A row for each broker, with an arrow where the moves change a number."""
+    """Print a row for each broker, with `old -> new` where the moves change a number."""
     before = _loads(layout.partitions)
-    after = _loads([one._replace(replicas=moves[one.key].target) if one.key in moves else one for one in layout.partitions])
-    registered = {one.id: one for one in layout.brokers}
+    after = _loads(
+        [
+            partition._replace(replicas=moves[partition.key].target) if partition.key in moves else partition
+            for partition in layout.partitions
+        ]
+    )
+    registered = {broker.id: broker for broker in layout.brokers}
     empty, rows = ("0", "0", in_units(0)), []
     for broker in sorted({*registered, *before}):
-        one = registered.get(broker)
-        state = "unregistered" if one is None else "fenced" if one.fenced else "cordoned" if one.cordoned else "up"
+        registration = registered.get(broker)
+        state = (
+            "unregistered"
+            if registration is None
+            else "fenced"
+            if registration.fenced
+            else "cordoned"
+            if registration.cordoned
+            else "up"
+        )
         pairs = zip(before.get(broker, empty), after.get(broker, empty), strict=True)
-        rows.append([broker, (one and one.rack) or "-", state, *(old if old == new else f"{old} -> {new}" for old, new in pairs)])
+        rows.append(
+            [
+                broker,
+                (registration and registration.rack) or "-",
+                state,
+                *(old if old == new else f"{old} -> {new}" for old, new in pairs),
+            ]
+        )
     print_table(["BROKER", "RACK", "STATE", "REPLICAS", "LEADERS", "SIZE"], rows, [7, 5, 9, 13, 13, 4])
     print(flush=True)
 
 
 def _loads(partitions: list[Partition]) -> dict[int, tuple[str, str, str]]:
-    replicas = Counter(broker for one in partitions for broker in one.replicas)
-    leaders = Counter(one.replicas[0] for one in partitions)
+    replicas = Counter(broker for partition in partitions for broker in partition.replicas)
+    leaders = Counter(partition.replicas[0] for partition in partitions)
     sizes: Counter[int] = Counter()
-    for one in partitions:
-        sizes.update(dict.fromkeys(one.replicas, one.size))
+    for partition in partitions:
+        sizes.update(dict.fromkeys(partition.replicas, partition.size))
     return {broker: (str(count), str(leaders[broker]), in_units(sizes[broker])) for broker, count in replicas.items()}

@@ -27,20 +27,20 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("leader-election", __doc__)
-    made.add_argument(
+    parser = make_parser("leader-election", __doc__)
+    parser.add_argument(
         "--election-type",
         type=str.lower,
         choices=ELECTIONS,
         help="preferred: the first replica, if it is in sync; unclean: any replica of a partition without a leader, which may "
         "lose records",
     )
-    made.add_argument("--topic", help="with --partition: elect a leader of this partition")
-    made.add_argument("--partition", type=int)
-    made.add_argument("--all-topic-partitions", action="store_true", help="elect leaders of all partitions that need one")
-    made.add_argument("--path-to-json-file", metavar="FILE", help=f"elect leaders of the partitions in a file: {FORMAT}")
-    made.refuse("--admin.config", why="use --command-config")
-    return made
+    parser.add_argument("--topic", help="with --partition: elect a leader of this partition")
+    parser.add_argument("--partition", type=int)
+    parser.add_argument("--all-topic-partitions", action="store_true", help="elect leaders of all partitions that need one")
+    parser.add_argument("--path-to-json-file", metavar="FILE", help=f"elect leaders of the partitions in a file: {FORMAT}")
+    parser.refuse("--admin.config", why="use --command-config")
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -66,7 +66,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _by_topic(wanted: list[TopicPartition] | None) -> list[TopicPartitions] | None:
-    """None for all."""
+    """Group the partitions by topic. None, which means all partitions, is passed through."""
     if wanted is None:
         return None
     names = dict.fromkeys(topic for topic, _ in wanted)
@@ -74,11 +74,11 @@ def _by_topic(wanted: list[TopicPartition] | None) -> list[TopicPartitions] | No
 
 
 def _report(response: ElectLeadersResponse, kind: str) -> int:
-    """Print who has a new leader, who had the right one, and what failed; the exit status."""
+    """Print the partitions that got a new leader, needed none, or failed. Raises Failure if any failed."""
     results = {
-        f"{topic.topic}-{one.partition_id}": (error_of(one.error_code), one.error_message)
+        f"{topic.topic}-{result.partition_id}": (error_of(result.error_code), result.error_message)
         for topic in response.replica_election_results
-        for one in topic.partition_result
+        for result in topic.partition_result
     }
     elected = [name for name, (code, _) in results.items() if code is ErrorCode.NONE]
     right = [name for name, (code, _) in results.items() if code is ErrorCode.ELECTION_NOT_NEEDED]

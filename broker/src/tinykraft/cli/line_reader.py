@@ -1,6 +1,6 @@
-"""Lines into records, as the LineMessageReader of Kafka's console producer reads them: pure, on bytes.
+"""Parses the console producer's input lines into records, like Kafka's ``LineMessageReader``. It does no I/O.
 
-`h1:v1,h2:v2<TAB>key<TAB>value` with parse.headers and parse.key; the separators are properties.
+With parse.headers and parse.key, a line is `h1:v1,h2:v2<TAB>key<TAB>value`. Properties can change the separators.
 """
 
 import re
@@ -25,11 +25,11 @@ DIFFERENT = (
 
 
 class BadLine(Failure):
-    """A line without a separator that it must have."""
+    """An input line lacks a required separator, or has a null header key."""
 
 
 class ParsedLine(NamedTuple):
-    """What one line becomes; None is null."""
+    """The key, value and headers of one input line. None is Kafka's null."""
 
     key: bytes | None
     value: bytes | None
@@ -46,9 +46,9 @@ class LineReader:
             raise UsageError(f"the reader property {', '.join(unknown)} is not supported; supported are {known}")
         texts = SEPARATORS | {name: value for name, value in properties.items() if name in SEPARATORS}
         marker = properties.get(NULL_MARKER)
-        for one, other in DIFFERENT:
-            if {**texts, NULL_MARKER: marker}[one] == texts[other]:
-                raise UsageError(f"{one} and {other} must differ")
+        for first, second in DIFFERENT:
+            if {**texts, NULL_MARKER: marker}[first] == texts[second]:
+                raise UsageError(f"{first} and {second} must differ")
         if "" in texts.values():
             raise UsageError(f"{next(name for name, text in texts.items() if not text)} may not be empty")
         self._parse_key, self._parse_headers, self._ignore_error = (flag(properties, name, False) for name in FLAGS)
@@ -65,7 +65,7 @@ class LineReader:
         self._number = 0
 
     def parse(self, line: bytes) -> ParsedLine:
-        """One line, without its end. Raises BadLine, with its number, if it cannot be parsed."""
+        """Parse a line without its line break. Raises BadLine, with the line number, if it is malformed."""
         self._number += 1
         headers, rest = None, line
         if self._parse_headers:

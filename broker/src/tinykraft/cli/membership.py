@@ -1,8 +1,7 @@
-"""A member of a classic group: joining, its assignment, heartbeats, commits, leaving. Source: AbstractCoordinator.
+"""Group membership with the classic protocol: join, sync, heartbeat, commit and leave. Source: Kafka's ``AbstractCoordinator``.
 
-Eager protocol with the range assignor: for every rebalance all partitions are given up, after their offsets were committed.
-The group's coordinator has a separate connection. Not done: heartbeats from a thread of their own, so the
-caller runs `beat` more often than the session time-out.
+Rebalancing is eager and uses the range assignor: a member commits and gives up all its partitions in every rebalance. There is no
+heartbeat thread, so the caller must call `beat` more often than the session timeout.
 """
 
 import time
@@ -35,19 +34,19 @@ from tinykraft.cli.retrying import PAUSE_S
 
 NO_MEMBER = ""
 NO_GENERATION = -1
-# Beyond the rebalance time-out, for the response to a JoinGroup.
+# Added to the rebalance timeout to get the request timeout of JoinGroup and SyncGroup.
 RESPONSE_MARGIN_S = 5.0
-# How long a coordinator may be away before the member gives up.
+# How long to retry while the coordinator is unavailable.
 UNAVAILABLE_S = 60.0
-# The coordinator does not know the member: it joins as somebody new.
+# The coordinator does not know the member, which must join again with a new member id.
 FORGOTTEN = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND})
-# The member is no longer in the generation: it joins again.
+# The member is not in the current generation, and must join again.
 REJOIN = FORGOTTEN | {ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION}
 R = TypeVar("R", bound=Response)
 
 
 class MemberSettings(NamedTuple):
-    """As the settings of Kafka's consumer with these names."""
+    """The group settings of Kafka's consumer, under the same names."""
 
     session_timeout_ms: int = 45_000
     heartbeat_interval_ms: int = 3_000
@@ -58,14 +57,11 @@ class MemberSettings(NamedTuple):
 
 
 class Rejoin(Exception):
-    """The group goes into another generation."""
+    """The group is rebalancing, so the caller must call `join` again."""
 
 
 class Member:
-    """A member of a classic consumer group, which joins, sends heartbeats, commits and leaves.
-
-    `partition_counts` gives the partitions of topics, for the assignment when this member leads.
-    """
+    """A member of a classic consumer group. As the group's leader, it gets the sizes of topics from `partition_counts`."""
 
     def __init__(
         self,
@@ -78,9 +74,9 @@ class Member:
         self._partition_counts = partition_counts
         self._member_id = NO_MEMBER
         self._generation_id = NO_GENERATION
-        self._next_beat = 0.0
+        self._next_heartbeat = 0.0
         self.leads = False
-        # The partitions that it has held throughout its last `join`: none, with the eager protocol.
+        # The partitions that stayed assigned throughout the last `join`. The eager protocol keeps none.
         self.kept: frozenset[TopicPartition] = frozenset()
 
     @property
@@ -88,7 +84,7 @@ class Member:
         return self._generation_id != NO_GENERATION
 
     def join(self, topics: set[str]) -> list[TopicPartition]:
-        """Become, or stay, a member; the partitions this one is to read. Raises KafkaError if the group does not take it."""
+        """Join or rejoin the group, and return the assigned partitions. Raises KafkaError if the group rejects the member."""
         timeout_s = UNAVAILABLE_S + self._settings.max_poll_interval_ms / 1000
         deadline = time.monotonic() + timeout_s
         while True:
@@ -101,7 +97,7 @@ class Member:
 
     def _join_once(self, topics: set[str]) -> list[TopicPartition]:
         assigned = self._sync(self._join(topics))
-        self._next_beat = time.monotonic() + self._settings.heartbeat_interval_ms / 1000
+        self._next_heartbeat = time.monotonic() + self._settings.heartbeat_interval_ms / 1000
         return assigned
 
     def _join(self, topics: set[str]) -> JoinGroupResponse:
@@ -141,7 +137,7 @@ class Member:
             raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"group '{self._group}': {error}") from error
 
     def _assign(self, joined: JoinGroupResponse) -> list[SyncGroupRequestAssignment]:
-        wanted = {one.member_id: decode_subscription(one.metadata).topics for one in joined.members}
+        wanted = {member.member_id: decode_subscription(member.metadata).topics for member in joined.members}
         counts = self._partition_counts({topic for topics in wanted.values() for topic in topics})
         return [
             SyncGroupRequestAssignment(member_id=member, assignment=encode_assignment(partitions))
@@ -149,12 +145,12 @@ class Member:
         ]
 
     def beat(self) -> None:
-        """A heartbeat when one is due. Raises Rejoin if the group rebalances."""
-        if time.monotonic() >= self._next_beat:
+        """Send a heartbeat if one is due. Raises Rejoin if the group is rebalancing."""
+        if time.monotonic() >= self._next_heartbeat:
             self._heartbeat()
 
     def _heartbeat(self) -> None:
-        self._next_beat = time.monotonic() + self._settings.heartbeat_interval_ms / 1000
+        self._next_heartbeat = time.monotonic() + self._settings.heartbeat_interval_ms / 1000
         request = HeartbeatRequest(
             group_id=self._group,
             generation_id=self._generation_id,
@@ -164,11 +160,11 @@ class Member:
         self._ask(lambda: request, HeartbeatResponse, lambda response: response.error_code)
 
     def committed(self) -> dict[TopicPartition, int]:
-        """The group's offsets."""
-        return {partition: one.offset for partition, one in committed(self._cluster, self._group).items()}
+        """Return the group's committed offsets."""
+        return {partition: stored.offset for partition, stored in committed(self._cluster, self._group).items()}
 
     def commit(self, positions: Mapping[TopicPartition, int]) -> None:
-        """Commit as a member of this generation. Raises Rejoin if it is over."""
+        """Commit offsets in the current generation. Raises Rejoin if that generation has ended."""
         try:
             commit(
                 self._cluster,
@@ -183,7 +179,7 @@ class Member:
             raise
 
     def leave(self) -> None:
-        """A static member stays: its session time-out decides. Without a response it is no matter either."""
+        """Leave the group, ignoring errors. A static member does not leave: it stays until its session times out."""
         if not self.joined or self._settings.group_instance_id is not None:
             return
         identity = MemberIdentity(member_id=self._member_id, reason="the consumer is being closed")
@@ -197,7 +193,7 @@ class Member:
     def _ask(
         self, request: Callable[[], Request], response: type[R], code_of: Callable[[R], int], timeout_s: float | None = None
     ) -> R:
-        """Ask the coordinator, wherever it is. Raises Rejoin if the member has to join again, and KafkaError for other errors."""
+        """Send a request to the coordinator, following it if it moves. Raises Rejoin, KafkaError or Unavailable."""
         deadline = time.monotonic() + UNAVAILABLE_S
         while True:
             try:

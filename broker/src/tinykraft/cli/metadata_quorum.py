@@ -32,7 +32,7 @@ from tinykraft.raft.voter_set import NO_DIRECTORY
 
 DESCRIBE = "describe"
 ADD, REMOVE = CHANGES = ("add-controller", "remove-controller")
-# Each command, and the options that go with it.
+# For each subcommand, the options that it accepts.
 COMMANDS = {
     DESCRIBE: ("status", "replication", "human_readable"),
     ADD: ("dry_run",),
@@ -50,15 +50,15 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("metadata-quorum", __doc__, controllers=True)
-    made.add_argument("command", choices=COMMANDS)
-    made.add_argument("--status", action="store_true", help="leader, epoch, high watermark, voters and observers")
-    made.add_argument("--replication", action="store_true", help="log end offset and lag of each replica")
-    made.add_argument("--human-readable", action="store_true", help="with --replication: show times as N ms ago")
-    made.add_argument("-i", "--controller-id", type=int, help=f"with {REMOVE}: the voter's node id")
-    made.add_argument("-d", "--controller-directory-id", help=f"with {REMOVE}: the voter's directory id")
-    made.add_argument("--dry-run", action="store_true", help="only print what would be added or removed")
-    return made
+    parser = make_parser("metadata-quorum", __doc__, controllers=True)
+    parser.add_argument("command", choices=COMMANDS)
+    parser.add_argument("--status", action="store_true", help="leader, epoch, high watermark, voters and observers")
+    parser.add_argument("--replication", action="store_true", help="log end offset and lag of each replica")
+    parser.add_argument("--human-readable", action="store_true", help="with --replication: show times as N ms ago")
+    parser.add_argument("-i", "--controller-id", type=int, help=f"with {REMOVE}: the voter's node id")
+    parser.add_argument("-d", "--controller-directory-id", help=f"with {REMOVE}: the voter's directory id")
+    parser.add_argument("--dry-run", action="store_true", help="only print what would be added or removed")
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -80,7 +80,9 @@ def _run(options: argparse.Namespace) -> int:
         cluster_id = cluster.describe().cluster_id
         quorum, endpoints = with_retries(lambda: quorum_of(cluster, controllers=options.bootstrap_controller is not None), MOVED)
     # A leader that has just removed itself is an observer.
-    leader = next((one for one in (*quorum.current_voters, *quorum.observers) if one.replica_id == quorum.leader_id), None)
+    leader = next(
+        (replica for replica in (*quorum.current_voters, *quorum.observers) if replica.replica_id == quorum.leader_id), None
+    )
     if leader is None:
         raise Unavailable("the quorum has no leader: are most of the controllers running?")
     if options.status:
@@ -98,10 +100,10 @@ def _risks_of_removal(options: argparse.Namespace) -> Iterator[Risk]:
 
 
 def quorum_of(cluster: Cluster, *, controllers: bool) -> tuple[ResponsePartitionData, Endpoints]:
-    """The quorum as its leader knows it, and where the controllers are. A broker asks the leader itself."""
+    """Return the leader's DescribeQuorum result and the controllers' endpoints. A broker forwards the request to the leader."""
     topic = TopicData(topic_name=CLUSTER_METADATA, partitions=[PartitionData(partition_index=0)])
-    asked = cluster.active_controller() if controllers else cluster.any()
-    response = asked.ask(DescribeQuorumRequest(topics=[topic]), DescribeQuorumResponse)
+    node = cluster.active_controller() if controllers else cluster.any()
+    response = node.ask(DescribeQuorumRequest(topics=[topic]), DescribeQuorumResponse)
     check(response.error_code, "the metadata quorum", response.error_message)
     found = response.topics[0].partitions[0]
     check(found.error_code, "the metadata quorum", found.error_message)
@@ -109,7 +111,7 @@ def quorum_of(cluster: Cluster, *, controllers: bool) -> tuple[ResponsePartition
 
 
 def _print_status(cluster_id: str, quorum: ResponsePartitionData, leader: ReplicaState, endpoints: Endpoints) -> None:
-    last = min(quorum.current_voters, key=lambda one: one.log_end_offset)
+    last = min(quorum.current_voters, key=lambda voter: voter.log_end_offset)
     if last is leader:
         behind_ms = 0
     elif NEVER in (leader.last_caught_up_timestamp, last.last_caught_up_timestamp):
@@ -130,7 +132,7 @@ def _print_status(cluster_id: str, quorum: ResponsePartitionData, leader: Replic
 
 
 def _replicas(replicas: list[ReplicaState], endpoints: Endpoints) -> str:
-    return f"[{', '.join(_replica(one, endpoints.get(one.replica_id, [])) for one in replicas)}]"
+    return f"[{', '.join(_replica(replica, endpoints.get(replica.replica_id, [])) for replica in replicas)}]"
 
 
 def _replica(replica: ReplicaState, listeners: list[Listener]) -> str:
@@ -138,7 +140,7 @@ def _replica(replica: ReplicaState, listeners: list[Listener]) -> str:
     if replica.replica_directory_id != NO_DIRECTORY:
         parts.append(f'"directoryId": "{uuid_to_base64(replica.replica_directory_id)}"')
     if listeners:
-        parts.append(f'"endpoints": [{", ".join(_endpoint(one) for one in listeners)}]')
+        parts.append(f'"endpoints": [{", ".join(_endpoint(listener) for listener in listeners)}]')
     return "{" + ", ".join(parts) + "}"
 
 
@@ -148,14 +150,18 @@ def _endpoint(listener: Listener) -> str:
 
 def _rows(quorum: ResponsePartitionData, leader: ReplicaState, *, ago: bool) -> Iterator[tuple[object, ...]]:
     now_ms = time.time_ns() // 1_000_000
-    followers = [(one, "Follower") for one in quorum.current_voters if one is not leader]
-    for one, status in [(leader, "Leader"), *followers, *((one, "Observer") for one in quorum.observers if one is not leader)]:
-        times = [one.last_fetch_timestamp, one.last_caught_up_timestamp]
+    followers = [(voter, "Follower") for voter in quorum.current_voters if voter is not leader]
+    for replica, status in [
+        (leader, "Leader"),
+        *followers,
+        *((observer, "Observer") for observer in quorum.observers if observer is not leader),
+    ]:
+        times = [replica.last_fetch_timestamp, replica.last_caught_up_timestamp]
         yield (
-            one.replica_id,
-            uuid_to_base64(one.replica_directory_id),
-            one.log_end_offset,
-            leader.log_end_offset - one.log_end_offset,
+            replica.replica_id,
+            uuid_to_base64(replica.replica_directory_id),
+            replica.log_end_offset,
+            leader.log_end_offset - replica.log_end_offset,
             *(f"{max(0, now_ms - at_ms)} ms ago" if ago and at_ms != NEVER else at_ms for at_ms in times),
             status,
         )

@@ -1,7 +1,7 @@
-"""`tinykraft migrate check [--back] [--config server.properties]…`: what prevents a move to Apache Kafka, or back.
+"""`tinykraft migrate check [--back] [--config server.properties]…`: report what prevents a move to Apache Kafka, or back.
 
-The nodes move one by one, on their own directories (docs/migration.md). Seen through the Kafka protocol only, so that brokers of
-either kind answer; it changes nothing. Exit status 0 when the next node can move.
+The nodes move one by one, on their own directories (docs/migration.md). The check changes nothing and uses only the Kafka
+protocol, so it works with both kinds of broker. The exit status is 0 if the next node can move.
 """
 
 import argparse
@@ -26,10 +26,10 @@ from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import Unavailable, UsageError, check
-from tinykraft.cli.features import abilities
+from tinykraft.cli.features import api_versions
 from tinykraft.cli.metadata_quorum import MOVED, quorum_of
-from tinykraft.cli.migrate_controllers import controller_abilities, lagging_controllers
-from tinykraft.cli.migrate_stores import stores_for_kafka, stores_for_us
+from tinykraft.cli.migrate_controllers import controller_api_versions, lagging_controllers
+from tinykraft.cli.migrate_stores import store_problems_on_kafka, store_problems_on_tinykraft
 from tinykraft.cli.options import Parser, client_settings, connect, make_parser, read_properties, run
 from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.start import load_config
@@ -45,9 +45,9 @@ from tinykraft.sasl.listeners import JAAS_CONFIG, SERVER_HANDLER, checks_signatu
 
 CHECK = "check"
 OTHER_GROUPS = ("Streams",)
-# Each has a default that Apache Kafka lacks, or another one there.
+# Settings that must be explicit for Apache Kafka, which has no default for them, or a different one.
 TOLD_TO_KAFKA = ("node.id", "process.roles", "listeners", "controller.listener.names", "controller.quorum.voters", "log.dirs")
-# Listeners with these names need no listener.security.protocol.map there.
+# On Apache Kafka, listeners with these names need no listener.security.protocol.map.
 PROTOCOLS = {"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
 VALIDATOR = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
 SHOWN = 5
@@ -59,16 +59,16 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("migrate", __doc__)
-    made.add_argument("command", choices=(CHECK,), metavar=CHECK)
-    made.add_argument("--back", action="store_true", help="check the way from Apache Kafka to tinykraft")
-    made.add_argument(
+    parser = make_parser("migrate", __doc__)
+    parser.add_argument("command", choices=(CHECK,), metavar=CHECK)
+    parser.add_argument("--back", action="store_true", help="check the way from Apache Kafka to tinykraft")
+    parser.add_argument(
         "-c", "--config", action="append", default=[], metavar="FILE", help="also check this server.properties of a node"
     )
-    made.add_argument(
+    parser.add_argument(
         "--controller-config", metavar="FILE", help="client settings for controller-only nodes (default: --command-config)"
     )
-    return made
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -79,39 +79,39 @@ def _run(options: argparse.Namespace) -> int:
         raise UsageError(str(error)) from None
     with connect(options, "migrate", client) as cluster:
         cluster_id = cluster.describe().cluster_id
-        told = cluster.metadata(None)
+        metadata = cluster.metadata(None)
         quorum, endpoints = with_retries(lambda: quorum_of(cluster, controllers=False), MOVED)
         brokers = _registered_brokers(cluster)
-        controllers = sorted({one.replica_id for one in quorum.current_voters} - set(brokers))
-        problems = [*_out_of_sync(told, brokers), *lagging_controllers(quorum, controllers), *_moving(cluster)]
-        running = {node_id: abilities(cluster.node(node_id)) for node_id in cluster.node_ids()}
+        controllers = sorted({voter.replica_id for voter in quorum.current_voters} - set(brokers))
+        problems = [*_out_of_sync(metadata, brokers), *lagging_controllers(quorum, controllers), *_moving(cluster)]
+        running = {node_id: api_versions(cluster.node(node_id)) for node_id in cluster.node_ids()}
         for node_id in controllers:
             try:
-                running[node_id] = controller_abilities(endpoints.get(node_id, []), security)
+                running[node_id] = controller_api_versions(endpoints.get(node_id, []), security)
             except Unavailable as error:
                 problems.append(f"controller {node_id}: {error}; start it, or give its security settings in --controller-config")
-        settings = topic_settings(cluster, [str(topic.name) for topic in told.topics])
-        remarks = [*_stand_still(told, settings)]
+        settings = topic_settings(cluster, [str(topic.name) for topic in metadata.topics])
+        notes = [*_unwritable_during_restart(metadata, settings)]
         if options.back:
             problems += [*_features(cluster), *_directories(cluster), *_groups(cluster)]
-            remarks += _settings_without_effect(settings)
+            notes += _settings_without_effect(settings)
         for path in options.config:
-            problems += _settings_for_us(path) if options.back else _settings_for_kafka(path)
-            problems += _unguarded(cluster, path)
+            problems += _settings_for_tinykraft(path) if options.back else _settings_for_kafka(path)
+            problems += _missing_authorizer(cluster, path)
     nodes = sorted([*brokers, *controllers])
-    left = [one for one in nodes if one not in running or _is_apache_kafka(running[one]) == options.back]
+    left = [node_id for node_id in nodes if node_id not in running or _is_apache_kafka(running[node_id]) == options.back]
     kind = "tinykraft" if options.back else "Apache Kafka"
     print(f"cluster {cluster_id}, nodes {_listed(nodes)}; node {quorum.leader_id} has the active controller")
     for text in problems:
         print(f"fix first: {text}")
-    for text in remarks:
+    for text in notes:
         print(f"note: {text}")
     if problems:
         return 1
     if not left:
         print(f"done: every node is {kind}")
         return 0
-    order = sorted(left, key=lambda one: (one == quorum.leader_id, one))
+    order = sorted(left, key=lambda node_id: (node_id == quorum.leader_id, node_id))
     print(f"order: {_listed(order)} (the active controller last, so that it moves once)")
     print(f"next: stop node {order[0]}, start {kind} with its server.properties, do not format, and run this check again")
     return 0
@@ -121,32 +121,32 @@ def _listed(items: list[int]) -> str:
     return ", ".join(map(str, items))
 
 
-# Both ways.
+# Checks for both directions.
 
 
 def _registered_brokers(cluster: Cluster) -> list[int]:
     """The ids of all brokers, including those that are stopped."""
     response = cluster.any().ask(DescribeClusterRequest(include_fenced_brokers=True), DescribeClusterResponse)
     check(response.error_code, "the brokers", response.error_message)
-    return sorted(one.broker_id for one in response.brokers)
+    return sorted(broker.broker_id for broker in response.brokers)
 
 
-def _out_of_sync(told: MetadataResponse, brokers: list[int]) -> Iterator[str]:
-    """A node that is gone may stand in the metadata for a moment, but not in the ISRs."""
-    missing = sorted(set(brokers) - {broker.node_id for broker in told.brokers})
+def _out_of_sync(metadata: MetadataResponse, brokers: list[int]) -> Iterator[str]:
+    """Yield problems for stopped brokers and under-replicated partitions. The ISRs reveal a dead node that is still listed."""
+    missing = sorted(set(brokers) - {broker.node_id for broker in metadata.brokers})
     if missing:
         yield f"node {_listed(missing)} is not running as a broker: start it and wait until it is in sync, or decommission it"
     behind = [
         f"{topic.name}-{state.partition_index}"
-        for topic in told.topics
+        for topic in metadata.topics
         for state in topic.partitions
         if state.leader_id < 0 or len(state.isr_nodes) < len(state.replica_nodes)
     ]
     if behind:
-        yield f"{len(behind)} partitions are not in sync: {_some(behind)}; wait until every replica is in its ISR"
+        yield f"{len(behind)} partitions are not in sync: {_first_few(behind)}; wait until every replica is in its ISR"
 
 
-def _some(names: list[str]) -> str:
+def _first_few(names: list[str]) -> str:
     return ", ".join(names[:SHOWN]) + (", …" if len(names) > SHOWN else "")
 
 
@@ -154,11 +154,11 @@ def _moving(cluster: Cluster) -> Iterator[str]:
     response = cluster.any().ask(ListPartitionReassignmentsRequest(topics=None), ListPartitionReassignmentsResponse)
     check(response.error_code, "partitions that move", response.error_message)
     if response.topics:
-        yield f"partitions of {_some([topic.name for topic in response.topics])} are being reassigned: wait until that is done"
+        yield f"partitions of {_first_few([topic.name for topic in response.topics])} are being reassigned: wait until that is done"
 
 
-def _unguarded(cluster: Cluster, path: str) -> Iterator[str]:
-    """A node without the authorizer starts all the same, and lets everybody do everything."""
+def _missing_authorizer(cluster: Cluster, path: str) -> Iterator[str]:
+    """Yield a problem if the cluster has an authorizer and this file has none, since that node would allow every request."""
     # No ACL has an empty name: only the error code matters.
     request = DescribeAclsRequest(
         resource_type_filter=ResourceType.ANY,
@@ -172,22 +172,22 @@ def _unguarded(cluster: Cluster, path: str) -> Iterator[str]:
 
 
 def _is_apache_kafka(node: ApiVersionsResponse) -> bool:
-    """Apache Kafka knows features that this broker lacks."""
-    return any(one.name not in SUPPORTED_FEATURES for one in node.supported_features)
+    """Recognize Apache Kafka by its support for features that tinykraft lacks."""
+    return any(feature.name not in SUPPORTED_FEATURES for feature in node.supported_features)
 
 
-def _stand_still(told: MetadataResponse, settings: Settings) -> Iterator[str]:
-    """Topics that cannot do without one of their nodes."""
+def _unwritable_during_restart(metadata: MetadataResponse, settings: Settings) -> Iterator[str]:
+    """Yield a note about the topics that fall below min.insync.replicas while one node restarts."""
     names = [
         str(topic.name)
-        for topic in told.topics
+        for topic in metadata.topics
         if any(len(partition.replica_nodes) <= min_isr_of(settings[str(topic.name)]) for partition in topic.partitions)
     ]
     if names:
-        yield f"{_some(names)} reject writes while a node restarts: they need more replicas than {MIN_ISR}"
+        yield f"{_first_few(names)} reject writes while a node restarts: they need more replicas than {MIN_ISR}"
 
 
-# To Apache Kafka.
+# Checks for the move to Apache Kafka.
 
 
 def _settings_for_kafka(path: str) -> Iterator[str]:
@@ -221,25 +221,25 @@ def _settings_for_kafka(path: str) -> Iterator[str]:
     with contextlib.suppress(ConfigError):
         config = load_config(path, [])
         yield from (f"{path}: {problem}" for problem in _unsigned_on_kafka(config, given))
-        yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_kafka(config)))
+        yield from (f"{path}: {problem}" for problem in dict.fromkeys(store_problems_on_kafka(config)))
         yield from (f"{path}: on Apache Kafka, {problem}" for problem in outside_bounds(config.value))
 
 
 def _unsigned_on_kafka(config: BrokerConfig, given: Mapping[str, str]) -> Iterator[str]:
-    """A JWKS URL suffices here. Kafka's ``SaslChannelBuilder`` also needs the validator's class, under its full prefix."""
+    """Yield a problem where Kafka would accept unsigned tokens. Besides the JWKS URL, it needs the validator's class name."""
     for listener in filter(config.listens_on, config.sasl_listener_names):
         name = override_name(listener, SERVER_HANDLER, OAUTHBEARER)
         if checks_signatures(config, listener) and not given.get(name):
             yield f"on Apache Kafka, anybody could log in at {listener} with an unsigned token: add {name}={VALIDATOR}"
 
 
-# Back.
+# Checks for the move back to tinykraft.
 
 
-def _settings_for_us(path: str) -> Iterator[str]:
+def _settings_for_tinykraft(path: str) -> Iterator[str]:
     try:
         config = load_config(path, [])
-        yield from (f"{path}: {problem}" for problem in dict.fromkeys(stores_for_us(config)))
+        yield from (f"{path}: {problem}" for problem in dict.fromkeys(store_problems_on_tinykraft(config)))
         for listener in config.sasl_listener_names:
             enabled_mechanisms(config, listener)
     except ConfigError as error:
@@ -247,8 +247,8 @@ def _settings_for_us(path: str) -> Iterator[str]:
 
 
 def _features(cluster: Cluster) -> Iterator[str]:
-    """Levels that the cluster has agreed on and this release lacks."""
-    levels = {one.name: one.max_version_level for one in abilities(cluster.any()).finalized_features}
+    """Yield a problem if the cluster has finalized feature levels that this release does not support."""
+    levels = {feature.name: feature.max_version_level for feature in api_versions(cluster.any()).finalized_features}
     here = {name: SUPPORTED_FEATURES.get(name, (0, 0))[1] for name in sorted(levels)}
     higher = [name for name, highest in here.items() if levels[name] > highest]
     if higher:
@@ -271,16 +271,16 @@ def _groups(cluster: Cluster) -> Iterator[str]:
         found += [f"{group.group_id} ({group.group_type})" for group in response.groups]
     if found:
         yield (
-            f"groups of unsupported types would lose their offsets: {_some(sorted(found))}; "
+            f"groups of unsupported types would lose their offsets: {_first_few(sorted(found))}; "
             "stop their members, and restart them with group.protocol=classic"
         )
 
 
 def _settings_without_effect(settings: Settings) -> Iterator[str]:
     for topic, given in settings.items():
-        for one in given:
-            if one.config_source == ConfigSource.TOPIC and one.value is not None:
+        for setting in given:
+            if setting.config_source == ConfigSource.TOPIC and setting.value is not None:
                 try:
-                    parse_topic(one.name, one.value)
+                    parse_topic(setting.name, setting.value)
                 except ConfigError:
-                    yield f"{one.name}={one.value} of topic {topic} has no effect in tinykraft, and is kept"
+                    yield f"{setting.name}={setting.value} of topic {topic} has no effect in tinykraft, and is kept"

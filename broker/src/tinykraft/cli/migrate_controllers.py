@@ -11,7 +11,7 @@ from tinykraft_wire.protocol.messages.api_versions import ApiVersionsResponse
 from tinykraft_wire.protocol.messages.describe_quorum import Listener, ResponsePartitionData
 
 from tinykraft.cli.failures import Failure, Unavailable
-from tinykraft.cli.features import abilities
+from tinykraft.cli.features import api_versions
 from tinykraft.cli.wire import Connection
 
 TIMEOUT_S = 10.0
@@ -19,13 +19,13 @@ TIMEOUT_S = 10.0
 LAG_MS_MAX = 3000
 
 
-def controller_abilities(listeners: list[Listener], security: ClientSecurity) -> ApiVersionsResponse:
+def controller_api_versions(listeners: list[Listener], security: ClientSecurity) -> ApiVersionsResponse:
     """Return the ApiVersions response of the first listener that answers. Raises Unavailable, with the reasons, if none does."""
     reasons = []
     for listener in listeners:
         try:
             with closing(Connection(listener.host, listener.port, "tinykraft-migrate", TIMEOUT_S, security)) as connection:
-                return abilities(connection)
+                return api_versions(connection)
         except Failure as error:
             reasons.append(str(error))
     raise Unavailable("; ".join(reasons) or "the quorum knows no address for it")
@@ -34,7 +34,7 @@ def controller_abilities(listeners: list[Listener], security: ClientSecurity) ->
 def lagging_controllers(quorum: ResponsePartitionData, node_ids: Collection[int]) -> Iterator[str]:
     """Yield a problem for each of these voters that is behind, since stopping another one could then cost the majority."""
     # All times are by the leader's clock, and the leader itself is always caught up.
-    now_ms = max(one.last_caught_up_timestamp for one in quorum.current_voters)
-    for one in quorum.current_voters:
-        if one.replica_id in node_ids and now_ms - one.last_caught_up_timestamp > LAG_MS_MAX:
-            yield f"controller {one.replica_id} is behind the metadata log: wait until it has caught up"
+    now_ms = max(voter.last_caught_up_timestamp for voter in quorum.current_voters)
+    for voter in quorum.current_voters:
+        if voter.replica_id in node_ids and now_ms - voter.last_caught_up_timestamp > LAG_MS_MAX:
+            yield f"controller {voter.replica_id} is behind the metadata log: wait until it has caught up"

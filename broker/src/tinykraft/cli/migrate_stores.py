@@ -1,6 +1,6 @@
-"""For `tinykraft migrate check`: the TLS settings of a node that the other kind of broker would not start with.
+"""Finds, for `tinykraft migrate check`, the TLS key stores and trust stores that the other kind of broker would reject.
 
-A store that cannot be read is passed over: the check may run on another machine than the node.
+A store that cannot be read is skipped, because the check may run on a different machine than the node.
 """
 
 from collections.abc import Iterator, Mapping
@@ -13,31 +13,31 @@ from tinykraft.config import BrokerConfig
 from tinykraft.server.certificates import tls_settings
 
 
-class _Elsewhere(Exception):
-    """The file is not on this machine, or not for this user."""
+class _Unreadable(Exception):
+    """The file is not on this machine, or this user may not read it."""
 
 
 def _read(path: str) -> bytes:
     try:
         return read_file(path)
     except (OSError, ValueError) as error:
-        raise _Elsewhere from error
+        raise _Unreadable from error
 
 
-def stores_for_us(config: BrokerConfig) -> Iterator[str]:
-    """Above all, stores in JKS."""
+def store_problems_on_tinykraft(config: BrokerConfig) -> Iterator[str]:
+    """Yield a message for each TLS listener that tinykraft could not start, usually because a store is in JKS format."""
     for listener in config.tls_listener_names:
         settings = tls_settings(config, listener)
         try:
             server_context(settings, pem_of(settings, _read))
         except TlsConfigError as error:
             yield str(error)
-        except _Elsewhere:
+        except _Unreadable:
             continue
 
 
-def stores_for_kafka(config: BrokerConfig) -> Iterator[str]:
-    """Kafka goes by the type that a store is said to have, and knows one format of keys."""
+def store_problems_on_kafka(config: BrokerConfig) -> Iterator[str]:
+    """Yield a message for each store that Apache Kafka would reject. It trusts `ssl.*.type`, and reads only PKCS #8 keys."""
     for listener in config.tls_listener_names:
         settings = tls_settings(config, listener)
         for store, location, inline in (("keystore", KEY_STORE, KEY), ("truststore", TRUST_STORE, TRUSTED)):
@@ -54,5 +54,5 @@ def stores_for_kafka(config: BrokerConfig) -> Iterator[str]:
 def _text(settings: Mapping[str, str], location: str, inline: str) -> str:
     try:
         return _read(settings[location]).decode("latin-1") if settings[location] else settings[inline]
-    except _Elsewhere:
+    except _Unreadable:
         return ""

@@ -1,4 +1,4 @@
-"""Decides, without I/O, what `rebalance` and `decommission` may do with a layout, so that they refuse before their first change.
+"""Validates the plans of `rebalance` and `decommission` without I/O, so that the commands fail before they change anything.
 
 They give a move a new target instead of cancelling it. Cancelling drops the new replicas at once, and those may be the only
 ones in sync. A new target is always safe: the controller drops replicas only when the target is in sync. Only `stuck_moves` are
@@ -35,7 +35,7 @@ def redirections(layout: Layout, leaving: int | None) -> Moves:
     for key, move in sorted(layout.moves.items()):
         if staying.keys() >= set(move.awaited):
             continue
-        # The controller may wait for all of the new target, so a broker that is down stays in it only for want of another.
+        # The controller may wait for the whole new target, so a broker that is down stays in it only if there is no other.
         candidates = [
             broker for broker in staying.values() if broker.id in move.replicas or not (broker.fenced or broker.cordoned)
         ]
@@ -125,7 +125,7 @@ def check_leaders(states: PartitionStates, moves: Moves) -> None:
 
 
 def warnings(layout: Layout, moves: Moves, settings: Mapping[tuple[str, str], str]) -> list[str]:
-    """What the moves put at risk, given `MIN_ISR` and `UNCLEAN_ELECTION` by topic and name."""
+    """Return warnings about the risks of the moves. `settings` has `MIN_ISR` and `UNCLEAN_ELECTION` by topic and name."""
     racks = {broker.id: broker.rack for broker in layout.brokers if not broker.fenced}
     found: list[risks.Risk] = []
     for topic, indexes in by_topic(moves).items():

@@ -28,9 +28,9 @@ from tinykraft.cli.retrying import PAUSE_S, through_failover
 from tinykraft.cli.throttles import is_throttled
 
 MAX_POLL_S = 1.0
-# Longer than the window of a throttle, during which a move may rightly stand still.
+# Longer than a throttle's quota window, during which a healthy move may make no progress.
 WARN_AFTER_S = 20.0
-# How often a line is written if the output is no terminal.
+# How often progress is printed if the output is not a terminal.
 LINE_EVERY_S = 5.0
 BAR_WIDTH = 24
 MAX_NAMED = 5
@@ -39,7 +39,7 @@ FULL_BELOW_BYTES = 1 << 20
 
 
 class Progress:
-    """Follows some moves to their end."""
+    """Polls a set of reassignments until they complete, and prints a progress bar."""
 
     def __init__(self, cluster: Cluster, moves: Moves) -> None:
         self._cluster, self._clock, self._moves = cluster, cluster.clock, moves
@@ -55,7 +55,7 @@ class Progress:
         self._line_is_open = False
 
     def wait(self, stall_timeout_s: float) -> None:
-        """Raises Failure if the moves get no nearer to their end for `stall_timeout_s`, or were cancelled."""
+        """Wait for the moves. Raises Failure if they make no progress for `stall_timeout_s`, or were cancelled."""
         least, since, warned, pause = (len(self._moves) + 1, 0), self._clock.monotonic(), False, PAUSE_S
         try:
             while True:
@@ -148,12 +148,12 @@ class Progress:
 
 
 def first_few(texts: Collection[str]) -> str:
-    """A list for a message, which stays short however many partitions it is about."""
+    """Join the first `MAX_NAMED` texts for a message, and count the rest."""
     return "; ".join(list(texts)[:MAX_NAMED]) + (f"; and {len(texts) - MAX_NAMED} more" if len(texts) > MAX_NAMED else "")
 
 
 def in_units(size: int) -> str:
-    """Bytes in decimal units."""
+    """Format a number of bytes in decimal units, as in "1.5 MB"."""
     for unit, scale in (("TB", 10**12), ("GB", 10**9), ("MB", 10**6), ("kB", 10**3)):
         if size >= scale:
             return f"{size / scale:.1f} {unit}"

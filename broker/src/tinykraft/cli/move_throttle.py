@@ -6,7 +6,7 @@ What belongs to these commands is marked in the settings themselves, so that a l
 - Beside each rate that they set, the same request stores a marker with that rate and the one before it. Both are in the marker's
   name, because brokers store settings with unknown names but never return their values.
 
-A rate that somebody has changed since it was set is theirs, and stays. Every change is repeated until the brokers show it.
+A rate that somebody else has changed since is left as it is. Every change is repeated until the brokers report it.
 """
 
 import re

@@ -70,11 +70,11 @@ class Mover:
             cluster.node_ids()  # This asks the next bootstrap server.
 
     def retried(self, ask: Callable[[], T]) -> T:
-        """Call `ask` until it gets through a failover. It must be safe to repeat."""
+        """Call `ask`, retrying during a broker or controller failover. It must be idempotent."""
         return through_failover(ask, self._cluster.clock)
 
     def layout(self) -> Layout:
-        """Moves of other topics, and of topics that the user may not describe, are left out."""
+        """Read the layout, leaving out the moves of unselected topics and of topics that the user may not describe."""
         layout = self.retried(lambda: read_layout(self._cluster, self._topics))
         return layout._replace(moves={key: move for key, move in layout.moves.items() if key in layout.states})
 
@@ -208,15 +208,17 @@ class Mover:
     def _elect_leaders(self) -> None:
         """Raises Unavailable, so that it is called again, until the metadata shows every preferred replica in sync as leader."""
         states = partition_states(self._cluster, self._topics)
-        due = [key for key, one in states.items() if one.replica_nodes[0] in set(one.isr_nodes) - {one.leader_id}]
+        due = [key for key, state in states.items() if state.replica_nodes[0] in set(state.isr_nodes) - {state.leader_id}]
         due = [key for key in due if states[key].leader_id != NO_LEADER]
         if not due:
             return
-        topics = [TopicPartitions(topic=name, partitions=some) for name, some in by_topic(due[:PARTITIONS_PER_REQUEST]).items()]
+        topics = [
+            TopicPartitions(topic=name, partitions=indexes) for name, indexes in by_topic(due[:PARTITIONS_PER_REQUEST]).items()
+        ]
         request = ElectLeadersRequest(election_type=ELECTIONS["preferred"], topic_partitions=topics, timeout_ms=TIMEOUT_MS)
         response = self._cluster.any().ask(request, ElectLeadersResponse)
         check(response.error_code, "electing leaders")
-        codes = [one.error_code for topic in response.replica_election_results for one in topic.partition_result]
+        codes = [result.error_code for topic in response.replica_election_results for result in topic.partition_result]
         if elected := codes.count(ErrorCode.NONE):
             print(f"Elected the preferred leader of {elected} partition(s).")
         raise Unavailable(f"the preferred replica does not become the leader of {first_few([name_of(key) for key in due])}")

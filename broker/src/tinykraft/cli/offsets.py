@@ -1,4 +1,4 @@
-"""Offsets of partitions by time, asked of their leaders."""
+"""Looks up the offsets of partitions by timestamp, with ListOffsets requests to their leaders."""
 
 from collections.abc import Iterable, Mapping
 
@@ -24,9 +24,10 @@ TopicPartition = tuple[str, int]
 def list_offsets(
     cluster: Cluster, partitions: Iterable[TopicPartition], timestamp: int, isolation_level: int = READ_UNCOMMITTED
 ) -> dict[TopicPartition, int]:
-    """-1 where no record is that new.
+    """Return each partition's first offset at or after `timestamp`, or -1 if it has no such record.
 
-    Raises KafkaError that names the topic or partition that is not there; waits for leaders.
+    `timestamp` may also be LATEST, EARLIEST or MAX_TIMESTAMP. Retries while leaders move. Raises KafkaError for an unknown
+    partition.
     """
     wanted = sorted(set(partitions))
 
@@ -39,10 +40,7 @@ def list_offsets(
 
 
 def by_leader(partitions: Iterable[TopicPartition], leaders: Mapping[str, Mapping[int, int]]) -> dict[int, dict[str, list[int]]]:
-    """Leader -> topic -> partitions.
-
-    Raises KafkaError that names a partition that its topic does not have, or that has no leader.
-    """
+    """Group partitions by leader, and then by topic. Raises KafkaError if a partition does not exist or has no leader."""
     found: dict[int, dict[str, list[int]]] = {}
     for topic, index in partitions:
         leader = leaders[topic].get(index)
@@ -73,8 +71,8 @@ def _ask_leaders(
         connection = cluster.node(leader)
         pending.append((connection, connection.begin(request)))
     found: dict[TopicPartition, int] = {}
-    for connection, one in pending:
-        for topic in connection.wait(one, ListOffsetsResponse).topics:
+    for connection, sent in pending:
+        for topic in connection.wait(sent, ListOffsetsResponse).topics:
             for response in topic.partitions:
                 check(response.error_code, f"{topic.name}-{response.partition_index}")
                 found[topic.name, response.partition_index] = response.offset

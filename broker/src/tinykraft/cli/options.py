@@ -1,4 +1,4 @@
-"""What the tools have in common: options, settings, failures as one line, a clean end by signal."""
+"""What the commands share: the argument parser, client settings, connecting, and turning errors and signals into exit codes."""
 
 import argparse
 import contextlib
@@ -22,15 +22,15 @@ from tinykraft.cli.files import read_text
 from tinykraft.cli.wire import REQUEST_TIMEOUT_S
 
 DEFAULT_BOOTSTRAP = "localhost:9092"
-# As a shell says that a command ended by this signal.
+# As in a shell, a command that a signal ends exits with this plus the signal's number.
 BY_SIGNAL = 128
-# Settings of Kafka's clients that every tool takes.
+# The Kafka client settings that every command accepts.
 COMMON_SETTINGS = frozenset({"client.id", "request.timeout.ms", "default.api.timeout.ms", "security.protocol"})
 SETTING_NAME = re.compile(r"[a-z.]+")
 
 
 class EndedBySignal(BaseException):
-    """SIGINT or SIGTERM came; passes every `except Exception` by."""
+    """SIGINT or SIGTERM was received. It is a BaseException so that `except Exception` does not catch it."""
 
     def __init__(self, number: int) -> None:
         super().__init__(number)
@@ -47,7 +47,7 @@ class Parser(argparse.ArgumentParser):
         raise UsageError(f"{message}; see {self.prog} --help")
 
     def refuse(self, *options: str, value: bool = True, why: str = "") -> None:
-        """Options of Kafka's script that are known and not supported here."""
+        """Add hidden options of Kafka's script that raise "not supported". `value` says whether they take a value."""
         for option in options:
             nargs = 1 if value else 0
             self.add_argument(option, action=_Refused, nargs=nargs, const=why, help=argparse.SUPPRESS)
@@ -61,29 +61,29 @@ class _Refused(argparse.Action):
 
 
 def make_parser(name: str, description: str | None, *, controllers: bool = False) -> Parser:
-    """A parser with the options every tool has; `controllers`: it can ask them as well."""
-    made = Parser(
+    """Return a parser with the options of every command. `controllers` adds --bootstrap-controller."""
+    parser = Parser(
         prog=f"tinykraft {name}",
         description=description,
         allow_abbrev=False,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    whom = made.add_mutually_exclusive_group()
-    whom.add_argument(
+    bootstrap = parser.add_mutually_exclusive_group()
+    bootstrap.add_argument(
         BOOTSTRAP_SERVER,
         default=DEFAULT_BOOTSTRAP,
         metavar="HOST:PORT[,…]",
         help=f"the brokers to connect to first (default: {DEFAULT_BOOTSTRAP})",
     )
     if controllers:
-        whom.add_argument(BOOTSTRAP_CONTROLLER, metavar="HOST:PORT[,…]", help="connect to controllers instead of brokers")
-    made.add_argument("--command-config", metavar="FILE", help="a properties file with client settings, such as a login")
-    made.add_argument("--version", action="version", version=__version__)
-    return made
+        bootstrap.add_argument(BOOTSTRAP_CONTROLLER, metavar="HOST:PORT[,…]", help="connect to controllers instead of brokers")
+    parser.add_argument("--command-config", metavar="FILE", help="a properties file with client settings, such as a login")
+    parser.add_argument("--version", action="version", version=__version__)
+    return parser
 
 
 def at_least(least: int) -> Callable[[str], int]:
-    """The `type` of an option that is a whole number, small enough for the protocol's 64 bits."""
+    """Return an argparse `type` for an integer from `least` up to the protocol's 64-bit maximum."""
 
     def parse(text: str) -> int:
         if not re.fullmatch("-?[0-9]{1,19}", text) or not least <= int(text) < 2**63:
@@ -97,7 +97,7 @@ def at_least(least: int) -> Callable[[str], int]:
 
 
 def run(parser: Parser, argv: list[str], action: Callable[[argparse.Namespace], int]) -> int:
-    """Parse and do it; the exit status. What goes wrong is one line on standard error; a broken pipe is `main`'s business."""
+    """Parse `argv`, call `action` and return the exit status. Expected errors are printed as one line on standard error."""
     try:
         with ending_by_signal():
             status = action(parser.parse_args(argv))
@@ -113,7 +113,7 @@ def run(parser: Parser, argv: list[str], action: Callable[[argparse.Namespace], 
 
 
 def connect(options: argparse.Namespace, name: str, settings: Mapping[str, str]) -> Cluster:
-    """The cluster of --bootstrap-server, or of --bootstrap-controller where a tool has that."""
+    """Return a `Cluster` for --bootstrap-server, or for --bootstrap-controller if that is given."""
     timeout_s = number(settings, "request.timeout.ms", int(REQUEST_TIMEOUT_S * 1000), 1) / 1000
     client_id = settings.get("client.id", f"tinykraft-{name}")
     try:
@@ -126,23 +126,23 @@ def connect(options: argparse.Namespace, name: str, settings: Mapping[str, str])
 
 
 def hush_stdout() -> None:
-    """The reader of our output has closed it; Python must not complain at exit."""
+    """Redirect standard output to /dev/null after a broken pipe, so that Python's flush at exit prints no error."""
     with contextlib.suppress(OSError, ValueError):
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 @contextlib.contextmanager
 def ending_by_signal() -> Iterator[None]:
-    """SIGINT and SIGTERM raise EndedBySignal within."""
+    """Make SIGINT and SIGTERM raise EndedBySignal inside this context. It has no effect outside the main thread."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    before = {one: signal.signal(one, _end) for one in (signal.SIGINT, signal.SIGTERM)}
+    before = {signal_number: signal.signal(signal_number, _end) for signal_number in (signal.SIGINT, signal.SIGTERM)}
     try:
         yield
     finally:
-        for one, handler in before.items():
-            signal.signal(one, handler)
+        for signal_number, handler in before.items():
+            signal.signal(signal_number, handler)
 
 
 def _end(number: int, frame: FrameType | None) -> None:
@@ -155,9 +155,9 @@ def _end(number: int, frame: FrameType | None) -> None:
 def client_settings(
     file: str | None, pairs: list[str], known: Collection[str] = (), option: str = "--command-property"
 ) -> dict[str, str]:
-    """The settings of a client; those of options win. Raises UsageError that names an option that is not supported.
+    """Merge a properties file with `key=value` options, which win. Raises UsageError for an unsupported setting in the options.
 
-    One file serves many clients, so what this one does not use of it is only mentioned.
+    One file often serves many clients, so an unsupported setting in the file only gives a warning.
     """
     supported = sorted({*COMMON_SETTINGS, *known})
 
@@ -172,19 +172,19 @@ def client_settings(
     if idle := [name for name in of_options if name.startswith("ssl.") and not protocol.endswith("SSL")]:
         raise UsageError(f"the setting {', '.join(idle)} is not supported with security.protocol={protocol}; set SSL or SASL_SSL")
     if unused := unknown_among(of_file):
-        # A line that has lost its place in a JAAS entry may hold a password, even in its name.
+        # A stray line of a multi-line JAAS entry may hold a password, even in what looks like its name.
         shown = [name if SETTING_NAME.fullmatch(name) else "a line that is no setting" for name in unused]
         print(f"tinykraft: ignored in {file}: {', '.join(dict.fromkeys(shown))}", file=sys.stderr)
     return {name: value for name, value in of_file.items() if name not in unused} | of_options
 
 
 def read_properties(file: str | None) -> dict[str, str]:
-    """A properties file; none gives nothing. Raises UsageError if it cannot be read."""
+    """Parse a properties file, or return {} for None. Raises UsageError if it cannot be read."""
     return {} if file is None else parse_properties(read_text(file))
 
 
 def key_values(pairs: list[str], option: str) -> dict[str, str]:
-    """`key=value` options as a mapping."""
+    """Parse `key=value` options into a dict. Raises UsageError, which names `option`, if one is malformed."""
     found = {}
     for pair in pairs:
         key, separator, value = pair.partition("=")
@@ -195,7 +195,7 @@ def key_values(pairs: list[str], option: str) -> dict[str, str]:
 
 
 def number(settings: Mapping[str, str], name: str, default: int, least: int) -> int:
-    """A setting as a number. Raises UsageError if it is none, or less than it may be."""
+    """Return an integer setting. Raises UsageError if it is not an integer, or is below `least`."""
     text = settings.get(name)
     if text is None:
         return default
@@ -209,7 +209,7 @@ def number(settings: Mapping[str, str], name: str, default: int, least: int) -> 
 
 
 def flag(settings: Mapping[str, str], name: str, default: bool) -> bool:
-    """A setting as true or false."""
+    """Return a boolean setting. Raises UsageError unless it is true or false."""
     text = settings.get(name, str(default)).strip().lower()
     if text not in ("true", "false"):
         raise UsageError(f"{name}={text} is neither true nor false")
@@ -217,7 +217,7 @@ def flag(settings: Mapping[str, str], name: str, default: bool) -> bool:
 
 
 def choice(settings: Mapping[str, str], name: str, default: str, allowed: Collection[str]) -> str:
-    """A setting that has a few values."""
+    """Return a setting that must be one of `allowed`. Raises UsageError otherwise."""
     value = settings.get(name, default)
     if value not in allowed:
         raise UsageError(f"{name}={value} is not supported, only {', '.join(sorted(allowed))}")
@@ -225,17 +225,17 @@ def choice(settings: Mapping[str, str], name: str, default: str, allowed: Collec
 
 
 def partitions_of(text: str) -> tuple[str, list[int] | None]:
-    """`topic`, or `topic:0,1,2`."""
+    """Parse `topic` or `topic:0,1,2` into the topic and its partitions, which are None if none is listed."""
     topic, separator, numbers = text.rpartition(":") if ":" in text else (text, "", "")
     if not separator:
         return text, None
-    if not topic or not all(one.strip().isascii() and one.strip().isdigit() for one in numbers.split(",")):
+    if not topic or not all(index.strip().isascii() and index.strip().isdigit() for index in numbers.split(",")):
         raise UsageError(f"{text} is not of the form topic:0,1,2")
-    return topic, [int(one) for one in numbers.split(",")]
+    return topic, [int(index) for index in numbers.split(",")]
 
 
 def compile_pattern(text: str, option: str) -> re.Pattern[str]:
-    """A topic pattern of Kafka's tools: a regular expression, `,` means `|`. Raises UsageError if it is malformed."""
+    """Compile a topic regex as Kafka's tools do, where `,` means `|`. Raises UsageError if it is malformed."""
     try:
         return re.compile(text.strip().strip("\"'").replace(",", "|"))
     except re.error as error:

@@ -1,4 +1,4 @@
-"""The JSON files that name partitions, as Kafka's tools read them: `{"partitions": [{"topic": "foo", "partition": 1, …}]}`."""
+"""Reads the JSON files in which Kafka's tools list partitions: `{"partitions": [{"topic": "foo", "partition": 1, …}]}`."""
 
 import json
 from collections import Counter
@@ -12,17 +12,17 @@ from tinykraft.cli.files import read_text
 
 
 def read_partitions(path: str, form: str, numbers: Sequence[str] = ("partition",)) -> list[dict[str, Any]]:
-    """The partitions in a file, each with a topic and these numbers.
+    """Return the partition objects of a file. Each has a "topic" and the integer fields named in `numbers`.
 
-    Raises UsageError if the file cannot be read, is not of the `form`, or names a partition twice.
+    Raises UsageError if the file cannot be read, names a partition twice, or is malformed. The message shows `form` as an example.
     """
     return partitions_in(read_json(path), path, form, numbers)
 
 
 def read_json(path: str) -> dict[str, Any]:
-    """The object in a file, or an empty one if it holds another value. Raises UsageError if it cannot be read as JSON."""
+    """Return the JSON object in a file, or {} if it holds another type. Raises UsageError if it is not valid JSON."""
     try:
-        # No name of a topic has a blank, so each is one between tokens.
+        # Pasted text can contain Unicode spaces, which JSON rejects. Topic names have no spaces, so replacing them is safe.
         found: Any = json.loads(read_text(path).translate(dict.fromkeys(map(ord, BLANKS), " ")))
     except (ValueError, RecursionError) as error:
         raise UsageError(f"{path} is not valid JSON: {error}") from error
@@ -30,7 +30,7 @@ def read_json(path: str) -> dict[str, Any]:
 
 
 def partitions_in(found: dict[str, Any], path: str, form: str, numbers: Sequence[str] = ("partition",)) -> list[dict[str, Any]]:
-    """As `read_partitions`, for a file that has been read."""
+    """Like `read_partitions`, for the object that `read_json` has returned."""
     parts = found.get("partitions")
     if not isinstance(parts, list) or not all(_is_partition(part, numbers) for part in parts):
         raise UsageError(f"{path} is not of the form {form}")

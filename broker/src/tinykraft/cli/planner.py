@@ -59,10 +59,10 @@ def plan(
 
     With `leaving`, only the partitions of that broker move. With `even_bytes`, even bytes count for more than few copies.
     """
-    ordered = sorted(partitions, key=lambda one: (one.size, one.key))
+    ordered = sorted(partitions, key=lambda partition: (partition.size, partition.key))
     placer = _Placer(brokers, ordered, leaving)
     # The largest are placed first, so that the small ones can fill the gaps.
-    replicas = [placer.place(one, replication_factor or len(one.replicas)) for one in reversed(ordered)][::-1]
+    replicas = [placer.place(partition, replication_factor or len(partition.replicas)) for partition in reversed(ordered)][::-1]
     balancer = Balancer(replicas, placer.usable, placer.racks, only_new=leaving is not None)
     balancer.even_counts()
     balancer.even_bytes(extra_moves=False)
@@ -70,34 +70,34 @@ def plan(
         balancer.even_bytes(extra_moves=True)
     leaders = _leaders(replicas, placer.usable, only_new=leaving is not None)
     changed = {}
-    for one, item, leader in zip(ordered, replicas, leaders, strict=True):
-        kept = [broker for broker in one.replicas if broker in item.brokers]
+    for partition, item, leader in zip(ordered, replicas, leaders, strict=True):
+        kept = [broker for broker in partition.replicas if broker in item.brokers]
         target = tuple(dict.fromkeys([leader, *kept, *item.brokers]))
-        if target != one.replicas:
-            changed[one.key] = target
+        if target != partition.replicas:
+            changed[partition.key] = target
     return dict(sorted(changed.items()))
 
 
 def _leaders(replicas: list[Item], usable: list[int], *, only_new: bool) -> list[int]:
     """Choose preferred leaders. It is the same problem again, with one replica that must be on one of the partition's brokers."""
     items = []
-    for one in replicas:
-        leader = one.before[0]
-        if leader not in one.brokers:
-            leader = max(one.brokers, key=lambda broker: (broker in usable, broker not in one.before))
-        items.append(Item(one.topic, one.size, one.before[:1], [leader], one.brokers))
+    for item in replicas:
+        leader = item.before[0]
+        if leader not in item.brokers:
+            leader = max(item.brokers, key=lambda broker: (broker in usable, broker not in item.before))
+        items.append(Item(item.topic, item.size, item.before[:1], [leader], item.brokers))
     if not only_new:
         # Writes often go to few topics, so the leaders of each topic that moves are first spread by themselves.
-        moving: dict[str, list[Item]] = {one.topic: [] for one in replicas if set(one.before) != set(one.brokers)}
-        for one in items:
-            moving.get(one.topic, []).append(one)
-        for some in moving.values():
-            if len({one.brokers[0] for one in some}) < len(some):
-                holders = {broker for one in some for broker in one.allowed or ()}
-                Balancer(some, sorted(holders.intersection(usable)), {}, only_new=False).even_counts()
-        items = [one._replace(before=tuple(one.brokers)) for one in items]
+        moving: dict[str, list[Item]] = {item.topic: [] for item in replicas if set(item.before) != set(item.brokers)}
+        for item in items:
+            moving.get(item.topic, []).append(item)
+        for of_topic in moving.values():
+            if len({item.brokers[0] for item in of_topic}) < len(of_topic):
+                holders = {broker for item in of_topic for broker in item.allowed or ()}
+                Balancer(of_topic, sorted(holders.intersection(usable)), {}, only_new=False).even_counts()
+        items = [item._replace(before=tuple(item.brokers)) for item in items]
     Balancer(items, usable, {}, only_new=only_new).even_counts()
-    return [one.brokers[0] for one in items]
+    return [item.brokers[0] for item in items]
 
 
 class _Placer:
@@ -105,24 +105,24 @@ class _Placer:
 
     def __init__(self, brokers: Sequence[Broker], partitions: Sequence[Partition], leaving: int | None) -> None:
         self._leaving = leaving
-        self._staying = {one.id: one for one in sorted(brokers) if one.id != leaving}
-        self.usable = [one.id for one in self._staying.values() if not one.fenced and not one.cordoned]
+        self._staying = {broker.id: broker for broker in sorted(brokers) if broker.id != leaving}
+        self.usable = [broker.id for broker in self._staying.values() if not broker.fenced and not broker.cordoned]
         # A broker without a rack is not known to fail with any other, so it is a rack of its own.
-        self.racks: dict[int, Rack] = {one.id: one.rack or one.id for one in self._staying.values()}
+        self.racks: dict[int, Rack] = {broker.id: broker.rack or broker.id for broker in self._staying.values()}
         self._counts: Counter[int] = Counter()
         self._topic_counts: defaultdict[str, dict[int, int]] = defaultdict(dict)
-        for one in partitions:
-            self._count(one.topic, one.replicas, 1)
+        for partition in partitions:
+            self._count(partition.topic, partition.replicas, 1)
 
-    def place(self, one: Partition, factor: int) -> Item:
-        present = [broker for broker in one.replicas if broker in self._staying]
-        valid = factor == len(one.replicas) == len({self.racks[broker] for broker in present})
-        if valid or self._leaving not in (None, *one.replicas):
-            return Item(one.topic, one.size, one.replicas, list(one.replicas))
-        self._count(one.topic, one.replicas, -1)
+    def place(self, partition: Partition, factor: int) -> Item:
+        present = [broker for broker in partition.replicas if broker in self._staying]
+        valid = factor == len(partition.replicas) == len({self.racks[broker] for broker in present})
+        if valid or self._leaving not in (None, *partition.replicas):
+            return Item(partition.topic, partition.size, partition.replicas, list(partition.replicas))
+        self._count(partition.topic, partition.replicas, -1)
         chosen = self._fixed(present, factor)
         movable = [broker for broker in present if broker in self.usable]
-        of_topic = self._topic_counts[one.topic]
+        of_topic = self._topic_counts[partition.topic]
         while len(chosen) < factor:
             used = {self.racks[broker] for broker in chosen}
             candidates = (
@@ -132,10 +132,10 @@ class _Placer:
                 or [broker for broker in self.usable if broker not in chosen]
             )
             if not candidates:
-                raise Failure(self._too_few(one, factor, chosen))
+                raise Failure(self._too_few(partition, factor, chosen))
             chosen.append(min([(of_topic.get(broker, 0), self._counts[broker], broker) for broker in candidates])[-1])
-        self._count(one.topic, chosen, 1)
-        return Item(one.topic, one.size, one.replicas, chosen)
+        self._count(partition.topic, chosen, 1)
+        return Item(partition.topic, partition.size, partition.replicas, chosen)
 
     def _fixed(self, present: list[int], factor: int) -> list[int]:
         """The replicas that do not move. A lower replication factor drops those on fenced brokers first, then on cordoned."""
@@ -150,12 +150,12 @@ class _Placer:
             self._counts[broker] += step
             of_topic[broker] = of_topic.get(broker, 0) + step
 
-    def _too_few(self, one: Partition, factor: int, chosen: list[int]) -> str:
+    def _too_few(self, partition: Partition, factor: int, chosen: list[int]) -> str:
         others = [broker for broker in self._staying.values() if broker.id not in chosen]
         reasons = "".join(f"; broker {broker.id} is {'fenced' if broker.fenced else 'cordoned'}" for broker in others)
-        lower = f", or run tinykraft rebalance --topic {one.topic} --replication-factor {len(chosen)}" if chosen else ""
+        lower = f", or run tinykraft rebalance --topic {partition.topic} --replication-factor {len(chosen)}" if chosen else ""
         free = ", start a fenced one or lift a cordon" if others else ""
         return (
-            f"{one.topic}-{one.partition} needs {factor} replica(s), but only {len(chosen)} broker(s) can hold one{reasons}. "
+            f"{partition.topic}-{partition.partition} needs {factor} replica(s), but only {len(chosen)} broker(s) can hold one{reasons}. "
             f"Add a broker{free}{lower}"
         )

@@ -12,7 +12,7 @@ from tinykraft_wire.protocol.messages.remove_raft_voter import RemoveRaftVoterRe
 from tinykraft_wire.protocol.types import uuid_from_base64, uuid_to_base64
 
 from tinykraft.cli.failures import Failure, UsageError, check
-from tinykraft.cli.features import abilities
+from tinykraft.cli.features import api_versions
 from tinykraft.cli.options import client_settings, connect, read_properties
 from tinykraft.cli.retrying import with_retries
 from tinykraft.cli.start import find_host_name
@@ -22,14 +22,14 @@ from tinykraft.log.properties import DirectoryError, MetaProperties
 from tinykraft.metadata.image import RESERVED_DIRECTORIES
 from tinykraft.raft.endpoints import own_endpoints
 
-# The leader has moved, another change is under way, or the new voter is still catching up.
+# Retriable errors: the leader has moved, another change is in progress, or the new voter is still catching up.
 NOT_YET = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT)
-# The beginnings of the settings that say who a controller is and where. Its others may be meant for Apache Kafka.
+# The prefixes of the settings that identify and locate a controller. Other settings may be valid only on Apache Kafka.
 IDENTITY = ("node.id", "process.roles", "listener", "advertised.", "controller.", "inter.broker.", "log.dir")
 
 
 def parse_directory_id(text: str, option: str) -> UUID:
-    """Raises UsageError, which names the option, unless the text is an id that a directory can have."""
+    """Parse a base64 directory id. Raises UsageError, which names the option, if it is malformed or reserved."""
     try:
         if (found := uuid_from_base64(text)).int >= RESERVED_DIRECTORIES:
             return found
@@ -48,7 +48,7 @@ def add_controller(options: argparse.Namespace) -> None:
     if "node.id" not in settings:
         raise UsageError("add-controller needs --command-config with the properties file of the new controller, and its node.id")
     config, meta = _identity(settings, options.command_config)
-    listeners = [Listener(name=one.name, host=one.host, port=one.port) for one in own_endpoints(config, {})]
+    listeners = [Listener(name=endpoint.name, host=endpoint.host, port=endpoint.port) for endpoint in own_endpoints(config, {})]
     request = AddRaftVoterRequest(
         cluster_id=meta.cluster_id, voter_id=config.node_id, voter_directory_id=meta.directory_id, listeners=listeners
     )
@@ -57,7 +57,7 @@ def add_controller(options: argparse.Namespace) -> None:
     print(
         f"{'DRY RUN of adding' if options.dry_run else 'Added'} controller {config.node_id} "
         f"with directory id {uuid_to_base64(meta.directory_id)} "
-        f"and endpoints: {', '.join(endpoint_text(one.name, one.host, one.port) for one in listeners)}"
+        f"and endpoints: {', '.join(endpoint_text(listener.name, listener.host, listener.port) for listener in listeners)}"
     )
 
 
@@ -95,7 +95,7 @@ def _submit(
 ) -> None:
     with connect(options, "metadata-quorum", settings) as cluster:
         cluster.describe()
-        if all(api.api_key != ApiKey.ADD_RAFT_VOTER for api in abilities(cluster.any()).api_keys):
+        if all(api.api_key != ApiKey.ADD_RAFT_VOTER for api in api_versions(cluster.any()).api_keys):
             raise Failure(
                 f"the release of {cluster.any().address} cannot change voters: restart every node on this release first"
             )

@@ -48,8 +48,8 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("reassign-partitions", __doc__, controllers=True)
-    actions = made.add_mutually_exclusive_group(required=True)
+    parser = make_parser("reassign-partitions", __doc__, controllers=True)
+    actions = parser.add_mutually_exclusive_group(required=True)
     for action, text in {
         "generate": "propose an assignment, and change nothing",
         "execute": "start the reassignments of a file",
@@ -58,24 +58,26 @@ def _parser() -> Parser:
         "list": "show all reassignments in progress",
     }.items():
         actions.add_argument(f"--{action}", dest="action", action="store_const", const=action, help=text)
-    made.add_argument(FILE, metavar="FILE", help=FORMAT)
-    made.add_argument("--topics-to-move-json-file", metavar="FILE", help=f"with --generate: {TOPICS_FORMAT}")
-    made.add_argument("--broker-list", type=_broker_list, metavar="ID[,…]", help="with --generate: the brokers to use")
-    made.add_argument("--throttle", type=at_least(-1), metavar="BYTES", help="bytes per second that each broker may copy")
-    made.add_argument("--replica-alter-log-dirs-throttle", type=at_least(-1), metavar="BYTES", help="the same within a broker")
-    made.add_argument("--timeout", type=at_least(0), metavar="MS", help="has no effect: it is for moves between log directories")
+    parser.add_argument(FILE, metavar="FILE", help=FORMAT)
+    parser.add_argument("--topics-to-move-json-file", metavar="FILE", help=f"with --generate: {TOPICS_FORMAT}")
+    parser.add_argument("--broker-list", type=_broker_list, metavar="ID[,…]", help="with --generate: the brokers to use")
+    parser.add_argument("--throttle", type=at_least(-1), metavar="BYTES", help="bytes per second that each broker may copy")
+    parser.add_argument("--replica-alter-log-dirs-throttle", type=at_least(-1), metavar="BYTES", help="the same within a broker")
+    parser.add_argument(
+        "--timeout", type=at_least(0), metavar="MS", help="has no effect: it is for moves between log directories"
+    )
     for flag, text in {
         "--disable-rack-aware": "with --generate: ignore racks",
         "--additional": "execute although reassignments are in progress, also to change their throttle",
         "--disallow-replication-factor-change": "with --execute: refuse another number of replicas",
         "--preserve-throttles": "with --verify and --cancel: keep the throttles",
     }.items():
-        made.add_argument(flag, action="store_true", default=None, help=text)
-    return made
+        parser.add_argument(flag, action="store_true", default=None, help=text)
+    return parser
 
 
 def _broker_list(text: str) -> list[int]:
-    brokers = [at_least(0)(one.strip()) for one in text.split(",")]
+    brokers = [at_least(0)(part.strip()) for part in text.split(",")]
     if len(set(brokers)) < len(brokers):
         raise argparse.ArgumentTypeError(f"{text} contains duplicate entries")
     return brokers
@@ -99,12 +101,12 @@ def _generate(cluster: Cluster, options: argparse.Namespace) -> None:
     """Kafka's tool places every partition anew. This proposal is that of `rebalance`, which copies as few as possible."""
     layout = read_layout(cluster, read_topics(options.topics_to_move_json_file))
     _check_brokers(cluster, options.broker_list)
-    brokers = [one for one in layout.brokers if one.id in options.broker_list]
+    brokers = [broker for broker in layout.brokers if broker.id in options.broker_list]
     if options.disable_rack_aware:
-        brokers = [one._replace(rack=None) for one in brokers]
-    if len({one.rack is None for one in brokers}) > 1:
+        brokers = [broker._replace(rack=None) for broker in brokers]
+    if len({broker.rack is None for broker in brokers}) > 1:
         raise Failure("Not all brokers have rack information. Add --disable-rack-aware to ignore racks.")
-    current = {one.key: one.replicas for one in layout.partitions}
+    current = {partition.key: partition.replicas for partition in layout.partitions}
     proposed = current | plan(brokers, layout.partitions)
     print(f"Current partition replica assignment\n{_with_directories(cluster, current)}\n")
     print(f"Proposed partition reassignment configuration\n{format_assignment(proposed, {})}")
@@ -149,7 +151,7 @@ def _execute(cluster: Cluster, options: argparse.Namespace) -> None:
 def _verify(cluster: Cluster, options: argparse.Namespace) -> None:
     targets, directories = read_assignment(options.reassignment_json_file)
     moves = list_moves(cluster.any())
-    current = {key: tuple(one.replica_nodes) for key, one in partition_states(cluster, by_topic(targets)).items()}
+    current = {key: tuple(state.replica_nodes) for key, state in partition_states(cluster, by_topic(targets)).items()}
     print("Status of partition reassignment:")
     for key, target in targets.items():
         if key in moves or current.get(key) == target:
@@ -243,7 +245,7 @@ def _plural(things: Sized) -> str:
 
 
 def _check_directories(cluster: Cluster, directories: Mapping[Replica, str]) -> None:
-    paths = {broker: [one.log_dir for one in log_directories(cluster, broker)] for broker in _brokers_of(directories)}
+    paths = {broker: [directory.log_dir for directory in log_directories(cluster, broker)] for broker in _brokers_of(directories)}
     for (broker, topic, index), wanted in directories.items():
         if paths[broker] != [wanted]:
             raise UsageError(
@@ -266,7 +268,9 @@ def _directories(cluster: Cluster, brokers: set[int]) -> dict[Replica, str]:
 
 
 def _with_directories(cluster: Cluster, assignment: Assignment) -> str:
-    return format_assignment(assignment, _directories(cluster, {one for replicas in assignment.values() for one in replicas}))
+    return format_assignment(
+        assignment, _directories(cluster, {broker for replicas in assignment.values() for broker in replicas})
+    )
 
 
 def _directory_status(replica: Replica, actual: str | None, wanted: str) -> str:

@@ -1,4 +1,4 @@
-"""The JSON files of kafka-reassign-partitions.sh: the topics to move, and the replicas of partitions."""
+"""Reads and writes the JSON files of kafka-reassign-partitions.sh: the topics to move, and the replicas of partitions."""
 
 import json
 from collections.abc import Mapping
@@ -17,33 +17,37 @@ Replica = tuple[int, str, int]
 
 
 def read_topics(path: str) -> list[str]:
-    """Raises UsageError if the file is malformed, or names a topic twice."""
+    """Return the topics of a --topics-to-move-json-file. Raises UsageError if it is malformed or names a topic twice."""
     topics = _read(path).get("topics")
-    if not isinstance(topics, list) or not all(isinstance(one, dict) and isinstance(one.get("topic"), str) for one in topics):
+    if not isinstance(topics, list) or not all(
+        isinstance(topic, dict) and isinstance(topic.get("topic"), str) for topic in topics
+    ):
         raise UsageError(f"{path} is not of the form {TOPICS_FORMAT}")
-    names = [one["topic"] for one in topics]
+    names = [topic["topic"] for topic in topics]
     if len(set(names)) < len(names):
-        raise UsageError(f"{path} contains duplicate topics: {joined(sorted({one for one in names if names.count(one) > 1}))}")
+        raise UsageError(f"{path} contains duplicate topics: {joined(sorted({name for name in names if names.count(name) > 1}))}")
     return names
 
 
 def read_assignment(path: str) -> tuple[Assignment, dict[Replica, str]]:
-    """The replicas, and the log directories of those that name one. Raises UsageError if the file is malformed."""
+    """Return each partition's replicas, and the log directories that are named. Raises UsageError if the file is malformed."""
     assignment, directories = {}, {}
     for part in partitions_in(_read(path), path, FORMAT):
         key, replicas = (part["topic"], part["partition"]), part.get("replicas")
         if not isinstance(replicas, list) or not all(map(is_number, replicas)):
             raise UsageError(f"{path}: the replicas of {name_of(key)} are not a list of broker ids, as in {FORMAT}")
         named = part.get("log_dirs", [ANY_DIRECTORY] * len(replicas))
-        if not isinstance(named, list) or len(named) != len(replicas) or not all(isinstance(one, str) for one in named):
+        if not isinstance(named, list) or len(named) != len(replicas) or not all(isinstance(name, str) for name in named):
             raise UsageError(f'{path}: the log_dirs of {name_of(key)} need a path or "{ANY_DIRECTORY}" for each replica')
         assignment[key] = tuple(replicas)
-        directories.update({(broker, *key): one for broker, one in zip(replicas, named, strict=True) if one != ANY_DIRECTORY})
+        directories.update(
+            {(broker, *key): directory for broker, directory in zip(replicas, named, strict=True) if directory != ANY_DIRECTORY}
+        )
     return dict(sorted(assignment.items())), directories
 
 
 def format_assignment(assignment: Assignment, directories: Mapping[Replica, str]) -> str:
-    """One line that `read_assignment` accepts."""
+    """Return the assignment as one line of JSON that `read_assignment` accepts."""
     partitions = [
         {
             "topic": topic,

@@ -1,4 +1,4 @@
-"""The requests that the reassignment tools share: brokers, replicas and their sizes; starting, cancelling and listing moves."""
+"""Sends the requests of the reassignment commands: start, cancel and list moves, and read replicas and their sizes."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -68,9 +68,9 @@ def list_moves(node: Connection, timeout_s: float | None = None) -> Moves:
     response = node.ask(ListPartitionReassignmentsRequest(), ListPartitionReassignmentsResponse, timeout_s=timeout_s)
     check(response.error_code, "listing reassignments", response.error_message)
     return {
-        (topic.name, one.partition_index): Move(one.replicas, one.adding_replicas, one.removing_replicas)
+        (topic.name, partition.partition_index): Move(partition.replicas, partition.adding_replicas, partition.removing_replicas)
         for topic in response.topics
-        for one in topic.partitions
+        for partition in topic.partitions
     }
 
 
@@ -92,11 +92,11 @@ def reassign(node: Connection, targets: Mapping[TopicPartition, Sequence[int] | 
         response = node.ask(request, AlterPartitionReassignmentsResponse)
         check(response.error_code, "reassigning partitions", response.error_message)
         refused += [
-            f"{topic.name}-{one.partition_index}: {meaning(one.error_code, one.error_message)}"
+            f"{topic.name}-{partition.partition_index}: {meaning(partition.error_code, partition.error_message)}"
             for topic in response.responses
-            for one in topic.partitions
+            for partition in topic.partitions
             # A move that ended before it could be cancelled is no failure.
-            if one.error_code not in (ErrorCode.NONE, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
+            if partition.error_code not in (ErrorCode.NONE, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS)
         ]
     return refused
 
@@ -113,8 +113,8 @@ def partition_states(cluster: Cluster, topics: Collection[str] | None = None, *,
             check(topic.error_code, f"topic '{topic.name}'")
         elif must_exist:
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"Topic {topic.name} not found.")
-        for one in topic.partitions:
-            found[str(topic.name), one.partition_index] = one
+        for partition in topic.partitions:
+            found[str(topic.name), partition.partition_index] = partition
     return found
 
 
@@ -122,17 +122,17 @@ def log_directories(cluster: Cluster, broker: int) -> list[DescribeLogDirsResult
     """The log directories of a broker that are online."""
     response = cluster.node(broker).ask(DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse)
     check(response.error_code, f"the log directories of broker {broker}")
-    return [one for one in response.results if not one.error_code]
+    return [directory for directory in response.results if not directory.error_code]
 
 
 def replica_sizes(directories: Iterable[DescribeLogDirsResult]) -> dict[TopicPartition, int]:
     """The bytes of each replica in these directories."""
     return {
-        (topic.name, one.partition_index): one.partition_size
+        (topic.name, partition.partition_index): partition.partition_size
         for directory in directories
         for topic in directory.topics
-        for one in topic.partitions
-        if not one.is_future_key
+        for partition in topic.partitions
+        if not partition.is_future_key
     }
 
 

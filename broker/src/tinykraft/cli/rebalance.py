@@ -53,7 +53,7 @@ def rebalance(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _verdict(layout: Layout, planner: Planner, subject: str) -> str:
-    """Say "balanced" only of a layout for which the planner finds nothing to do."""
+    """Return the closing message. It says "balanced" only if the planner finds nothing left to move."""
     with contextlib.suppress(Failure):
         if not layout.moves and not planner(layout.brokers, layout.partitions):
             is_limited = any(broker.fenced or broker.cordoned for broker in layout.brokers)

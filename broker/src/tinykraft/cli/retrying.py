@@ -1,4 +1,4 @@
-"""Asking again while the response is "not yet": bounded, with the last response when the bound is reached."""
+"""Retries a request after transient errors, until a deadline."""
 
 import time
 from collections.abc import Callable, Collection
@@ -23,7 +23,7 @@ class Clock(Protocol):
 
 
 def with_retries(ask: Callable[[], T], retriable: Collection[ErrorCode], seconds: float = RETRY_S, clock: Clock = time) -> T:
-    """What `ask` gives, asked again while it says one of `retriable`; after `seconds` its last error."""
+    """Call `ask` until it raises no KafkaError with a `retriable` code. After `seconds`, the last error is raised."""
     deadline = clock.monotonic() + seconds
     while True:
         try:
@@ -35,7 +35,7 @@ def with_retries(ask: Callable[[], T], retriable: Collection[ErrorCode], seconds
 
 
 def through_failover(ask: Callable[[], T], clock: Clock = time) -> T:
-    """What `ask` gives, asked again while a broker or the controller is away. It must be safe to repeat."""
+    """Call `ask`, retrying for up to `FAILOVER_S` while a broker or the controller is unavailable. It must be idempotent."""
     deadline = clock.monotonic() + FAILOVER_S
     retriable = (ErrorCode.NOT_CONTROLLER, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.LEADER_NOT_AVAILABLE)
     while True:

@@ -1,4 +1,4 @@
-"""Reads from a cluster what `controller.risks` needs to judge a command's change, and prints the warnings.
+"""Warns about risky changes, such as a shorter retention. It reads the cluster's state, and `controller.risks` judges it.
 
 A warning changes neither standard output nor the exit status. If the user may not read what a check needs, the command says so
 and goes on. It uses only the public protocol, so it also warns on Apache Kafka.
@@ -101,7 +101,7 @@ def _topic_configs(node: Connection, names: Collection[str]) -> Iterator[tuple[s
 
 
 def of_creation(cluster: Cluster, created: CreatableTopicResult, chosen: Sequence[Sequence[int]]) -> Iterator[Risk]:
-    """`chosen` has the replicas of each partition, if the operator has chosen them. The response has the topic's settings."""
+    """Yield the risks of a new topic. `chosen` has each partition's replicas, if the operator has assigned them."""
     if created.configs:
         settings = topic_config(
             {ConfigSource.TOPIC: {entry.name: entry.value for entry in created.configs if entry.value is not None}}
@@ -114,7 +114,7 @@ def of_creation(cluster: Cluster, created: CreatableTopicResult, chosen: Sequenc
 
 
 def of_growth(cluster: Cluster, wanted: Mapping[str, Sequence[Sequence[int]]]) -> Iterator[Risk]:
-    """`wanted` has the replicas of each topic's new partitions, if the operator has chosen them."""
+    """Yield the risks of adding partitions. `wanted` has each topic's new replica lists, if the operator has assigned them."""
     racks = running_racks(cluster)
     for name, settings in _topic_configs(cluster.any(), wanted):
         old = {index: Assignment(tuple(state.replica_nodes)) for (_, index), state in partition_states(cluster, [name]).items()}
@@ -132,7 +132,7 @@ def of_reassignments(
     *,
     has_metadata: bool = True,
 ) -> Iterator[Risk]:
-    """A target of None cancels. `moves` are in progress. Without `has_metadata`, `node` is a controller, which tells no ISR."""
+    """Yield the risks of new `targets` (None cancels) given the running `moves`. A controller as `node` has no metadata."""
     indexes = by_topic(targets)
     states = partition_states(cluster, indexes) if has_metadata else {}
     racks = running_racks(cluster) if has_metadata else {}
@@ -182,7 +182,7 @@ def of_settings(
 
 
 def of_credentials(cluster: Cluster, user: str, added: Iterable[str], deleted: Iterable[str]) -> Iterator[Risk]:
-    """`added` and `deleted` are SCRAM mechanisms."""
+    """Yield the risks of changing a user's credentials. `added` and `deleted` are SCRAM mechanisms."""
     keys = ("sasl.mechanism.inter.broker.protocol", "super.users")
     node_id = cluster.describe().brokers[0].broker_id
     (result,) = _describe(cluster.node(node_id), BROKER_RESOURCE, [str(node_id)], keys)

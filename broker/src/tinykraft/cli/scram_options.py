@@ -1,4 +1,4 @@
-"""A SCRAM password on the command line, as `format --add-scram` and `configs --add-config` take it: `[name=alice,password=…]`.
+"""Parses the SCRAM credentials of `format --add-scram` and `configs --add-config`, such as `[name=alice,password=…]`.
 
 The password is salted here, so no broker sees it. An error never repeats the option. Source: ``ScramParser``, ``ConfigCommand``.
 """
@@ -16,13 +16,13 @@ from tinykraft.cli.failures import UsageError
 SALT_BYTES = 24
 KEYS = ("name", "password", "iterations", "salt", "saltedpassword")
 EXAMPLE = "SCRAM-SHA-256=[name=alice,password=alice-secret]"
-# A value in quotes may have anything; another one ends before the next known key, so that a password may have commas.
+# A quoted value may contain anything. An unquoted one ends before the next known key, so a password may contain commas.
 _NEXT = rf"\s*(?:,\s*(?=(?:{'|'.join(KEYS)})\s*=)|\Z)"
 _PAIR = re.compile(rf'\s*({"|".join(KEYS)})\s*=\s*(?:"(.*?)"|(.*?)){_NEXT}', re.DOTALL)
 
 
 def parse_add_scram(option: str) -> ScramCredentialUpsertion:
-    """`MECHANISM=[name=…,password=…]`. Raises UsageError if the text has another form."""
+    """Parse `MECHANISM=[name=…,password=…]`. Raises UsageError if the text has another form."""
     mechanism, _, rest = option.strip().partition("=")
     rest = rest.strip()
     if not (rest.startswith("[") and rest.endswith("]")):
@@ -31,13 +31,13 @@ def parse_add_scram(option: str) -> ScramCredentialUpsertion:
 
 
 def upsertion(mechanism: str, text: str, name: str | None = None) -> ScramCredentialUpsertion:
-    """`text` is what stands between the brackets; it names the user unless `name` does. Raises UsageError if it is malformed."""
+    """Parse the text between the brackets. It must name the user unless `name` does. Raises UsageError if it is malformed."""
     given = _pairs(text)
     return upsertion_of(mechanism, name or given.get("name"), given)
 
 
 def upsertion_of(mechanism: str, name: str | None, given: Mapping[str, str]) -> ScramCredentialUpsertion:
-    """`given` has some of `KEYS`. Raises UsageError if a value is missing or invalid."""
+    """Build a salted credential from `given`, whose keys are among `KEYS`. Raises UsageError for a missing or invalid value."""
     scram = SCRAMS.get(mechanism.upper())
     if scram is None:
         raise UsageError(f"the mechanism is not one of {', '.join(SCRAMS)}")

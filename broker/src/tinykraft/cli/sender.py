@@ -1,8 +1,7 @@
-"""Records of one topic to its leaders: batches per partition, idempotent when all replicas acknowledge, retried.
+"""The producer behind `tinykraft console-producer`: batches records by partition, and sends them to the leaders with retries.
 
-Invariant: while a batch has no outcome, no other batch of its partition is made; so a batch that is sent again has the
-same sequence numbers, and the leader knows it by them. Undelivered records are counted and reported, and the
-next ones are still sent.
+Invariant: a partition has at most one batch in flight, so a retry has the same sequence numbers and the leader can deduplicate
+it. Undelivered records are counted and reported, and later records are still sent.
 """
 
 import random
@@ -31,19 +30,19 @@ from tinykraft.cli.failures import Unavailable, check, meaning
 from tinykraft.cli.retrying import with_retries
 
 ALL_REPLICAS = -1
-# The newest version that names topics, not their ids.
+# The newest Produce version that uses topic names instead of topic ids.
 PRODUCE_VERSION = 12
 TRANSACTION_TIMEOUT_MS = 2**31 - 1
 # The maximum overhead of a record besides its key, value and headers.
 RECORD_OVERHEAD_BYTES = 40
-# The leader has the batch: it came before, and the response was lost.
+# A duplicate counts as delivered: an earlier attempt succeeded, and its response was lost.
 DELIVERED = frozenset({ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER})
-# The leader and this producer do not agree on what came before.
+# The leader and this producer disagree about the producer's sequence numbers or epoch.
 LOST_COUNT = frozenset({ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID, ErrorCode.INVALID_PRODUCER_EPOCH})
 
 
 class SenderSettings(NamedTuple):
-    """As the settings of Kafka's producer with these names."""
+    """The settings of Kafka's producer, under similar names."""
 
     acks: int = ALL_REPLICAS
     codec: int = NONE
@@ -61,13 +60,10 @@ class _Batch(NamedTuple):
 
 
 class Sender:
-    """Sends batches of one topic to its leaders, with retries.
-
-    Raises KafkaError if the topic does not exist and is not created.
-    """
+    """Produces to one topic, and reports each undelivered batch to `tell`. Raises KafkaError for an unknown topic."""
 
     def __init__(self, cluster: Cluster, topic: str, settings: SenderSettings, tell: Callable[[str], None]) -> None:
-        self._cluster, self._topic, self._settings, self._tell = cluster, topic, settings, tell
+        self._cluster, self._topic, self._settings, self._report_failure = cluster, topic, settings, tell
         self._leaders = cluster.leaders(topic, create=True)
         self._producer = (NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
         self._sequences: dict[int, int] = {}
@@ -83,7 +79,7 @@ class Sender:
         return bool(self._open)
 
     def append(self, key: bytes | None, value: bytes | None, headers: Sequence[Header] = ()) -> None:
-        """One more record; what is open is sent when its batch is full."""
+        """Add a record to its partition's batch. If that batch is full, all open batches are sent first."""
         size = RECORD_OVERHEAD_BYTES + len(key or b"") + len(value or b"")
         size += sum(RECORD_OVERHEAD_BYTES + len(name) + len(content or b"") for name, content in headers)
         partition = self._partition(key)
@@ -97,10 +93,10 @@ class Sender:
         builder.append(time.time_ns() // 1_000_000, key, value, headers)
 
     def flush(self) -> None:
-        """Send what is open, and wait until each batch has its outcome."""
+        """Send all open batches, and wait until each is delivered or has failed."""
         waiting = {index: _Batch(builder.build(), builder.count) for index, builder in self._open.items()}
         self._open.clear()
-        # Records without a key go to one partition until their batch is sent, then to another: larger batches that way.
+        # Sticky partitioning: records without a key go to one partition until the next flush, which gives larger batches.
         self._sticky = random.choice(sorted(self._leaders))
         deadline = time.monotonic() + self._settings.delivery_timeout_ms / 1000
         for attempt in range(self._settings.retries + 1):
@@ -122,7 +118,7 @@ class Sender:
         )
 
     def _renew_producer_id(self) -> None:
-        """A new producer id, and sequences from 0: after the outcome of a batch stayed unknown."""
+        """Get a new producer id and restart the sequences at 0. This is needed after a batch whose outcome is unknown."""
 
         def ask() -> tuple[int, int]:
             request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=TRANSACTION_TIMEOUT_MS)
@@ -143,35 +139,37 @@ class Sender:
             elif code in RETRIABLE and not last:
                 again.append(index)
             else:
-                # A leader that refused for good did not take the sequence numbers; otherwise nobody knows.
+                # After a definite rejection the sequence numbers are still unused. After other errors that is unknown.
                 unknown = unknown or code in RETRIABLE or code in LOST_COUNT
                 self.failed += batches[index].records
-                self._tell(f"{batches[index].records} records for {self._topic}-{index} were not delivered: {text}")
+                self._report_failure(f"{batches[index].records} records for {self._topic}-{index} were not delivered: {text}")
         if unknown and self._settings.idempotent:
             self._renew_producer_id()
         return again
 
     def _send(self, batches: dict[int, _Batch]) -> dict[int, tuple[ErrorCode, str]]:
-        """One request to each leader; the outcome of each partition."""
+        """Send one Produce request to each leader, and return the error code and message of each partition."""
         outcomes: dict[int, tuple[ErrorCode, str]] = {}
         pending = []
         for leader in sorted({self._leaders[index] for index in batches}):
-            mine = {index: batch for index, batch in batches.items() if self._leaders[index] == leader}
+            leader_batches = {index: batch for index, batch in batches.items() if self._leaders[index] == leader}
             try:
                 connection = self._cluster.node(leader)
-                request = self._request(mine)
+                request = self._request(leader_batches)
                 has_response = self._settings.acks != 0
-                pending.append((mine, connection, connection.begin(request, version_max=PRODUCE_VERSION, answered=has_response)))
+                pending.append(
+                    (leader_batches, connection, connection.begin(request, version_max=PRODUCE_VERSION, answered=has_response))
+                )
             except Unavailable as error:
-                outcomes |= dict.fromkeys(mine, (ErrorCode.NETWORK_EXCEPTION, str(error)))
-        for mine, connection, one in pending:
+                outcomes |= dict.fromkeys(leader_batches, (ErrorCode.NETWORK_EXCEPTION, str(error)))
+        for leader_batches, connection, sent in pending:
             try:
-                response = connection.wait(one, ProduceResponse)
+                response = connection.wait(sent, ProduceResponse)
             except Unavailable as error:
-                outcomes |= dict.fromkeys(mine, (ErrorCode.NETWORK_EXCEPTION, str(error)))
+                outcomes |= dict.fromkeys(leader_batches, (ErrorCode.NETWORK_EXCEPTION, str(error)))
                 continue
             responses = {result.index: result for topic in response.responses for result in topic.partition_responses}
-            outcomes |= {index: _outcome(responses.get(index)) for index in mine}
+            outcomes |= {index: _outcome(responses.get(index)) for index in leader_batches}
         if any(code in STALE_METADATA or code is ErrorCode.NETWORK_EXCEPTION for code, _ in outcomes.values()):
             self._refresh_leaders()
         return outcomes
@@ -180,7 +178,7 @@ class Sender:
         try:
             self._leaders |= self._cluster.leaders(self._topic)
         except (Unavailable, KafkaError):
-            # Whatever it is, the next attempt meets it as well, and tells it.
+            # The next attempt runs into the same error, and reports it.
             return
 
     def _request(self, batches: dict[int, _Batch]) -> ProduceRequest:
@@ -194,7 +192,7 @@ class Sender:
 
 
 def _outcome(response: PartitionProduceResponse | None) -> tuple[ErrorCode, str]:
-    """No response at all is what acks=0 gives."""
+    """Return a partition's error code and message. With acks=0 there is no response, which counts as success."""
     if response is None or response.error_code == ErrorCode.NONE:
         return ErrorCode.NONE, ""
     return error_of(response.error_code), meaning(response.error_code, response.error_message)

@@ -62,8 +62,8 @@ def _describe(cluster: Cluster, options: argparse.Namespace) -> int:
 
 def _print_offsets(cluster: Cluster, group_id: str, *, verbose: bool) -> None:
     rows = []
-    for (topic, index), one in sorted(share_offsets(cluster, group_id).items()):
-        numbers = [MISSING if one.start_offset < 0 or number < 0 else number for number in one]
+    for (topic, index), state in sorted(share_offsets(cluster, group_id).items()):
+        numbers = [MISSING if state.start_offset < 0 or number < 0 else number for number in state]
         rows.append([group_id, topic, index, *numbers])
     if not rows:
         print(f"\nShare group '{group_id}' has no offset information.")
@@ -82,8 +82,16 @@ def _print_members(group: Group, *, verbose: bool) -> None:
         "ASSIGNMENT": 0,
     }
     rows = [
-        [group.group_id, one.member_id, one.host, one.client_id, len(one.partitions), one.epoch, assignment_text(one.partitions)]
-        for one in sorted(group.members, key=lambda member: member.member_id)
+        [
+            group.group_id,
+            member.member_id,
+            member.host,
+            member.client_id,
+            len(member.partitions),
+            member.epoch,
+            assignment_text(member.partitions),
+        ]
+        for member in sorted(group.members, key=lambda member: member.member_id)
     ]
     _print(columns, rows, verbose=verbose)
 
@@ -96,7 +104,7 @@ def _print_state(group: Group, *, verbose: bool) -> None:
 
 
 def _print(columns: dict[str, int], rows: Sequence[Sequence[object]], *, verbose: bool) -> None:
-    """`columns` are names and widths. Those of epochs need `verbose`."""
+    """Print a table whose `columns` map names to widths. The epoch columns are shown only with `verbose`."""
     shown = {place: name for place, name in enumerate(columns) if verbose or not name.endswith("EPOCH")}
     if rows:
         names = list(shown.values())
@@ -115,7 +123,7 @@ def _reset(cluster: Cluster, options: argparse.Namespace) -> int:
             exists = False
 
         def current() -> Plan:
-            return {partition: one.start_offset for partition, one in share_offsets(cluster, group_id).items()}
+            return {partition: state.start_offset for partition, state in share_offsets(cluster, group_id).items()}
 
         plan = plan_offsets(cluster, group_id, options, current)
         if options.execute:
@@ -127,7 +135,7 @@ def _reset(cluster: Cluster, options: argparse.Namespace) -> int:
 
 
 def _delete(cluster: Cluster, options: argparse.Namespace) -> int:
-    # DeleteGroups would take a group of any type.
+    # Check the group's type first, because DeleteGroups would delete a group of any type.
     groups = _group_ids(cluster, options)
     return command.delete_each(NAME, cluster, groups, check_first=lambda group_id: describe_share_group(cluster, group_id))
 
@@ -135,8 +143,11 @@ def _delete(cluster: Cluster, options: argparse.Namespace) -> int:
 def _delete_offsets(cluster: Cluster, options: argparse.Namespace) -> int:
     outcomes = delete_offsets(cluster, options.group[0], options.topic)
     rows = [
-        (one.topic_name, f"Error: {one.error_message or meaning(one.error_code)}" if one.error_code else "Successful")
-        for one in sorted(outcomes, key=lambda one: one.topic_name)
+        (
+            outcome.topic_name,
+            f"Error: {outcome.error_message or meaning(outcome.error_code)}" if outcome.error_code else "Successful",
+        )
+        for outcome in sorted(outcomes, key=lambda outcome: outcome.topic_name)
     ]
     print_table(["TOPIC", "STATUS"], rows, [15, 0])
-    return int(any(one.error_code for one in outcomes))
+    return int(any(outcome.error_code for outcome in outcomes))

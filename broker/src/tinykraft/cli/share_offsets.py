@@ -1,4 +1,4 @@
-"""A share group and its start offsets: reading and changing them, asked of its coordinator."""
+"""Describes a share group (KIP-932), and reads, alters and deletes its start offsets at its coordinator."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -10,13 +10,13 @@ from tinykraft_wire.protocol.messages.share_group_describe import ShareGroupDesc
 
 from tinykraft.cli.cluster import Cluster
 from tinykraft.cli.failures import check
-from tinykraft.cli.group_offsets import asking_coordinator
+from tinykraft.cli.group_offsets import with_coordinator_retries
 from tinykraft.cli.groups import Group, GroupMember
 from tinykraft.cli.offsets import TopicPartition
 
 
 class ShareOffset(NamedTuple):
-    """Each is -1 when it is not known."""
+    """A share group's position in one partition. Each field is -1 if it is unknown."""
 
     leader_epoch: int
     start_offset: int
@@ -31,17 +31,19 @@ def describe_share_group(cluster: Cluster, group_id: str) -> Group:
         found = cluster.coordinator(group_id).ask(request, ShareGroupDescribeResponse).groups[0]
         check(found.error_code, f"group '{group_id}'", found.error_message)
         members = []
-        for one in found.members:
-            partitions = [(topic.topic_name, index) for topic in one.assignment.topic_partitions for index in topic.partitions]
-            members.append(GroupMember(one.member_id, "", one.client_id, one.client_host, partitions, one.member_epoch))
+        for member in found.members:
+            partitions = [(topic.topic_name, index) for topic in member.assignment.topic_partitions for index in topic.partitions]
+            members.append(
+                GroupMember(member.member_id, "", member.client_id, member.client_host, partitions, member.member_epoch)
+            )
         node = cluster.coordinator_node(group_id)
         return Group(group_id, found.group_state, found.assignor_name, node, members, found.group_epoch, found.assignment_epoch)
 
-    return asking_coordinator(cluster, group_id, ask)
+    return with_coordinator_retries(cluster, group_id, ask)
 
 
 def share_offsets(cluster: Cluster, group_id: str) -> dict[TopicPartition, ShareOffset]:
-    """Every partition that the group has a state for. Raises KafkaError that names one that cannot be asked about."""
+    """Return the offsets of all partitions that the group has state for. Raises KafkaError if one cannot be read."""
     asked = describe.DescribeShareGroupOffsetsRequestGroup(group_id=group_id, topics=None)
 
     def ask() -> dict[TopicPartition, ShareOffset]:
@@ -50,16 +52,22 @@ def share_offsets(cluster: Cluster, group_id: str) -> dict[TopicPartition, Share
         check(found.error_code, f"group '{group_id}'", found.error_message)
         offsets = {}
         for topic in found.topics:
-            for one in topic.partitions:
-                check(one.error_code, f"group '{group_id}', {topic.topic_name}-{one.partition_index}", one.error_message)
-                offsets[topic.topic_name, one.partition_index] = ShareOffset(one.leader_epoch, one.start_offset, one.lag)
+            for partition in topic.partitions:
+                check(
+                    partition.error_code,
+                    f"group '{group_id}', {topic.topic_name}-{partition.partition_index}",
+                    partition.error_message,
+                )
+                offsets[topic.topic_name, partition.partition_index] = ShareOffset(
+                    partition.leader_epoch, partition.start_offset, partition.lag
+                )
         return offsets
 
-    return asking_coordinator(cluster, group_id, ask)
+    return with_coordinator_retries(cluster, group_id, ask)
 
 
 def alter_offsets(cluster: Cluster, group_id: str, offsets: Mapping[TopicPartition, int]) -> None:
-    """Raises KafkaError that names the partition that was refused."""
+    """Set the group's start offsets. Raises KafkaError, which names the rejected partition."""
     topics: dict[str, alter.AlterShareGroupOffsetsRequestTopic] = {}
     for (name, index), offset in sorted(offsets.items()):
         partitions = topics.setdefault(name, alter.AlterShareGroupOffsetsRequestTopic(topic_name=name)).partitions
@@ -70,14 +78,18 @@ def alter_offsets(cluster: Cluster, group_id: str, offsets: Mapping[TopicPartiti
         response = cluster.coordinator(group_id).ask(request, alter.AlterShareGroupOffsetsResponse)
         check(response.error_code, f"group '{group_id}'", response.error_message)
         for topic in response.responses:
-            for one in topic.partitions:
-                check(one.error_code, f"group '{group_id}', {topic.topic_name}-{one.partition_index}", one.error_message)
+            for partition in topic.partitions:
+                check(
+                    partition.error_code,
+                    f"group '{group_id}', {topic.topic_name}-{partition.partition_index}",
+                    partition.error_message,
+                )
 
-    asking_coordinator(cluster, group_id, ask)
+    with_coordinator_retries(cluster, group_id, ask)
 
 
 def delete_offsets(cluster: Cluster, group_id: str, names: Iterable[str]) -> list[delete.DeleteShareGroupOffsetsResponseTopic]:
-    """The outcome for each topic."""
+    """Delete the group's offsets for these topics, and return the result for each."""
     topics = [delete.DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in dict.fromkeys(names)]
     request = delete.DeleteShareGroupOffsetsRequest(group_id=group_id, topics=topics)
 
@@ -86,4 +98,4 @@ def delete_offsets(cluster: Cluster, group_id: str, names: Iterable[str]) -> lis
         check(response.error_code, f"group '{group_id}'", response.error_message)
         return response.responses
 
-    return asking_coordinator(cluster, group_id, ask)
+    return with_coordinator_retries(cluster, group_id, ask)

@@ -43,7 +43,7 @@ log = logging.getLogger("tinykraft.config")
 
 
 def load_config(file: str | None, overrides: list[str]) -> BrokerConfig:
-    """Raises ConfigError that names what is wrong, and the file when it cannot be read."""
+    """Combine the file, the environment and the overrides. Raises ConfigError for an invalid setting or an unreadable file."""
     try:
         text = None if file is None else read_text(file)
     except UsageError as error:
@@ -87,7 +87,7 @@ def _secret(path: str) -> str | None:
 
 
 def main(argv: list[str], world: MakeWorld = real_world) -> int:
-    """`world` gives the node its ports; tests hand in others."""
+    """Run a broker until it is stopped. `world` creates its clock, storage and network, which tests replace."""
     parser = argparse.ArgumentParser(prog="tinykraft start", description=__doc__)
     parser.add_argument("file", nargs="?", help="server.properties")
     parser.add_argument(
@@ -105,7 +105,7 @@ def main(argv: list[str], world: MakeWorld = real_world) -> int:
         "--kafka-ready-lines", action="store_true", help="when ready, also print Kafka's log lines that Testcontainers waits for"
     )
     options = parser.parse_args(argv)
-    on_ready = _say_ready_as_kafka if options.kafka_ready_lines else _say_ready
+    on_ready = _print_ready_as_kafka if options.kafka_ready_lines else _print_ready
     try:
         logging.basicConfig(level=_log_level(), stream=sys.stderr, format="[%(asctime)s] %(levelname)s %(message)s (%(name)s)")
         config = load_config(options.file, options.override)
@@ -146,7 +146,7 @@ def _read_jaas_file(config: BrokerConfig) -> None:
 
 
 def _explain(error: Exception) -> str:
-    """With the way out of the commonest of them, a port in use."""
+    """Return the message for a failed start. If a port is in use, it also says how to choose other ports."""
     cause = error.__cause__
     if isinstance(cause, OSError) and cause.errno == errno.EADDRINUSE:
         return f"{cause.strerror}; stop the process that uses it, or choose other ports: {OTHER_PORTS}"
@@ -165,7 +165,7 @@ def _log_level() -> str:
 
 
 def _metrics_address(option: str | None) -> Address | None:
-    """None when they are not served."""
+    """Return the address from --metrics or the environment, or None if metrics are not served."""
     name, text = ("--metrics", option) if option is not None else (METRICS, os.environ.get(METRICS, ""))
     if not text and option is None:
         return None
@@ -178,19 +178,19 @@ def _metrics_address(option: str | None) -> Address | None:
 
 
 def _cluster_id(config: BrokerConfig) -> str | None:
-    """Bitnami's variables only name the cluster of a new directory, as in its image."""
+    """Return the cluster id from the environment. As in Bitnami's image, its variables apply only to an unformatted directory."""
     if os.path.exists(os.path.join(config.log_directory, MetaProperties.FILE)):
         return os.environ.get("CLUSTER_ID", "").strip() or None
     return cluster_id(os.environ)
 
 
-def _say_ready(broker: Broker) -> None:
+def _print_ready(broker: Broker) -> None:
     print(f"ready {broker.bootstrap_servers} node {broker.config.node_id} cluster {broker.cluster_id}", flush=True)
 
 
-def _say_ready_as_kafka(broker: Broker) -> None:
-    """They are printed, not logged, so that no log level hides them. The last one is that of Kafka in ZooKeeper mode."""
-    _say_ready(broker)
+def _print_ready_as_kafka(broker: Broker) -> None:
+    """Also print Kafka's startup lines, the last as in ZooKeeper mode. They are not logged, so no log level hides them."""
+    _print_ready(broker)
     node_id = broker.config.node_id
     print(f"[BrokerLifecycleManager id={node_id}] Transitioning from RECOVERY to RUNNING.")
     print(f"[KafkaRaftServer nodeId={node_id}] Kafka Server started (kafka.server.KafkaRaftServer)")

@@ -1,7 +1,6 @@
-"""Where the console consumer's records come from: one partition, or a group's share of some topics.
+"""The console consumer's sources of records: a single partition, or the partitions that a consumer group assigns.
 
-Both give records by `poll` and are closed at the end. A group's offsets are committed on the way, before every rebalance
-and at the end, unless automatic commits are off.
+Unless auto-commit is off, a group's offsets are committed periodically, before every rebalance, and on close.
 """
 
 import time
@@ -22,14 +21,14 @@ class Source(Protocol):
     """What the console consumer reads from."""
 
     def poll(self, max_wait_ms: int) -> Iterator[Consumed]:
-        """Records; none when none came within the time."""
+        """Yield the records that arrive within the wait, if any."""
 
     def close(self) -> None:
-        """Keep what was achieved, and go."""
+        """Commit the offsets and leave the group, if there is one."""
 
 
 class OnePartition:
-    """A partition without a group, from an offset, or from where auto.offset.reset says."""
+    """Reads one partition without a group, from `offset`, or by auto.offset.reset if that is None."""
 
     def __init__(self, fetcher: Fetcher, partition: TopicPartition, offset: int | None) -> None:
         self._fetcher = fetcher
@@ -39,14 +38,14 @@ class OnePartition:
         return self._fetcher.poll(max_wait_ms)
 
     def close(self) -> None:
-        """Nothing is kept."""
+        """There is nothing to commit."""
 
 
-class GroupShare:
-    """A member's partitions, whichever they are at the moment.
+class GroupSubscription:
+    """Reads the partitions that a consumer group assigns to this member, and follows rebalances.
 
-    `topics` gives the topics that are wanted now; they and their partitions are looked at again every `metadata_max_age_ms`.
-    `commit_interval_ms`: None is never.
+    `topics` returns the topics to subscribe to. They and their partition counts are refreshed every `metadata_max_age_ms`. A
+    `commit_interval_ms` of None turns auto-commit off.
     """
 
     def __init__(
@@ -71,54 +70,56 @@ class GroupShare:
         self._wanted: set[str] = set()
         self._counts: Mapping[str, int] = {}
         self._committed: dict[TopicPartition, int] = {}
-        self._commit_at = self._look_at = 0.0
-        self._away_since: float | None = None
+        self._commit_at = self._refresh_at = 0.0
+        self._unavailable_since: float | None = None
 
     def poll(self, max_wait_ms: int) -> Iterator[Consumed]:
         try:
             if not self._assigned:
                 self._join()
-            self._keep_up()
-            self._away_since = None
+            self._run_due_tasks()
+            self._unavailable_since = None
             for consumed in self._fetcher.poll(max_wait_ms):
                 yield consumed
                 self._member.beat()
         except Rejoin:
-            self._give_up()
+            self._revoke()
         except Unavailable:
-            # Brokers that restart are waited for; the next poll continues where this one ended.
+            # Tolerate a broker restart: the next poll continues where this one ended.
             now = time.monotonic()
-            self._away_since = self._away_since or now
-            if now - self._away_since > UNAVAILABLE_S:
+            self._unavailable_since = self._unavailable_since or now
+            if now - self._unavailable_since > UNAVAILABLE_S:
                 raise
             time.sleep(PAUSE_S)
 
     def close(self) -> None:
         if self._assigned:
-            self._give_up()
+            self._revoke()
         self._member.leave()
 
     def _join(self) -> None:
         self._wanted = self._topics()
         assigned = self._member.join(self._wanted)
         committed = self._member.committed()
-        positions = committed | {one: offset for one, offset in self._fetcher.positions.items() if one in self._member.kept}
+        positions = committed | {
+            partition: offset for partition, offset in self._fetcher.positions.items() if partition in self._member.kept
+        }
         self._fetcher.assign({partition: positions.get(partition) for partition in assigned})
         self._committed = {partition: committed[partition] for partition in assigned if partition in committed}
         self._assigned = True
         now = time.monotonic()
         self._commit_at = now + (self._commit_interval_s or 0)
-        self._look_at = now + self._metadata_max_age_s
+        self._refresh_at = now + self._metadata_max_age_s
 
-    def _keep_up(self) -> None:
-        """Whatever is due: a heartbeat, a commit, a check of the topics."""
+    def _run_due_tasks(self) -> None:
+        """Send a heartbeat, commit, and refresh the topics, each if it is due."""
         self._member.beat()
         now = time.monotonic()
         if self._commit_interval_s is not None and now >= self._commit_at:
             self._commit_at = now + self._commit_interval_s
             self._commit()
-        if now >= self._look_at:
-            self._look_at = now + self._metadata_max_age_s
+        if now >= self._refresh_at:
+            self._refresh_at = now + self._metadata_max_age_s
             wanted = self._topics()
             counts = self._counts
             if wanted != self._wanted or (self._member.leads and self._count_partitions(set(counts)) != counts):
@@ -130,7 +131,7 @@ class GroupShare:
             self._member.commit(positions)
             self._committed = positions
 
-    def _give_up(self) -> None:
+    def _revoke(self) -> None:
         """Give up the partitions; if the group has already rebalanced, the next member reads these records again."""
         self._assigned = False
         if self._commit_interval_s is not None and self._member.joined:

@@ -1,10 +1,10 @@
-"""Columns as Kafka's tools print them, each as wide as its longest cell: with a blank line first, or with tabs."""
+"""Prints tables in the two layouts of Kafka's command line tools. Each column is as wide as its longest cell."""
 
 from collections.abc import Sequence
 
 
 def print_table(header: Sequence[str], rows: Sequence[Sequence[object]], widths: Sequence[int]) -> None:
-    """`widths`: how wide each column is at least; the last one is not filled up."""
+    """Print a blank line and a table. `widths` are the minimum widths of the columns. The last column is not padded."""
     cells = [[str(cell) for cell in row] for row in [header, *rows]]
     wide = [max(least, *(len(row[column]) for row in cells[1:])) if rows else least for column, least in enumerate(widths)]
     print()
@@ -14,7 +14,7 @@ def print_table(header: Sequence[str], rows: Sequence[Sequence[object]], widths:
 
 
 def print_tabbed_table(header: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
-    """Every cell is filled up and ends with a tab. Source: ``ToolsUtils.prettyPrintTable``."""
+    """Print a table in which every cell is padded and followed by a tab. Source: Kafka's ``ToolsUtils.prettyPrintTable``."""
     cells = [[str(cell) for cell in row] for row in [header, *rows]]
     widths = [max(len(row[column]) for row in cells) for column in range(len(header))]
     for row in cells:

@@ -93,7 +93,7 @@ def is_throttled(cluster: Cluster, key: TopicPartition, leader: int, followers: 
 
 
 def alter_brokers(cluster: Cluster, brokers: Iterable[int], changes: Changes) -> None:
-    """Each broker is asked itself, because it validates its own settings."""
+    """Send the changes to each broker directly, because a broker validates its own settings."""
     for broker in sorted(brokers):
         alter(cluster.node(broker), BROKER_RESOURCE, {str(broker): changes})
 

@@ -29,7 +29,7 @@ from tinykraft.controller.risks import of_deleted_topic
 from tinykraft.metadata.topic_names import INTERNAL
 
 ACTIONS = ("list", "describe", "create", "alter", "delete")
-# Which actions an option is for; --topic and --if-exists and the like are looked at where they are used.
+# For each option, the actions that accept it. `_check_combination` checks the required options.
 FOR_ACTIONS = {
     "config": ("create",),
     "partitions": ("create", "alter"),
@@ -51,7 +51,7 @@ COLLISION = (
     "To avoid issues it is best to use either, but not both."
 )
 REPLICATION_FACTOR_MAX = 2**15 - 1
-# How long the brokers may take to make or delete a topic.
+# How long the brokers may take to create, alter or delete a topic.
 TIMEOUT_MS = 30_000
 BY_DEFAULT = -1
 
@@ -61,28 +61,30 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("topics", __doc__)
+    parser = make_parser("topics", __doc__)
     for name in ACTIONS:
-        made.add_argument(f"--{name}", action="store_true")
-    made.add_argument("--topic", help="a name; except for --create, a regular expression")
-    made.add_argument("--topic-id", help="describe the topic with this id")
-    made.add_argument("--partitions", type=int, help="number of partitions (default: that of the brokers)")
-    made.add_argument("--replication-factor", type=int, help="number of replicas (default: that of the brokers)")
-    made.add_argument(
+        parser.add_argument(f"--{name}", action="store_true")
+    parser.add_argument("--topic", help="a name; except for --create, a regular expression")
+    parser.add_argument("--topic-id", help="describe the topic with this id")
+    parser.add_argument("--partitions", type=int, help="number of partitions (default: that of the brokers)")
+    parser.add_argument("--replication-factor", type=int, help="number of replicas (default: that of the brokers)")
+    parser.add_argument(
         "--replica-assignment", metavar="1:2,2:1", help="the replicas of each partition, the preferred leader first"
     )
-    made.add_argument("--config", action="append", default=[], metavar="KEY=VALUE", help="a setting of the new topic")
-    made.add_argument("--if-not-exists", action="store_true", help="exit successfully if the topic exists")
-    made.add_argument("--if-exists", action="store_true", help="exit successfully if the topic does not exist")
-    made.add_argument("--exclude-internal", action="store_true", help="leave out internal topics")
-    made.add_argument("--topics-with-overrides", action="store_true", help="only topics that override settings")
-    made.add_argument("--unavailable-partitions", action="store_true", help="only partitions without a leader")
-    made.add_argument("--under-replicated-partitions", action="store_true", help="only partitions with replicas outside the ISR")
-    made.add_argument("--under-min-isr-partitions", action="store_true", help="only partitions below min.insync.replicas")
-    made.add_argument("--at-min-isr-partitions", action="store_true", help="only partitions exactly at min.insync.replicas")
-    made.refuse("--partition-size-limit-per-response", why="all partitions are described")
-    made.refuse("--delete-config", why="Kafka itself removed it in 4.0; tinykraft configs deletes settings")
-    return made
+    parser.add_argument("--config", action="append", default=[], metavar="KEY=VALUE", help="a setting of the new topic")
+    parser.add_argument("--if-not-exists", action="store_true", help="exit successfully if the topic exists")
+    parser.add_argument("--if-exists", action="store_true", help="exit successfully if the topic does not exist")
+    parser.add_argument("--exclude-internal", action="store_true", help="leave out internal topics")
+    parser.add_argument("--topics-with-overrides", action="store_true", help="only topics that override settings")
+    parser.add_argument("--unavailable-partitions", action="store_true", help="only partitions without a leader")
+    parser.add_argument(
+        "--under-replicated-partitions", action="store_true", help="only partitions with replicas outside the ISR"
+    )
+    parser.add_argument("--under-min-isr-partitions", action="store_true", help="only partitions below min.insync.replicas")
+    parser.add_argument("--at-min-isr-partitions", action="store_true", help="only partitions exactly at min.insync.replicas")
+    parser.refuse("--partition-size-limit-per-response", why="all partitions are described")
+    parser.refuse("--delete-config", why="Kafka itself removed it in 4.0; tinykraft configs deletes settings")
+    return parser
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -97,7 +99,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _check_combination(options: argparse.Namespace, action: str) -> None:
-    """Raises UsageError for an option that the action has no use for, or that it lacks."""
+    """Raise UsageError if an option does not apply to the action, or a required one is missing."""
     for name, actions in FOR_ACTIONS.items():
         if getattr(options, name) not in (None, False, []) and action not in actions:
             hint = "; tinykraft configs alters settings" if name == "config" else ""
@@ -142,11 +144,11 @@ def _create(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _assignments(text: str | None) -> list[list[int]]:
-    """`1:2,2:1` as the replicas of each partition."""
+    """Parse `1:2,2:1` into the replicas of each partition."""
     if not text:
         return []
     try:
-        found = [[int(one) for one in replicas.split(":")] for replicas in text.split(",")]
+        found = [[int(broker) for broker in replicas.split(":")] for replicas in text.split(",")]
     except ValueError:
         raise UsageError(f"--replica-assignment {text} is not of the form 1:2,2:1") from None
     for index, replicas in enumerate(found):
@@ -205,7 +207,7 @@ def _delete(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _matching(cluster: Cluster, options: argparse.Namespace, *, needed: bool) -> list[MetadataResponseTopic]:
-    """The topics that --topic or --topic-id mean, by name. Raises UsageError if they mean none and it is `needed`."""
+    """Return the topics that match --topic or --topic-id, sorted by name. Raises UsageError if `needed` and none matches."""
     found = sorted(cluster.metadata(None).topics, key=lambda topic: topic.name or "")
     if options.exclude_internal:
         found = [topic for topic in found if topic.name not in INTERNAL]

@@ -1,4 +1,4 @@
-"""What `tinykraft topics --describe` prints: a line for each topic, a line for each of its partitions."""
+"""Prints the output of `tinykraft topics --describe`: a line for each topic, and a line for each of its partitions."""
 
 import argparse
 import sys
@@ -26,7 +26,7 @@ from tinykraft.cli.failures import Unavailable, check
 from tinykraft.cli.reassignments import Move, Moves, list_moves
 
 TOPIC_RESOURCE = 2
-# The source of a setting that nobody set.
+# The config source of a setting that has its default value.
 DEFAULT_CONFIG = 5
 PARTITIONS_PER_RESPONSE = 2000
 MIN_ISR = "min.insync.replicas"
@@ -34,13 +34,13 @@ CONTROLLER_TIMEOUT_S = 5.0
 
 
 def describe(cluster: Cluster, names: list[str], options: argparse.Namespace) -> None:
-    """Print the topics, as far as the options select them and their partitions."""
+    """Print these topics and their partitions, filtered by options such as --under-replicated-partitions."""
     if not names:
         return
     settings = topic_settings(cluster, names)
     alive = frozenset(cluster.node_ids())
     moves = _moves(cluster)
-    some_only = (
+    is_filtered = (
         options.unavailable_partitions
         or options.under_replicated_partitions
         or options.under_min_isr_partitions
@@ -48,22 +48,22 @@ def describe(cluster: Cluster, names: list[str], options: argparse.Namespace) ->
     )
     for topic in _topics(cluster, names):
         name = topic.name or ""
-        own = [one for one in settings[name] if one.config_source != DEFAULT_CONFIG]
-        if options.topics_with_overrides and not own:
+        overrides = [setting for setting in settings[name] if setting.config_source != DEFAULT_CONFIG]
+        if options.topics_with_overrides and not overrides:
             continue
-        if not some_only:
-            print(_topic_line(topic, own, moves.get((name, 0))))
+        if not is_filtered:
+            print(_topic_line(topic, overrides, moves.get((name, 0))))
         if options.topics_with_overrides:
             continue
         min_isr = min_isr_of(settings[name])
         for partition in topic.partitions:
             move = moves.get((name, partition.partition_index))
-            if not some_only or _is_wanted(partition, options, alive, min_isr, move):
+            if not is_filtered or _is_wanted(partition, options, alive, min_isr, move):
                 print(_partition_line(name, partition, move))
 
 
 def _moves(cluster: Cluster) -> Moves:
-    """Only the controller knows them. Topics are also described while it is away, and to users who may not ask it."""
+    """Return the running reassignments, or none if the controller is unavailable or the user may not list them."""
     try:
         return list_moves(cluster.any(), CONTROLLER_TIMEOUT_S)
     except (KafkaError, Unavailable) as error:
@@ -78,7 +78,7 @@ def _replication_factor(partition: DescribeTopicPartitionsResponsePartition, mov
 
 
 def _topics(cluster: Cluster, names: list[str]) -> Iterator[DescribeTopicPartitionsResponseTopic]:
-    """Every topic once, with all its partitions; one that was deleted meanwhile is left out."""
+    """Yield each topic with all its partitions, following the pagination cursor. Deleted topics are left out."""
     cursor = None
     held: DescribeTopicPartitionsResponseTopic | None = None
     while True:
@@ -103,7 +103,7 @@ def _topics(cluster: Cluster, names: list[str]) -> Iterator[DescribeTopicPartiti
 
 
 def topic_settings(cluster: Cluster, names: list[str]) -> dict[str, list[DescribeConfigsResourceResult]]:
-    """All settings of each topic."""
+    """Return all settings of each topic. Raises KafkaError if those of one cannot be read."""
     resources = [
         DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=name, configuration_keys=None) for name in names
     ]
@@ -114,7 +114,7 @@ def topic_settings(cluster: Cluster, names: list[str]) -> dict[str, list[Describ
 
 
 def min_isr_of(settings: list[DescribeConfigsResourceResult]) -> int:
-    return next((int(one.value or 1) for one in settings if one.name == MIN_ISR), 1)
+    return next((int(setting.value or 1) for setting in settings if setting.name == MIN_ISR), 1)
 
 
 def _is_wanted(
@@ -134,9 +134,11 @@ def _is_wanted(
     )
 
 
-def _topic_line(topic: DescribeTopicPartitionsResponseTopic, own: list[DescribeConfigsResourceResult], move: Move | None) -> str:
+def _topic_line(
+    topic: DescribeTopicPartitionsResponseTopic, overrides: list[DescribeConfigsResourceResult], move: Move | None
+) -> str:
     factor = _replication_factor(topic.partitions[0], move) if topic.partitions else 0
-    configs = ",".join(f"{one.name}={'null' if one.value is None else one.value}" for one in own)
+    configs = ",".join(f"{setting.name}={'null' if setting.value is None else setting.value}" for setting in overrides)
     return (
         f"Topic: {topic.name}\tTopicId: {uuid_to_base64(topic.topic_id)}\tPartitionCount: {len(topic.partitions)}\t"
         f"ReplicationFactor: {factor}\tConfigs: {configs}"

@@ -43,44 +43,48 @@ def main(argv: list[str]) -> int:
 
 
 def _parser() -> Parser:
-    made = make_parser("transactions", __doc__)
-    commands = made.add_subparsers(title="commands", metavar="COMMAND", required=True)
+    parser = make_parser("transactions", __doc__)
+    commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
 
     def command(name: str, action: Command, text: str) -> Parser:
-        one = commands.add_parser(name, help=text, description=text, allow_abbrev=False)
-        one.set_defaults(action=action)
-        return one
+        subparser = commands.add_parser(name, help=text, description=text, allow_abbrev=False)
+        subparser.set_defaults(action=action)
+        return subparser
 
     short, integer, long = _whole_number(16), _whole_number(32), _whole_number(64)
-    one = command("list", _list, "list the transactional ids of all coordinators")
-    one.add_argument("--duration-filter", type=long, default=-1, metavar="MS", help="only transactions that began longer ago")
-    one.add_argument("--transactional-id-pattern", metavar="REGEX", help="only ids that match")
-    one = command("describe", _describe, "describe a transactional id as its coordinator knows it")
-    one.add_argument("--transactional-id", required=True, metavar="ID")
+    listing = command("list", _list, "list the transactional ids of all coordinators")
+    listing.add_argument("--duration-filter", type=long, default=-1, metavar="MS", help="only transactions that began longer ago")
+    listing.add_argument("--transactional-id-pattern", metavar="REGEX", help="only ids that match")
+    describing = command("describe", _describe, "describe a transactional id as its coordinator knows it")
+    describing.add_argument("--transactional-id", required=True, metavar="ID")
     producers = command("describe-producers", _describe_producers, "describe the producers that a partition remembers")
     producers.add_argument("--broker-id", type=integer, metavar="ID", help="ask this replica, not the leader")
     abort = command("abort", _abort, "abort a hanging transaction in one partition")
-    for one in (producers, abort):
-        one.add_argument("--topic", required=True)
-        one.add_argument("--partition", type=integer, required=True)
+    for subparser in (producers, abort):
+        subparser.add_argument("--topic", required=True)
+        subparser.add_argument("--partition", type=integer, required=True)
     abort.add_argument("--start-offset", type=long, metavar="OFFSET", help="where the transaction begins")
     abort.add_argument("--producer-id", type=long, metavar="ID", help="instead of --start-offset, with both epochs")
     abort.add_argument("--producer-epoch", type=short, metavar="EPOCH")
     abort.add_argument("--coordinator-epoch", type=integer, metavar="EPOCH")
-    one = command("find-hanging", _find_hanging, "find transactions that are open in a partition and not at their coordinator")
-    one.add_argument("--broker-id", type=integer, metavar="ID", help="search the replicas of this broker")
-    one.add_argument("--topic", help="search this topic")
-    one.add_argument("--partition", type=integer, help="search this partition of --topic")
-    one.add_argument(
+    hanging = command(
+        "find-hanging", _find_hanging, "find transactions that are open in a partition and not at their coordinator"
+    )
+    hanging.add_argument("--broker-id", type=integer, metavar="ID", help="search the replicas of this broker")
+    hanging.add_argument("--topic", help="search this topic")
+    hanging.add_argument("--partition", type=integer, help="search this partition of --topic")
+    hanging.add_argument(
         "--max-transaction-timeout", type=integer, default=15, metavar="MINUTES", help="only those idle for longer (default: 15)"
     )
-    one = command("forceTerminateTransaction", _terminate, "fence the producer of a transactional id, and abort its transaction")
-    one.add_argument("--transactionalId", dest="transactional_id", required=True, metavar="ID")
-    return made
+    terminating = command(
+        "forceTerminateTransaction", _terminate, "fence the producer of a transactional id, and abort its transaction"
+    )
+    terminating.add_argument("--transactionalId", dest="transactional_id", required=True, metavar="ID")
+    return parser
 
 
 def _whole_number(bits: int) -> Callable[[str], int]:
-    """The type of an option whose value has so many bits on the wire."""
+    """Return an argparse `type` for a signed integer of this many bits."""
     limit = 1 << bits - 1
 
     def number(text: str) -> int:
@@ -97,7 +101,7 @@ def _run(options: argparse.Namespace) -> int:
     return 0
 
 
-# What coordinators know.
+# Commands that ask the transaction coordinators.
 
 
 def _list(cluster: Cluster, options: argparse.Namespace) -> None:
@@ -106,7 +110,11 @@ def _list(cluster: Cluster, options: argparse.Namespace) -> None:
     )
     listed = admin.list_transactions(cluster, request)
     print_tabbed_table(
-        LIST_HEADER, [(one.transactional_id, node, one.producer_id, one.transaction_state) for node, one in listed]
+        LIST_HEADER,
+        [
+            (transaction.transactional_id, node, transaction.producer_id, transaction.transaction_state)
+            for node, transaction in listed
+        ],
     )
 
 
@@ -123,21 +131,27 @@ def _describe(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _terminate(cluster: Cluster, options: argparse.Namespace) -> None:
-    # Kafka's tool does not ask first, so that a misspelt id is created and looks like a success.
+    # Fail for an unknown id. Kafka's tool creates it instead, so a misspelt id looks like a success.
     admin.describe_transaction(cluster, options.transactional_id)
     admin.fence_producer(cluster, options.transactional_id)
 
 
-# What partitions know.
+# Commands that ask the partitions.
 
 
 def _describe_producers(cluster: Cluster, options: argparse.Namespace) -> None:
     rows = [
         (
-            *(one.producer_id, one.producer_epoch, one.coordinator_epoch, one.last_sequence, one.last_timestamp),
-            one.current_txn_start_offset if one.current_txn_start_offset >= 0 else None,
+            *(
+                producer.producer_id,
+                producer.producer_epoch,
+                producer.coordinator_epoch,
+                producer.last_sequence,
+                producer.last_timestamp,
+            ),
+            producer.current_txn_start_offset if producer.current_txn_start_offset >= 0 else None,
         )
-        for _, one in admin.describe_producers(cluster, [(options.topic, options.partition)], options.broker_id)
+        for _, producer in admin.describe_producers(cluster, [(options.topic, options.partition)], options.broker_id)
     ]
     print_tabbed_table(PRODUCERS_HEADER, rows)
 
@@ -146,7 +160,9 @@ def _abort(cluster: Cluster, options: argparse.Namespace) -> None:
     partition = (options.topic, options.partition)
     if options.start_offset is not None:
         producers = admin.describe_producers(cluster, [partition], None)
-        found = next((one for _, one in producers if 0 <= one.current_txn_start_offset == options.start_offset), None)
+        found = next(
+            (producer for _, producer in producers if 0 <= producer.current_txn_start_offset == options.start_offset), None
+        )
         if found is None:
             raise Failure(
                 f"no open transaction begins at offset {options.start_offset} of {options.topic}-{options.partition}; "
@@ -168,7 +184,7 @@ def _risks_of_abort(cluster: Cluster, partition: TopicPartition, producer_id: in
     yield from of_abort(awaited for _, awaited in _awaiting_markers(cluster, [producer_id]) if awaited == partition)
 
 
-# Where the two differ.
+# Comparing the partitions with the coordinators.
 
 
 def _find_hanging(cluster: Cluster, options: argparse.Namespace) -> None:
@@ -179,18 +195,19 @@ def _find_hanging(cluster: Cluster, options: argparse.Namespace) -> None:
     producers = admin.describe_producers(cluster, list(_searched(cluster, options)), options.broker_id)
     now_ms = _now_ms()
     idle = [
-        (partition, one)
-        for partition, one in producers
-        if one.current_txn_start_offset >= 0 and now_ms - one.last_timestamp > options.max_transaction_timeout * MINUTE_MS
+        (partition, producer)
+        for partition, producer in producers
+        if producer.current_txn_start_offset >= 0
+        and now_ms - producer.last_timestamp > options.max_transaction_timeout * MINUTE_MS
     ]
-    awaited = set(_awaiting_markers(cluster, sorted({one.producer_id for _, one in idle}))) if idle else set()
+    awaited = set(_awaiting_markers(cluster, sorted({producer.producer_id for _, producer in idle}))) if idle else set()
     rows = [
         (
-            *(*partition, one.producer_id, one.producer_epoch, one.coordinator_epoch),
-            *(one.current_txn_start_offset, one.last_timestamp, (now_ms - one.last_timestamp) // MINUTE_MS),
+            *(*partition, producer.producer_id, producer.producer_epoch, producer.coordinator_epoch),
+            *(producer.current_txn_start_offset, producer.last_timestamp, (now_ms - producer.last_timestamp) // MINUTE_MS),
         )
-        for partition, one in idle
-        if (one.producer_id, partition) not in awaited
+        for partition, producer in idle
+        if (producer.producer_id, partition) not in awaited
     ]
     print_tabbed_table(HANGING_HEADER, rows)
 
@@ -200,13 +217,13 @@ def _searched(cluster: Cluster, options: argparse.Namespace) -> Iterator[TopicPa
         yield options.topic, options.partition
         return
     for topic in cluster.metadata(None).topics if options.topic is None else [cluster.topic(options.topic)]:
-        for one in topic.partitions:
-            if options.broker_id is None or options.broker_id in one.replica_nodes:
-                yield topic.name or "", one.partition_index
+        for partition in topic.partitions:
+            if options.broker_id is None or options.broker_id in partition.replica_nodes:
+                yield topic.name or "", partition.partition_index
 
 
 def _awaiting_markers(cluster: Cluster, producer_ids: list[int]) -> Iterator[tuple[int, TopicPartition]]:
-    """The partitions to which a coordinator will still send a marker of these producers."""
+    """Yield each producer id with the partitions to which its coordinator will still send a transaction marker."""
     for _, listed in admin.list_transactions(cluster, ListTransactionsRequest(producer_id_filters=producer_ids)):
         try:
             _, found = admin.describe_transaction(cluster, listed.transactional_id)

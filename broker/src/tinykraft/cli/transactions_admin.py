@@ -1,4 +1,4 @@
-"""The requests behind `tinykraft transactions`: each goes to the right broker, and again while that one moves or loads."""
+"""Sends the admin requests of `tinykraft transactions` to the right broker, retrying while a leader or coordinator moves."""
 
 from tinykraft_wire.client.retriable import STALE_COORDINATOR, STALE_METADATA
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -29,26 +29,26 @@ from tinykraft.cli.offsets import TopicPartition, by_leader
 from tinykraft.cli.retrying import with_retries
 
 LEADER_MOVED = STALE_METADATA - {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
-# The producer that fences begins no transaction, so this is a time-out that every broker allows.
+# The fencing producer begins no transaction, so it uses a transaction timeout that every broker allows.
 FENCING_TIMEOUT_MS = 1
 
 
 def list_transactions(cluster: Cluster, request: ListTransactionsRequest) -> list[tuple[int, Listing]]:
-    """The transactional ids that pass the request's filters, each with its coordinator."""
+    """Return the transactions that match the request's filters, each with the node id of its coordinator."""
 
     def ask() -> list[tuple[int, Listing]]:
         found = []
         for node_id in cluster.node_ids():
             response = cluster.node(node_id).ask(request, ListTransactionsResponse)
             check(response.error_code, f"the transactions of broker {node_id}")
-            found += [(node_id, one) for one in sorted(response.transaction_states, key=lambda one: one.transactional_id)]
+            found += [(node_id, state) for state in sorted(response.transaction_states, key=lambda state: state.transactional_id)]
         return found
 
     return with_retries(ask, [ErrorCode.COORDINATOR_LOAD_IN_PROGRESS])
 
 
 def describe_transaction(cluster: Cluster, transactional_id: str) -> tuple[int, TransactionState]:
-    """The coordinator of an id, and what it knows. Raises KafkaError if it does not know the id."""
+    """Return the coordinator's node id and the transaction's state. Raises KafkaError for an unknown transactional id."""
 
     def ask() -> tuple[int, TransactionState]:
         node_id = cluster.transaction_coordinator(transactional_id).node_id
@@ -78,35 +78,41 @@ def fence_producer(cluster: Cluster, transactional_id: str) -> None:
 def describe_producers(
     cluster: Cluster, partitions: list[TopicPartition], broker_id: int | None
 ) -> list[tuple[TopicPartition, ActiveProducer]]:
-    """The producers of partitions, as their leaders know them or the replicas on one broker."""
+    """Return the active producers of these partitions, according to their leaders or to the replicas on `broker_id`."""
 
     def ask() -> list[tuple[TopicPartition, ActiveProducer]]:
         names = sorted({topic for topic, _ in partitions})
         if broker_id is None:
-            whom = {name: cluster.leaders(name) for name in names}
+            targets = {name: cluster.leaders(name) for name in names}
         else:
-            whom = {name: {one.partition_index: broker_id for one in cluster.topic(name).partitions} for name in names}
+            targets = {
+                name: {partition.partition_index: broker_id for partition in cluster.topic(name).partitions} for name in names
+            }
         found = []
-        for node_id, topics in by_leader(partitions, whom).items():
+        for node_id, topics in by_leader(partitions, targets).items():
             asked = [TopicRequest(name=name, partition_indexes=indexes) for name, indexes in topics.items()]
             for topic in cluster.node(node_id).ask(DescribeProducersRequest(topics=asked), DescribeProducersResponse).topics:
-                for one in topic.partitions:
-                    check(one.error_code, f"{topic.name}-{one.partition_index} on broker {node_id}", one.error_message)
-                    found += [((topic.name, one.partition_index), producer) for producer in one.active_producers]
+                for partition in topic.partitions:
+                    check(
+                        partition.error_code,
+                        f"{topic.name}-{partition.partition_index} on broker {node_id}",
+                        partition.error_message,
+                    )
+                    found += [((topic.name, partition.partition_index), producer) for producer in partition.active_producers]
         return sorted(found, key=lambda pair: (pair[0], pair[1].producer_id))
 
     return with_retries(ask, LEADER_MOVED if broker_id is None else ())
 
 
 def abort_transaction(cluster: Cluster, partition: TopicPartition, producer: ActiveProducer) -> None:
-    """Write an abort marker to one partition. The transaction's coordinator does not hear of it."""
+    """Write an abort marker to one partition, without involving the transaction's coordinator."""
     topic, index = partition
     marker = WritableTxnMarker(
         producer_id=producer.producer_id,
         producer_epoch=producer.producer_epoch,
         transaction_result=False,
         topics=[WritableTxnMarkerTopic(name=topic, partition_indexes=[index])],
-        # -1 until a producer's first marker; 0 fences no coordinator.
+        # The epoch is -1 until a producer's first marker. Sending 0 instead fences no coordinator.
         coordinator_epoch=max(producer.coordinator_epoch, 0),
     )
 

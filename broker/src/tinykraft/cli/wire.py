@@ -1,7 +1,4 @@
-"""The client's blocking connection with the failures of the command line: each is one line that names the broker.
-
-Which broker to ask is `cluster`'s business.
-"""
+"""A blocking connection to one broker, which turns network and login errors into the command line's exceptions."""
 
 from tinykraft_wire.client.blocking import REQUEST_TIMEOUT_S, BlockingConnection, Pending, R
 from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed, RequestFailed, RequestUnsupported
@@ -14,7 +11,7 @@ __all__ = ["REQUEST_TIMEOUT_S", "Connection", "Pending"]
 
 
 class Connection(BlockingConnection):
-    """One broker. Raises Unavailable if it cannot be reached, Refused when the login fails."""
+    """A connection to one broker. Raises Unavailable if it cannot be reached, and Refused if the login fails."""
 
     def __init__(
         self,
@@ -33,7 +30,7 @@ class Connection(BlockingConnection):
             raise Unavailable(f"no broker responds at {self.address} ({getattr(error, 'strerror', None) or error})") from error
 
     def wait(self, pending: Pending, response: type[R]) -> R:
-        """The response. Raises Unavailable if it does not come; raises KafkaError if the broker cannot answer such a request."""
+        """Return the response. Raises Unavailable if none arrives, and KafkaError if the broker does not support the request."""
         try:
             return super().wait(pending, response)
         except LoginFailed as error:

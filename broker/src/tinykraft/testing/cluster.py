@@ -109,15 +109,15 @@ class Cluster(Access):
         self.brokers = _Brokers()
         for roles in [BROKER if controllers else COMBINED] * brokers + [CONTROLLER] * controllers:
             self._reserve(roles)
-        for one in self.ids:
-            self._make_process(one, {"broker.rack": racks[one - 1]} if racks and one <= brokers else {})
+        for node_id in self.ids:
+            self._make_process(node_id, {"broker.rack": racks[node_id - 1]} if racks and node_id <= brokers else {})
         if dynamic_quorum:
             from tinykraft.testing import voters  # noqa: PLC0415 - it imports the whole broker
             from tinykraft.testing.formatting import format_node  # noqa: PLC0415 - it imports the whole broker
 
             first, users = voters.first_voters(self._controller_ports), self.credentials.scram_users() if self.credentials else []
-            for one in self.controller_ids:
-                format_node(self.brokers[one].settings, self._cluster_id, users, first)
+            for node_id in self.controller_ids:
+                format_node(self.brokers[node_id].settings, self._cluster_id, users, first)
 
     @property
     def broker_ids(self) -> list[int]:
@@ -179,7 +179,7 @@ class Cluster(Access):
     def _quorum_settings(self, node_id: int) -> dict[str, str]:
         if self._is_dynamic:
             return {VOTERS: "", BOOTSTRAP_SERVERS: self.bootstrap_controllers}
-        return {VOTERS: ",".join(f"{one}@{HOST}:{self._controller_port_for(node_id, one)}" for one in self.controller_ids)}
+        return {VOTERS: ",".join(f"{voter}@{HOST}:{self._controller_port_for(node_id, voter)}" for voter in self.controller_ids)}
 
     def _controller_port_for(self, node_id: int, target: int) -> int:
         """Return the port at which `node_id` reaches the controller listener of `target`, through a proxy if there is one."""
@@ -192,7 +192,7 @@ class Cluster(Access):
         if self._proxies is not None:
             self._proxies.start()
         try:
-            self._all(lambda one: self.brokers[one].start())
+            self._all(lambda node_id: self.brokers[node_id].start())
             self._grant_first_rights()
         except BaseException:
             self.__exit__(None, None, None)
@@ -200,11 +200,11 @@ class Cluster(Access):
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        for one in self.ids:
-            self.free_disk(one)
-            self.resume(one)
+        for node_id in self.ids:
+            self.free_disk(node_id)
+            self.resume(node_id)
         try:
-            self._all(lambda one: self.brokers[one].stop())
+            self._all(lambda node_id: self.brokers[node_id].stop())
         finally:
             if self._proxies is not None:
                 self._proxies.stop()
@@ -214,7 +214,7 @@ class Cluster(Access):
     def _all(self, do: Callable[[int], object]) -> None:
         """Call `do` with each node id, in parallel."""
         with ThreadPoolExecutor(len(self.ids)) as pool:
-            for done in [pool.submit(do, one) for one in self.ids]:
+            for done in [pool.submit(do, node_id) for node_id in self.ids]:
                 done.result()
 
     @property
@@ -224,10 +224,12 @@ class Cluster(Access):
 
     @property
     def healthiest_servers(self) -> str:
-        """`bootstrap_servers` with those last that are paused or cut off, and so would answer late or with stale metadata."""
+        """`bootstrap_servers`, with paused and cut-off brokers last, since they would respond late or with stale metadata."""
         ports, brokers, cuts = self._client_ports.copy(), self.brokers.copy(), self._cuts.copy()
-        order = sorted(ports.keys() & brokers, key=lambda one: (brokers[one].paused, sum(one in cut for cut in cuts), one))
-        return ",".join(f"{HOST}:{ports[one]}" for one in order)
+        order = sorted(
+            ports.keys() & brokers, key=lambda node_id: (brokers[node_id].paused, sum(node_id in cut for cut in cuts), node_id)
+        )
+        return ",".join(f"{HOST}:{ports[node_id]}" for node_id in order)
 
     def _connect(self, bootstrap_servers: str | None = None) -> Connections:
         return super()._connect(bootstrap_servers or self.healthiest_servers)
@@ -235,7 +237,7 @@ class Cluster(Access):
     @property
     def bootstrap_controllers(self) -> str:
         """The listeners of all controllers, for tools that connect to the controllers."""
-        return ",".join(f"{HOST}:{self._controller_ports[one]}" for one in self.controller_ids)
+        return ",".join(f"{HOST}:{self._controller_ports[node_id]}" for node_id in self.controller_ids)
 
     # Growing and shrinking.
 
@@ -294,7 +296,7 @@ class Cluster(Access):
             self._decommission(node_id)
 
     def _decommission(self, node_id: int) -> None:
-        """The command empties a broker, and unregisters it if it is down."""
+        """Run `tinykraft decommission`, which moves a broker's replicas away, and unregisters it if it is down."""
         command = [sys.executable, "-m", "tinykraft.cli.main", "decommission", str(node_id), "--stall-timeout=60"]
         with tempfile.NamedTemporaryFile(dir=self.directory, buffering=0) as properties:
             # Requests with this client id are neither recorded nor hit by the test's faults.
@@ -306,7 +308,7 @@ class Cluster(Access):
 
     def _forget(self, node_id: int) -> None:
         self.brokers.pop(node_id).kill()
-        self.ids = [one for one in self.ids if one != node_id]
+        self.ids = [other_id for other_id in self.ids if other_id != node_id]
         self._client_ports.pop(node_id, None)
         self._controller_ports.pop(node_id, None)
         del self._settings[node_id]
@@ -328,8 +330,10 @@ class Cluster(Access):
     def _listed_brokers(self) -> list[set[int]]:
         """Return the ids in the Metadata response of each live broker."""
         with self._connect() as connections:
-            told = [connections.node(one).ask(MetadataRequest(topics=[]), MetadataResponse) for one in connections.node_ids()]
-        return [{broker.node_id for broker in one.brokers} for one in told]
+            responses = [
+                connections.node(node_id).ask(MetadataRequest(topics=[]), MetadataResponse) for node_id in connections.node_ids()
+            ]
+        return [{broker.node_id for broker in response.brokers} for response in responses]
 
     # Injecting failures.
 
@@ -351,7 +355,7 @@ class Cluster(Access):
     def start(self, *node_ids: int) -> None:
         """Start brokers that were killed or stopped, with their old directories and ports, and wait until they serve."""
         with ThreadPoolExecutor(len(node_ids)) as pool:
-            for done in [pool.submit(self.brokers[one].start) for one in node_ids]:
+            for done in [pool.submit(self.brokers[node_id].start) for node_id in node_ids]:
                 done.result()
 
     def restart(self, node_id: int) -> None:
@@ -405,10 +409,10 @@ class Cluster(Access):
         """Undo all cuts, full disks and pauses, start the brokers that are down, and wait until all replicas are in sync."""
         if self._proxies is not None:
             self.heal()
-        for one in self.ids:
-            self.free_disk(one)
-            self.resume(one)
-        gone = [one for one in self.ids if not self.brokers[one].running]
+        for node_id in self.ids:
+            self.free_disk(node_id)
+            self.resume(node_id)
+        gone = [node_id for node_id in self.ids if not self.brokers[node_id].running]
         if gone:
             self.start(*gone)
         self.wait_until_in_sync()
@@ -429,7 +433,7 @@ class Cluster(Access):
 
         def check() -> bool:
             nonlocal found
-            states = [state for one in self.metadata(topic).topics for state in one.partitions]
+            states = [state for described in self.metadata(topic).topics for state in described.partitions]
             found = next((state.leader_id for state in states if state.partition_index == partition), None)
             return found is not None and found >= 0
 
@@ -444,7 +448,12 @@ class Cluster(Access):
 
     def isr_of(self, topic: str, partition: int) -> list[int]:
         """Return the sorted node ids of a partition's ISR, or an empty list if the partition does not exist."""
-        states = [state for one in self.metadata(topic).topics for state in one.partitions if state.partition_index == partition]
+        states = [
+            state
+            for described in self.metadata(topic).topics
+            for state in described.partitions
+            if state.partition_index == partition
+        ]
         return sorted(states[0].isr_nodes) if states else []
 
     def wait_until_in_sync(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
@@ -490,15 +499,15 @@ class Cluster(Access):
         topic = TopicData(topic_name=CLUSTER_METADATA, partitions=[PartitionData(partition_index=0)])
         with self._connect(bootstrap_servers) as connections:
             response = connections.any().ask(DescribeQuorumRequest(topics=[topic]), DescribeQuorumResponse)
-        states = [state for one in response.topics for state in one.partitions if state.error_code == ErrorCode.NONE]
+        states = [state for described in response.topics for state in described.partitions if state.error_code == ErrorCode.NONE]
         return states[0].leader_id if states else -1
 
-    def _wait(self, look: Callable[[], bool], what: str, timeout_s: float = WAIT_TIMEOUT_S) -> None:
+    def _wait(self, check: Callable[[], bool], what: str, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         deadline = time.monotonic() + timeout_s
         while True:
             cause = None
             try:
-                if look():
+                if check():
                     return
             except (Failure, KafkaError) as error:
                 cause = error

@@ -1,4 +1,4 @@
-"""Formats the log directory of a test node that needs more than a node writes into an empty one by itself."""
+"""Formats a test node's log directory in advance, which is needed for initial SCRAM users and for a dynamic quorum."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -20,7 +20,7 @@ from tinykraft.storage.real import RealStorage
 def format_node(
     settings: Mapping[str, str], cluster_id: str | None, scram_users: Sequence[str], voters: VoterSet | None = None
 ) -> None:
-    """`scram_users` are values of `--add-scram`. A directory that is already formatted stays as it is."""
+    """Format the directory, unless it is formatted already. `scram_users` are values of `--add-scram`."""
     config, loop = BrokerConfig(SHIPPED | dict(settings)), asyncio.new_event_loop()
     storage = RealStorage(loop.call_soon_threadsafe)
     logs = LogManager(storage, RealClock(loop), config.log_directory, lambda failure: None)

@@ -18,7 +18,7 @@ START_TIMEOUT_S = 10.0
 
 
 @dataclass
-class _Way:
+class _Route:
     """The route from one broker to one listener of another."""
 
     source: int
@@ -33,7 +33,7 @@ class Proxies:
     """The proxies of one cluster. Add all routes before `start`."""
 
     def __init__(self) -> None:
-        self._ways: list[_Way] = []
+        self._routes: list[_Route] = []
         self._loop: asyncio.AbstractEventLoop | None = None
         self._stop: asyncio.Event | None = None
         self._ready = threading.Event()
@@ -43,7 +43,7 @@ class Proxies:
         """Add a proxy through which `source` reaches `target_port` of `target`, and return the proxy's port."""
         listening = socket.create_server((HOST, 0))
         listening.setblocking(False)
-        self._ways.append(_Way(source, target, target_port, listening))
+        self._routes.append(_Route(source, target, target_port, listening))
         return int(listening.getsockname()[1])
 
     def start(self) -> None:
@@ -55,22 +55,22 @@ class Proxies:
         if self._loop is not None and self._stop is not None:
             self._loop.call_soon_threadsafe(self._stop.set)
             self._thread.join(START_TIMEOUT_S)
-        for way in self._ways:
-            way.listening.close()
+        for route in self._routes:
+            route.listening.close()
 
     def cut(self, source: int, target: int) -> None:
-        self._each(lambda way: way.open.clear() if (way.source, way.target) == (source, target) else None)
+        self._each(lambda route: route.open.clear() if (route.source, route.target) == (source, target) else None)
 
     def heal(self) -> None:
-        self._each(lambda way: way.open.set())
+        self._each(lambda route: route.open.set())
 
-    def _each(self, change: Callable[[_Way], object]) -> None:
+    def _each(self, change: Callable[[_Route], object]) -> None:
         """Apply a change to every route on the proxies' thread, and wait until that is done."""
         done = threading.Event()
 
         def run() -> None:
-            for way in self._ways:
-                change(way)
+            for route in self._routes:
+                change(route)
             done.set()
 
         assert self._loop is not None
@@ -80,9 +80,11 @@ class Proxies:
     async def _serve(self) -> None:
         self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()
         servers = []
-        for way in self._ways:
-            way.open.set()
-            servers.append(await asyncio.start_server(lambda r, w, way=way: self._connected(way, r, w), sock=way.listening))  # type: ignore[misc]
+        for route in self._routes:
+            route.open.set()
+            servers.append(
+                await asyncio.start_server(lambda r, w, route=route: self._connected(route, r, w), sock=route.listening)
+            )  # type: ignore[misc]
         self._ready.set()
         await self._stop.wait()
         for server in servers:
@@ -91,16 +93,16 @@ class Proxies:
             if task is not asyncio.current_task():
                 task.cancel()
 
-    async def _connected(self, way: _Way, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await way.open.wait()
+    async def _connected(self, route: _Route, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await route.open.wait()
         try:
-            onward_reader, onward_writer = await asyncio.open_connection(HOST, way.target_port)
+            onward_reader, onward_writer = await asyncio.open_connection(HOST, route.target_port)
         except OSError:
             writer.close()
             return
         pumps = [
-            asyncio.create_task(self._pump(way, reader, onward_writer)),
-            asyncio.create_task(self._pump(way, onward_reader, writer)),
+            asyncio.create_task(self._pump(route, reader, onward_writer)),
+            asyncio.create_task(self._pump(route, onward_reader, writer)),
         ]
         try:
             await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
@@ -111,10 +113,10 @@ class Proxies:
             onward_writer.close()
 
     @staticmethod
-    async def _pump(way: _Way, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _pump(route: _Route, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(OSError):
             while data := await reader.read(CHUNK_BYTES):
                 # While the route is cut, data waits, as it would in a TCP sender that retransmits.
-                await way.open.wait()
+                await route.open.wait()
                 writer.write(data)
                 await writer.drain()

@@ -66,8 +66,8 @@ def _pattern(kind: ResourceType, name: str) -> tuple[str, PatternType]:
 
 
 def _one_of(word: str, known: Iterable[Named], what: str) -> Named:
-    by_name = {one.name.lower(): one for one in known}
-    for name, one in by_name.items():
+    by_name = {member.name.lower(): member for member in known}
+    for name, member in by_name.items():
         if name.replace("_", "") == re.sub(r"[\s._-]", "", word).lower():
-            return one
+            return member
     raise ValueError(f"{word.strip()!r} is no {what}; there are {', '.join(by_name)}")

@@ -22,15 +22,17 @@ ADD_TIMEOUT_MS = 10_000
 
 
 def first_voters(ports: Mapping[int, int]) -> VoterSet:
-    """`ports` has the controller listener's port for each node id."""
-    return VoterSet.of([Voter(one, Randomness().uuid4(), (Endpoint(LISTENER, HOST, port),)) for one, port in ports.items()])
+    """Return the initial voters, with new directory ids. `ports` has the controller listener's port for each node id."""
+    return VoterSet.of(
+        [Voter(node_id, Randomness().uuid4(), (Endpoint(LISTENER, HOST, port),)) for node_id, port in ports.items()]
+    )
 
 
 def try_add(connections: Connections, node_id: int, port: int) -> bool:
     quorum, _ = quorum_of(connections, controllers=False)
-    if any(one.replica_id == node_id for one in quorum.current_voters):
+    if any(voter.replica_id == node_id for voter in quorum.current_voters):
         return True
-    if observer := next((one for one in quorum.observers if one.replica_id == node_id), None):
+    if observer := next((replica for replica in quorum.observers if replica.replica_id == node_id), None):
         request = AddRaftVoterRequest(
             cluster_id=None,
             timeout_ms=ADD_TIMEOUT_MS,
@@ -45,7 +47,7 @@ def try_add(connections: Connections, node_id: int, port: int) -> bool:
 
 def try_remove(connections: Connections, node_id: int) -> bool:
     quorum, _ = quorum_of(connections, controllers=False)
-    voter = next((one for one in quorum.current_voters if one.replica_id == node_id), None)
+    voter = next((replica for replica in quorum.current_voters if replica.replica_id == node_id), None)
     if voter is None:
         # A leader that removes itself leads until that is committed.
         return quorum.leader_id != node_id

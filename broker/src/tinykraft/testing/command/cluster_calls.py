@@ -1,4 +1,4 @@
-"""The calls of the control API about topics, leaders and users, and the reset between two tests."""
+"""The calls of `tinykraft test-cluster`'s HTTP control API for topics, leaders and users, and the reset between two tests."""
 
 import secrets
 import time
@@ -49,7 +49,7 @@ def client_fields(client: ClientSettings) -> dict[str, object]:
 
 
 class ClusterCalls:
-    """These calls hold no lock, so one that waits blocks no other."""
+    """The handlers of these calls. They hold no lock, so a call that waits blocks no other."""
 
     def __init__(self, cluster: Cluster, nodes: NodeCalls, faults: FaultCalls) -> None:
         self._cluster, self._nodes, self._faults = cluster, nodes, faults
@@ -78,7 +78,7 @@ class ClusterCalls:
         configs: Settings | None = None,
         replace: bool = False,
     ) -> dict[str, object]:
-        """Create a topic, and wait until every broker that can hear of it knows its leaders."""
+        """Create a topic, and wait until every reachable broker knows its leaders."""
         for field, count in (("partitions", partitions), ("replicas", replicas)):
             if count is not None and not 1 <= count <= COUNT_MAX:
                 raise ValueError(f"a topic has 1 to {COUNT_MAX} {field}, not {count}")
@@ -97,21 +97,23 @@ class ClusterCalls:
             views = (
                 [self._metadata(self._cluster.healthiest_servers, [chosen])] if self._cluster.is_cut else self._views([chosen])
             )
-            return all(sum(one.leader_id >= 0 for one in view.topics[0].partitions) >= partitions for view in views)
+            return all(sum(state.leader_id >= 0 for state in view.topics[0].partitions) >= partitions for view in views)
 
         self._wait(is_known, f"topic {chosen!r} was created, but not every broker knows its leaders")
         return {"name": chosen}
 
     def wait_until_in_sync(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
-        """Ask every broker, because one that was just resumed or reconnected still has its old metadata."""
+        """Wait until every broker reports full ISRs. All are asked, because a resumed or reconnected one has stale metadata."""
 
         def check() -> bool:
             views, live = self._views(None), set(self._responsive(self._cluster.broker_ids))
             states = [state for view in views for topic in view.topics for state in topic.partitions]
             return (
                 bool(views)
-                and all(live <= {one.node_id for one in view.brokers} for view in views)
-                and all(one.leader_id in live and live.intersection(one.isr_nodes) == set(one.replica_nodes) for one in states)
+                and all(live <= {broker.node_id for broker in view.brokers} for view in views)
+                and all(
+                    state.leader_id in live and live.intersection(state.isr_nodes) == set(state.replica_nodes) for state in states
+                )
             )
 
         self._wait(check, "a broker is fenced, or replicas are out of sync", timeout_s)
@@ -131,7 +133,7 @@ class ClusterCalls:
     def _partition(self, name: str, index: int, timeout_s: float = WAIT_TIMEOUT_S) -> dict[str, object]:
         def find() -> dict[str, object]:
             states = self._metadata(self._cluster.healthiest_servers, [name]).topics[0].partitions
-            if (state := next((one for one in states if one.partition_index == index), None)) is None:
+            if (state := next((candidate for candidate in states if candidate.partition_index == index), None)) is None:
                 # A client may have created it through another broker a moment ago.
                 if time.monotonic() - began < min(timeout_s, LOOKUP_TIMEOUT_S):
                     return {}
@@ -170,7 +172,7 @@ class ClusterCalls:
     def _responsive(self, node_ids: list[int]) -> dict[int, BrokerProcess]:
         """Return those of the nodes that are neither down nor paused."""
         nodes = self._cluster.brokers.copy()
-        return {one: node for one, node in nodes.items() if one in node_ids and node.running and not node.paused}
+        return {node_id: node for node_id, node in nodes.items() if node_id in node_ids and node.running and not node.paused}
 
     def _wait(self, find: Callable[[], T], what: str, timeout_s: float = WAIT_TIMEOUT_S) -> T:
         deadline, is_last = time.monotonic() + timeout_s, False

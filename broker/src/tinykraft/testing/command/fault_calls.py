@@ -1,4 +1,4 @@
-"""The calls of the control API that inject faults and list requests. They give each `Fault` an id."""
+"""The calls of `tinykraft test-cluster`'s HTTP control API that inject faults and list the recorded requests."""
 
 import itertools
 import threading
@@ -14,7 +14,7 @@ Filter = str | None
 
 
 class FaultCalls:
-    """`faults` is open for as long as the command runs."""
+    """Exposes an open `Faults` over HTTP, and gives each injected `Fault` an id by which later calls refer to it."""
 
     def __init__(self, faults: Faults) -> None:
         self._faults = faults
@@ -83,4 +83,4 @@ class FaultCalls:
         self, api: Filter = None, topic: Filter = None, group: Filter = None, client_id: Filter = None
     ) -> dict[str, object]:
         found = self._faults.requests(api, topic=topic, group=group, client_id=client_id)
-        return {"count": len(found), "requests": [vars(one) for one in found]}
+        return {"count": len(found), "requests": [vars(request) for request in found]}

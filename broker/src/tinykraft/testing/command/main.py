@@ -53,4 +53,4 @@ def _topic(text: str) -> dict[str, Any]:
         raise argparse.ArgumentTypeError(f"{text!r} is not of the form {TOPIC_FORM}, as in orders:3:cleanup.policy=compact")
     name, *numbers = head.split(":")
     counts = dict(zip(("partitions", "replicas"), map(int, numbers), strict=False))
-    return {"name": name, "configs": dict(one.split("=", 1) for one in configs), **counts}
+    return {"name": name, "configs": dict(config.split("=", 1) for config in configs), **counts}

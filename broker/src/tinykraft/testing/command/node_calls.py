@@ -1,4 +1,4 @@
-"""The calls of the control API that break, add and remove nodes, and cut the network between them.
+"""The calls of `tinykraft test-cluster`'s HTTP control API that break, add and remove nodes, and cut the network between them.
 
 Starting and stopping take a lock of that one node, since a start waits for the other controllers to be started. Killing, pausing
 and resuming take none, so that they can end such a wait.
@@ -41,7 +41,7 @@ def show_warnings(nodes: Iterable[BrokerProcess]) -> None:
 
 
 class NodeCalls:
-    """`cluster` has been started."""
+    """The handlers of these calls, for a cluster that has been started. They run concurrently, each on its own thread."""
 
     def __init__(self, cluster: Cluster, *, partitionable: bool) -> None:
         self._cluster = cluster
@@ -96,7 +96,7 @@ class NodeCalls:
         for node_id in node_ids:
             self._node(node_id)
         with ThreadPoolExecutor(len(node_ids)) as pool:
-            for done in [pool.submit(action, one) for one in node_ids]:
+            for done in [pool.submit(action, node_id) for node_id in node_ids]:
                 done.result()
 
     def _start(self, node_id: int) -> None:
@@ -160,7 +160,7 @@ class NodeCalls:
                         node.kill()
 
     def _partition(self, groups: list[list[int]]) -> None:
-        self._check_network([one for group in groups for one in group])
+        self._check_network([node_id for group in groups for node_id in group])
         if len(groups) < 2 or not all(groups):
             raise ValueError(f"groups takes two or more lists of node ids, as in [[1],[2,3]]; not {groups}")
         self._cluster.partition(*groups)

@@ -1,4 +1,4 @@
-"""Finds the function for a call of the control API, checks the call's fields against its signature, and explains its errors."""
+"""Routes a request of `tinykraft test-cluster`'s control API to its function, checks its fields, and explains its errors."""
 
 import inspect
 import json
@@ -57,7 +57,10 @@ def dispatch(routes: Routes, method: str, target: str, body: bytes) -> Mapping[s
     """Call the function of a route. `GET /` lists the routes with their fields."""
     path, _, query = target.partition("?")
     if (method, path) == ("GET", "/"):
-        return {one: [name for name in inspect.signature(routes[one]).parameters if f"{{{name}}}" not in one] for one in routes}
+        return {
+            route: [name for name in inspect.signature(routes[route]).parameters if f"{{{name}}}" not in route]
+            for route in routes
+        }
     allowed = []
     for route, function in routes.items():
         verb, template = route.split()
@@ -104,12 +107,12 @@ def _arguments(function: Callable[..., object], texts: list[tuple[str, str]], bo
 
 def _fits(value: Any, kind: Any) -> bool:
     if isinstance(kind, UnionType):
-        return any(_fits(value, one) for one in get_args(kind))
+        return any(_fits(value, alternative) for alternative in get_args(kind))
     if get_origin(kind) is Literal:
         return value in get_args(kind)
     if container := get_origin(kind):
         elements = value.values() if isinstance(value, dict) else value
-        return isinstance(value, container) and all(_fits(one, get_args(kind)[-1]) for one in elements)
+        return isinstance(value, container) and all(_fits(element, get_args(kind)[-1]) for element in elements)
     return type(value) is kind or (kind is float and type(value) is int)
 
 

@@ -1,4 +1,4 @@
-"""The HTTP server of the control API: loopback only, a bearer token, bounded requests, and a thread for each call."""
+"""The HTTP server of `tinykraft test-cluster`: loopback only, with a bearer token, bounded requests and a thread for each."""
 
 import hmac
 import re
@@ -23,7 +23,7 @@ THREADS_MAX = 512
 
 
 class ControlServer(socketserver.ThreadingTCPServer):
-    """Listens on a free port. It is no `HTTPServer`, whose lookup of the host's name can take seconds."""
+    """Listens on a free port. It does not extend `HTTPServer`, whose lookup of the host's name can take seconds."""
 
     daemon_threads = True
     request_queue_size = 128

@@ -1,4 +1,4 @@
-"""Makes sure that no process and no file outlives the command, however it ends (docs/adr/0104).
+"""Makes sure that no process and no file outlives `tinykraft test-cluster`, however it ends (docs/adr/0104).
 
 The command's own process only watches standard input and signals. It forks a supervisor, which forks the worker that runs the
 cluster. When the socket to either of them closes, the supervisor kills the worker's process group and removes the directory.
@@ -80,15 +80,15 @@ def _stdin_has_ended() -> bool:
 
 def _fork(run: Callable[[socket.socket], bool]) -> tuple[int, socket.socket]:
     """Call `run` in a child that leads a new session. Each side gets a socket that becomes readable when the other has ended."""
-    ours, theirs = socket.socketpair()
+    parent_end, child_end = socket.socketpair()
     if pid := os.fork():
-        theirs.close()
-        return pid, ours
+        child_end.close()
+        return pid, parent_end
     has_succeeded = False
     try:
-        ours.close()
+        parent_end.close()
         os.setsid()
-        has_succeeded = run(theirs)
+        has_succeeded = run(child_end)
     except Exception:  # noqa: BLE001 - a child must not return into its parent's code
         say(traceback.format_exc())
     finally:

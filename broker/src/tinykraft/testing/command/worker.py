@@ -1,4 +1,4 @@
-"""Starts the cluster and the control API that the options ask for, and prints the line of JSON. `supervisor` ends them."""
+"""Starts the cluster and the control API of `tinykraft test-cluster`, and prints its line of JSON. `supervisor` ends them."""
 
 import argparse
 import os

@@ -65,8 +65,10 @@ class Fault:
             if self._rule.is_cleared and self._rule.hits < wanted:
                 raise TimeoutError(f"the fault was cleared after {hits} of {wanted} hits; wait for it before clearing it")
             if time.monotonic() > deadline:
-                others = [one for one in self._table.requests() if one.api == self._rule.api]
-                seen = sorted({f"client_id={one.client_id!r} topics={one.topics} groups={one.groups}" for one in others})
+                others = [request for request in self._table.requests() if request.api == self._rule.api]
+                seen = sorted(
+                    {f"client_id={request.client_id!r} topics={request.topics} groups={request.groups}" for request in others}
+                )
                 raise TimeoutError(
                     f"after {timeout_s} s, '{self._rule.action}' has happened to {hits} of {wanted} {self._rule.api} requests; "
                     f"those that arrived had: {'; '.join(seen[:10]) or 'none arrived'}"
@@ -222,10 +224,10 @@ def _error(error: str | int) -> int:
 
 def _spelled(name: str, known: Iterable[str], what: str) -> str:
     """Return the name in `known` that equals `name` apart from case and underscores. Raises ValueError if none does."""
-    names = {one.replace("_", "").lower(): one for one in known}
+    names = {spelling.replace("_", "").lower(): spelling for spelling in known}
     key = str(name).replace("_", "").lower()
     if key not in names:
-        close = [names[one] for one in difflib.get_close_matches(key, names)]
+        close = [names[match] for match in difflib.get_close_matches(key, names)]
         raise ValueError(
             f"{name!r} is no {what}; "
             + (f"did you mean {' or '.join(close)}?" if close else f"there are {', '.join(names.values())}")

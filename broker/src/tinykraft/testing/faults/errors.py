@@ -56,11 +56,11 @@ def error_response(request: Request, version: int, code: ErrorCode) -> Response:
 
 def has_error(part: Struct) -> bool:
     """Return whether a response has an error code anywhere. It may have no place for one if its request names nothing."""
-    elements = (one for field in part.FIELDS if _has_structs(field) for one in getattr(part, field.name) or ())
+    elements = (element for field in part.FIELDS if _has_structs(field) for element in getattr(part, field.name) or ())
     return any(getattr(part, name, 0) for name in CODES) or any(map(has_error, elements))
 
 
-def _mirror(cls: type[Struct], asked: Any, version: int, code: ErrorCode) -> Struct:
+def _mirror(cls: type[Struct], requested: Any, version: int, code: ErrorCode) -> Struct:
     values: dict[str, Any] = {}
     is_named = False
     for field in cls.FIELDS:
@@ -73,20 +73,22 @@ def _mirror(cls: type[Struct], asked: Any, version: int, code: ErrorCode) -> Str
         elif field.name in UNKNOWN:
             values[field.name] = UNKNOWN[field.name]
         elif _has_structs(field):
-            values[field.name] = [_mirror(field.element, one, version, code) for one in _mirrored(field, asked)]
-        elif field.name in NAMES and isinstance(asked, Struct):
-            values[field.name] = getattr(asked, field.name, None) or getattr(asked, RENAMED.get(field.name, ""), field.default)
+            values[field.name] = [_mirror(field.element, element, version, code) for element in _mirrored(field, requested)]
+        elif field.name in NAMES and isinstance(requested, Struct):
+            values[field.name] = getattr(requested, field.name, None) or getattr(
+                requested, RENAMED.get(field.name, ""), field.default
+            )
         elif field.name in NAMES and not is_named:
-            values[field.name], is_named = asked, True
+            values[field.name], is_named = requested, True
     return cls(**values)
 
 
-def _mirrored(field: Field, asked: Any) -> Iterator[Any]:
+def _mirrored(field: Field, requested: Any) -> Iterator[Any]:
     # The configs in a request are input, which the response does not mirror.
     for name in (field.name, *MIRRORED.get(field.name, ())) if field.name != "configs" else ():
-        yield from getattr(asked, name, None) or ()
+        yield from getattr(requested, name, None) or ()
     # AlterReplicaLogDirs groups its topics by directory, and its response does not.
-    for directory in getattr(asked, "dirs", ()):
+    for directory in getattr(requested, "dirs", ()):
         yield from directory.topics
 
 

@@ -132,7 +132,7 @@ class _Call:
             principal=str(context.principal),
             node_id=broker.node_id,
             topics=_distinct(map(self._name_of, topics)),
-            groups=_distinct(one if isinstance(one, str) else getattr(one, "group_id", None) for one in groups),
+            groups=_distinct(group if isinstance(group, str) else getattr(group, "group_id", None) for group in groups),
             time=broker.clock.wall_ms() / 1000,
         )
 
@@ -176,7 +176,7 @@ class _Call:
     def _delay(self, response: Response, rule: Rule, until_ms: int) -> None:
         now_ms = self._broker.clock.monotonic_ms()
         with self._table.rules() as rules:
-            lasts = any(one.id == rule.id and not one.is_cleared for one in rules)
+            lasts = any(stored.id == rule.id and not stored.is_cleared for stored in rules)
         if lasts and now_ms < until_ms:
             self._broker.clock.call_at(min(until_ms, now_ms + POLL_MS), lambda: self._delay(response, rule, until_ms))
         else:
