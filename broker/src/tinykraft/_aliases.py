@@ -110,6 +110,7 @@ ALIASES = {
     "tinykraft.cli.consumer_groups:NOT_EXECUTED": "tinykraft.cli.group_command:NOT_EXECUTED",
     "tinykraft.cli.consumer_groups:TIMEOUT_MS": "tinykraft.cli.group_command:TIMEOUT_MS",
     "tinykraft.cli.consumer_groups:VIEWS": "tinykraft.cli.group_command:VIEWS",
+    "tinykraft.cli.fast_imports:Function": "tinykraft._retired:Function",
     "tinykraft.cli.groups_reset:DURATION": "tinykraft.config.durations:DURATION",
     "tinykraft.cli.migrate:KRAFT_VERSION": "tinykraft.metadata.releases:KRAFT_FEATURE",
     "tinykraft.cli.migrate:TRANSACTIONS": "tinykraft.metadata.topic_names:TRANSACTION_STATE",

@@ -1,5 +1,7 @@
 """Names of earlier releases that have no successor. Only `_aliases` refers to them, so the broker never imports this module."""
 
+from collections.abc import Callable
+from typing import Any
 from uuid import UUID
 
 from tinykraft_wire.protocol.acls import ResourceType
@@ -34,3 +36,6 @@ class NodeOffsetsLog(NodeCoordinatorLog):
 def topic_id_of(image: MetadataImage, name: str) -> UUID | None:
     topic = image.topics.get(name)
     return topic.topic_id if topic is not None else None
+
+
+Function = Callable[..., Any]

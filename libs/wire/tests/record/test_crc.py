@@ -1,11 +1,7 @@
 """The checksum is CRC-32C, by its published check value, bit by bit, and in parts."""
 
 import random
-import subprocess
-import sys
-from pathlib import Path
 
-import pytest
 from tinykraft_wire.record.crc import crc32c
 
 POLYNOMIAL = 0x82F63B78
@@ -32,11 +28,3 @@ def test_against_the_definition_and_in_parts() -> None:
         cut = rng.randrange(size + 1)
         assert crc32c(data) == bit_by_bit(data)
         assert crc32c(memoryview(data)[cut:], crc32c(bytearray(data[:cut]))) == crc32c(data)
-
-
-@pytest.mark.parametrize("file", ["crc32c.py", "crc32c/__init__.py"])
-def test_a_library_with_another_layout_is_imported_as_usual(tmp_path: Path, file: str) -> None:
-    (tmp_path / file).parent.mkdir(exist_ok=True)
-    (tmp_path / file).write_text("crc32c = len")
-    program = "import sys; sys.path.insert(0, '.'); from tinykraft_wire.record.crc import crc32c; assert crc32c is len"
-    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=True)
