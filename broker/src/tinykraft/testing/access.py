@@ -3,7 +3,6 @@
 A change of ACLs returns only when every live broker has applied it, so it holds for the test's next request.
 """
 
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
 from pathlib import Path
@@ -17,6 +16,7 @@ from tinykraft.testing.clients import ClientSettings
 from tinykraft.testing.rights import acls_of
 from tinykraft.testing.security import ADMIN, Credentials, Security
 from tinykraft.testing.settings import CLIENT_ID
+from tinykraft.testing.waiting import wait_until
 
 TIMEOUT_S = 60.0
 POLL_S = 0.01
@@ -82,11 +82,8 @@ class Access(ABC):
             for change, acls in ((delete_acls, removed), (create_acls, added)):
                 for start in range(0, len(acls), ACLS_PER_REQUEST):
                     change(connections.any(), acls[start : start + ACLS_PER_REQUEST])
-            deadline = time.monotonic() + TIMEOUT_S
-            while not _is_known(connections, added, set(removed).difference(added)):
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"after {TIMEOUT_S} s: not every broker has the changed ACLs")
-                time.sleep(POLL_S)
+            message = f"after {TIMEOUT_S} s: not every broker has the changed ACLs"
+            wait_until(lambda: _is_known(connections, added, set(removed).difference(added)), message, TIMEOUT_S, POLL_S)
 
     def _grant_first_rights(self) -> None:
         """Create the ACLs of `Security(users=...)`, only once, so that a restart does not restore what the test revoked."""

@@ -9,7 +9,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -39,6 +38,7 @@ from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.proxies import Proxies
 from tinykraft.testing.security import Security
 from tinykraft.testing.settings import CLIENT_ID, HOST
+from tinykraft.testing.waiting import wait_until
 
 WAIT_TIMEOUT_S = 60.0
 POLL_S = 0.05
@@ -503,14 +503,4 @@ class Cluster(Access):
         return states[0].leader_id if states else -1
 
     def _wait(self, check: Callable[[], bool], what: str, timeout_s: float = WAIT_TIMEOUT_S) -> None:
-        deadline = time.monotonic() + timeout_s
-        while True:
-            cause = None
-            try:
-                if check():
-                    return
-            except (Failure, KafkaError) as error:
-                cause = error
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"after {timeout_s} s: {what}") from cause
-            time.sleep(POLL_S)
+        wait_until(check, f"after {timeout_s} s: {what}", timeout_s, POLL_S, retry_on=(Failure, KafkaError))

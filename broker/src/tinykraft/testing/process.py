@@ -7,7 +7,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -21,6 +20,7 @@ from tinykraft.testing.faults.table import FaultTable
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.security import Credentials, Security
 from tinykraft.testing.settings import HOST, SETTINGS_VARIABLE, test_settings
+from tinykraft.testing.waiting import wait_until
 
 # Environment variables that configure a broker. They are not passed on, since every broker would get the same values.
 MEANT_FOR_OTHERS = ("KAFKA_", "CLUSTER_ID", "TINYKRAFT_METRICS")
@@ -163,13 +163,13 @@ class BrokerProcess(Access):
         """Freeze the broker with SIGSTOP. It does nothing until `resume`, but its connections stay open."""
         # A broker that froze with the lock of the fault table would block all others, so hold that lock until it has stopped.
         with self._pausing, FaultTable(self._faults_directory).rules():
-            process, was_paused, deadline = self._process, self.paused, time.monotonic() + PAUSE_TIMEOUT_S
+            process, was_paused = self._process, self.paused
             assert process is not None, "the broker is not running"
             process.send_signal(signal.SIGSTOP)
             self._paused = process
-            with suppress(ChildProcessError):
-                while not (was_paused or os.waitpid(process.pid, os.WUNTRACED | os.WNOHANG)[0] or time.monotonic() > deadline):
-                    time.sleep(PAUSE_POLL_S)
+            flags = os.WUNTRACED | os.WNOHANG
+            with suppress(ChildProcessError, TimeoutError):
+                wait_until(lambda: was_paused or os.waitpid(process.pid, flags)[0], "not stopped", PAUSE_TIMEOUT_S, PAUSE_POLL_S)
 
     def resume(self) -> None:
         """Continue a paused broker with SIGCONT. This is harmless if it is running or has ended."""

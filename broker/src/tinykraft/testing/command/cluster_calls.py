@@ -3,7 +3,6 @@
 import secrets
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from typing import TypeVar
 
 from tinykraft_wire.client.login import OAUTHBEARER
@@ -20,6 +19,7 @@ from tinykraft.testing.command.node_calls import NodeCalls
 from tinykraft.testing.command.routing import Routes, Settings, as_texts, explain
 from tinykraft.testing.process import BrokerProcess
 from tinykraft.testing.settings import CLIENT_ID
+from tinykraft.testing.waiting import wait_until
 
 POLL_S = 0.02
 # A broker may be paused while it is being asked; the next try then goes to another.
@@ -175,14 +175,11 @@ class ClusterCalls:
         return {node_id: node for node_id, node in nodes.items() if node_id in node_ids and node.running and not node.paused}
 
     def _wait(self, find: Callable[[], T], what: str, timeout_s: float = WAIT_TIMEOUT_S) -> T:
-        deadline, is_last = time.monotonic() + timeout_s, False
-        while not is_last:
-            is_last = time.monotonic() >= deadline
-            with suppress(Unavailable):
-                if found := find():
-                    return found
-            time.sleep(POLL_S)
-        voters = self._cluster.controller_ids
-        if 2 * len(self._responsive(voters)) <= len(voters):
-            what += f", and no majority of the controllers {voters} is running"
-        raise TimeoutError(f"after {timeout_s} s: {what}; see GET /nodes, or undo all failures with POST /reset")
+        def message() -> str:
+            voters = self._cluster.controller_ids
+            has_majority = 2 * len(self._responsive(voters)) > len(voters)
+            hint = "" if has_majority else f", and no majority of the controllers {voters} is running"
+            return f"after {timeout_s} s: {what}{hint}; see GET /nodes, or undo all failures with POST /reset"
+
+        # The final check lets `find` raise a more specific error once the time is up.
+        return wait_until(find, message, timeout_s, POLL_S, retry_on=(Unavailable,), final_check=True)

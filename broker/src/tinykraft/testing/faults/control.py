@@ -2,7 +2,6 @@
 
 import difflib
 import secrets
-import time
 from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
@@ -24,6 +23,7 @@ from tinykraft.testing.faults.table import (
     SeenRequest,
     Selector,
 )
+from tinykraft.testing.waiting import wait_until
 
 WAIT_TIMEOUT_S = 60.0
 POLL_S = 0.01
@@ -60,20 +60,23 @@ class Fault:
 
         Raises TimeoutError, which describes the requests that arrived instead, after `timeout_s` or when the fault is cleared.
         """
-        deadline, wanted = time.monotonic() + timeout_s, self._rule.times or 1
-        while (hits := self.hits) < wanted:
-            if self._rule.is_cleared and self._rule.hits < wanted:
+        wanted = self._rule.times or 1
+
+        def has_hit() -> bool:
+            if (hits := self.hits) < wanted and self._rule.is_cleared and self._rule.hits < wanted:
                 raise TimeoutError(f"the fault was cleared after {hits} of {wanted} hits; wait for it before clearing it")
-            if time.monotonic() > deadline:
-                others = [request for request in self._table.requests() if request.api == self._rule.api]
-                seen = sorted(
-                    {f"client_id={request.client_id!r} topics={request.topics} groups={request.groups}" for request in others}
-                )
-                raise TimeoutError(
-                    f"after {timeout_s} s, '{self._rule.action}' has happened to {hits} of {wanted} {self._rule.api} requests; "
-                    f"those that arrived had: {'; '.join(seen[:10]) or 'none arrived'}"
-                )
-            time.sleep(POLL_S)
+            return hits >= wanted
+
+        def message() -> str:
+            rule = self._rule
+            arrived = [request for request in self._table.requests() if request.api == rule.api]
+            seen = sorted({f"client_id={sent.client_id!r} topics={sent.topics} groups={sent.groups}" for sent in arrived})
+            return (
+                f"after {timeout_s} s, '{rule.action}' has happened to {rule.hits} of {wanted} {rule.api} requests; "
+                f"those that arrived had: {'; '.join(seen[:10]) or 'none arrived'}"
+            )
+
+        wait_until(has_hit, message, timeout_s, POLL_S)
 
 
 class Faults:
