@@ -73,3 +73,11 @@ def test_impossible_cluster_changes_raise_value_error(
 ) -> None:
     with pytest.raises(ValueError, match=problem):
         change(Cluster(2, directory=tmp_path, **arguments))
+
+
+def test_node_is_not_among_the_joined_nodes_until_add_node_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, during_start = Cluster(1, directory=tmp_path), []
+    monkeypatch.setattr(cluster, "_join", lambda *_: during_start.extend([list(cluster.brokers), list(cluster.joined_nodes)]))
+    assert cluster.add_node() == 2
+    assert during_start == [[1, 2], [1]]
+    assert list(cluster.joined_nodes) == [1, 2]

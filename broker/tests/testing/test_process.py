@@ -12,7 +12,7 @@ import pytest
 from tinykraft.cli.cluster import Cluster as Connections
 from tinykraft.testing import BrokerThread, Cluster, start
 from tinykraft.testing.disk import BLOCK_BYTES
-from tinykraft.testing.process import BrokerProcess
+from tinykraft.testing.process import BrokerProcess, NotRunningError
 from tinykraft.testing.topics import create_topic
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -102,3 +102,11 @@ def test_a_misspelt_setting_gives_one_warning(kind: type, tmp_path: Path) -> Non
     with pytest.warns(UserWarning, match=r"did you mean num\.partitions") as shown:
         kind(overrides={"num.partition": "2"}, directory=tmp_path)
     assert len(shown) == 1
+
+
+def test_pid_and_pause_raise_not_running_error_before_the_start(tmp_path: Path) -> None:
+    broker = BrokerProcess(directory=tmp_path)
+    with pytest.raises(NotRunningError):
+        broker.pause()
+    with pytest.raises(AssertionError, match="the broker is not running"):
+        _ = broker.pid

@@ -102,6 +102,7 @@ class Cluster(Access):
         self._proxies = Proxies() if partitionable else None
         self._cuts: set[tuple[int, int]] = set()
         self._last_id = 0
+        self._joining: set[int] = set()
         self._client_ports: dict[int, int] = {}
         self._controller_ports: dict[int, int] = {}
         self._settings: dict[int, dict[str, str]] = {}
@@ -128,6 +129,13 @@ class Cluster(Access):
     def controller_ids(self) -> list[int]:
         """The ids of the nodes with the controller role."""
         return list(self._controller_ports)
+
+    @property
+    def joined_nodes(self) -> dict[int, BrokerProcess]:
+        """A snapshot of `brokers` without the nodes that `add_node` is still adding on another thread."""
+        # A node whose start fails leaves `brokers` before `_joining`, so the latter is also read before the copy.
+        joining, nodes = self._joining.copy(), self.brokers.copy()
+        return {node_id: node for node_id, node in nodes.items() if node_id not in joining and node_id not in self._joining}
 
     # Starting and stopping.
 
@@ -255,7 +263,15 @@ class Cluster(Access):
             raise ValueError("the voters of this cluster are static; use Cluster(dynamic_quorum=True) to add a controller")
         show_ignored(settings or ())
         node_id = self._reserve(roles)
-        self._make_process(node_id, ({"broker.rack": rack} if rack else {}) | dict(settings or {}))
+        self._joining.add(node_id)
+        try:
+            self._make_process(node_id, ({"broker.rack": rack} if rack else {}) | dict(settings or {}))
+            self._join(node_id, roles)
+        finally:
+            self._joining.discard(node_id)
+        return node_id
+
+    def _join(self, node_id: int, roles: str) -> None:
         try:
             self.brokers[node_id].start()
         except BaseException:
@@ -268,7 +284,6 @@ class Cluster(Access):
             self._update_bootstrap_servers()
         if BROKER in roles:
             self._wait(lambda: all(node_id in listed for listed in self._listed_brokers()), f"broker {node_id} is not listed")
-        return node_id
 
     def remove_node(self, node_id: int) -> None:
         """Move a node's replicas away, take it out of the voters, stop it and unregister it. It may be down already.

@@ -31,6 +31,10 @@ PAUSE_POLL_S = 0.001
 LOG_LINES_SHOWN = 40
 
 
+class NotRunningError(AssertionError):
+    """The broker was not started, or was stopped or killed. It is an AssertionError because programs already catch that."""
+
+
 class BrokerProcess(Access):
     """One broker in a child process. Entering the context starts it; leaving stops it. It also ends if its parent is killed.
 
@@ -104,9 +108,13 @@ class BrokerProcess(Access):
 
     @property
     def pid(self) -> int:
-        """The process id. Raises AssertionError if the broker was not started, or was stopped or killed."""
-        assert self._process is not None, "the broker is not running"
-        return self._process.pid
+        """The process id. Raises NotRunningError if the broker was not started, or was stopped or killed."""
+        return self._started_process().pid
+
+    def _started_process(self) -> subprocess.Popen[str]:
+        if (process := self._process) is None:
+            raise NotRunningError("the broker is not running")
+        return process
 
     def start(self) -> "BrokerProcess":
         """Start the broker and wait until it serves clients. A restart uses the same port and directory.
@@ -163,8 +171,7 @@ class BrokerProcess(Access):
         """Freeze the broker with SIGSTOP. It does nothing until `resume`, but its connections stay open."""
         # A broker that froze with the lock of the fault table would block all others, so hold that lock until it has stopped.
         with self._pausing, FaultTable(self._faults_directory).rules():
-            process, was_paused = self._process, self.paused
-            assert process is not None, "the broker is not running"
+            process, was_paused = self._started_process(), self.paused
             process.send_signal(signal.SIGSTOP)
             self._paused = process
             flags = os.WUNTRACED | os.WNOHANG

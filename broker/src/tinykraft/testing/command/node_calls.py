@@ -15,7 +15,7 @@ from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS
 from tinykraft.testing.cluster import BROKER, Cluster
 from tinykraft.testing.command.routing import Routes, Settings, as_texts
 from tinykraft.testing.command.supervisor import say
-from tinykraft.testing.process import BrokerProcess
+from tinykraft.testing.process import BrokerProcess, NotRunningError
 
 NODES_MAX = 32
 # With other values, the command could not reach its nodes or remove their data.
@@ -46,8 +46,6 @@ class NodeCalls:
     def __init__(self, cluster: Cluster, *, partitionable: bool) -> None:
         self._cluster = cluster
         self._is_partitionable = partitionable
-        # A node that is still being added is not in here, so no other call touches it.
-        self._nodes = cluster.brokers.copy()
         self._locks: dict[int, threading.RLock] = {}
         self._membership = threading.Lock()
 
@@ -77,12 +75,13 @@ class NodeCalls:
         if self._is_partitionable:
             self._heal()
         for action in (self._cluster.free_disk, self._cluster.resume, self._start):
-            self._in_parallel(action, list(self._nodes))
+            self._in_parallel(action, list(self._cluster.joined_nodes))
 
     def _node(self, node_id: int) -> BrokerProcess:
-        if (node := self._nodes.get(node_id)) is None:
-            raise LookupError(f"there is no node {node_id}; the nodes are {list(self._nodes)}")
-        return node
+        # A node that is still being added counts as unknown, so that no other call interferes with its start.
+        if node_id not in (nodes := self._cluster.joined_nodes):
+            raise LookupError(f"there is no node {node_id}; the nodes are {list(nodes)}")
+        return nodes[node_id]
 
     def _lock(self, node_id: int) -> "threading.RLock":
         return self._locks.setdefault(node_id, threading.RLock())
@@ -116,19 +115,19 @@ class NodeCalls:
             self._start(node_id)
 
     def _pause(self, node_id: int) -> None:
-        with suppress(AssertionError):
+        with suppress(NotRunningError):
             self._node(node_id).pause()
         if not self._node(node_id).running:
             raise RuntimeError(f"node {node_id} is down; start it first")
 
     def _describe_all(self) -> dict[str, object]:
-        nodes = [self._describe(node_id, node) for node_id, node in self._nodes.items()]
+        nodes = [self._describe(node_id, node) for node_id, node in self._cluster.joined_nodes.items()]
         return {"bootstrap_servers": self._cluster.bootstrap_servers, "nodes": nodes}
 
     def _describe(self, node_id: int, node: BrokerProcess) -> dict[str, object]:
         pid = None
         # Another call may kill the node at any moment.
-        with suppress(AssertionError):
+        with suppress(NotRunningError):
             pid = node.pid if node.running else None
         state = "down" if pid is None else "paused" if node.paused else "running"
         roles = node.settings["process.roles"]
@@ -136,12 +135,8 @@ class NodeCalls:
 
     def _add(self, roles: str = BROKER, rack: str | None = None, settings: Settings | None = None) -> dict[str, object]:
         with self._membership:
-            check_nodes(len(self._nodes) + 1, settings or {})
-            try:
-                node_id = self._cluster.add_node(roles, rack=rack, settings=as_texts(settings))
-            finally:
-                # A change that fails half way may have added or removed its node all the same.
-                self._nodes = self._cluster.brokers.copy()
+            check_nodes(len(self._cluster.joined_nodes) + 1, settings or {})
+            node_id = self._cluster.add_node(roles, rack=rack, settings=as_texts(settings))
             if settings:
                 show_warnings([self._node(node_id)])
             return self._describe(node_id, self._node(node_id))
@@ -153,8 +148,7 @@ class NodeCalls:
             try:
                 self._cluster.remove_node(node_id)
             finally:
-                self._nodes = self._cluster.brokers.copy()
-                if node_id not in self._nodes:
+                if node_id not in self._cluster.joined_nodes:
                     # Another call may have started it again meanwhile.
                     with self._lock(node_id):
                         node.kill()
