@@ -32,6 +32,32 @@ def test_an_unknown_command_is_named(capsys: pytest.CaptureFixture[str]) -> None
     assert "unknown command topic" in capsys.readouterr().err
 
 
+def test_help_lists_the_commands_in_groups_with_the_everyday_ones_first(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["--help"]) == 0
+    _, *groups = (block.splitlines() for block in capsys.readouterr().out.split("\n\n"))
+    assert len(groups) > 1 and all(title.endswith(":") for title, *_ in groups)
+    assert groups[0][0] == "Everyday use:"
+    names = [line.split()[0] for _, *lines in groups for line in lines]
+    assert names[:2] == ["start", "topics"]
+    assert sorted(names) == sorted(COMMANDS)
+
+
+@pytest.mark.parametrize(
+    ("mistyped", "meant"), [("topic", "topics"), ("strat", "start"), ("ACL", "acls"), ("kafka-configs.sh", "configs")]
+)
+def test_mistyped_command_suggests_the_right_one(mistyped: str, meant: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main([mistyped, "--list"]) == 1
+    out, err = capsys.readouterr()
+    assert (out, len(err.splitlines())) == ("", 2)
+    assert f"Did you mean {meant}" in err
+
+
+def test_unknown_command_without_a_similar_one_shows_the_usage(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["xyzzy"]) == 1
+    shown = capsys.readouterr().err
+    assert "usage: tinykraft" in shown and "Did you mean" not in shown
+
+
 @pytest.mark.parametrize("name", [name for name in COMMANDS if name != "random-uuid"])
 def test_every_command_has_help(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as ended:
