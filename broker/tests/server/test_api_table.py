@@ -278,7 +278,7 @@ PARTS_AT_START = {
     "tinykraft_wire.client.properties",
     "tinykraft_wire.client.retriable",
 }
-PACKAGES_AT_START = {"tinykraft", "tinykraft_wire", "cramjam", "uvloop"}
+PACKAGES_AT_START = {"tinykraft", "tinykraft_wire", "crc32c", "cramjam", "uvloop"}
 START = """
 import os, signal, sys
 before = {name.partition(".")[0] for name in sys.modules}
@@ -288,7 +288,7 @@ def say(broker):
     print("\\n".join(sorted(name for name in sys.modules if name.partition(".")[0] not in before)))
     os.kill(os.getpid(), signal.SIGTERM)
 
-start._say_ready = say
+start._print_ready = say
 sys.exit(start.main(sys.argv[1:]))
 """
 
