@@ -10,7 +10,7 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
-from tinykraft.cli.wire import Connection
+from tinykraft.cli.client.wire import Connection
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.message import Request, Response
 from tinykraft_wire.protocol.messages import (

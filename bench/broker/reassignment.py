@@ -15,8 +15,8 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from tinykraft.cli import planner
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.balancing import planner
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import check
 from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

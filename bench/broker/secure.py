@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 from confluent_kafka import KafkaError, Producer
-from tinykraft.cli.acls import delete_acls
-from tinykraft.cli.wire import Connection
+from tinykraft.cli.client.acls import delete_acls
+from tinykraft.cli.client.wire import Connection
 from tinykraft.testing.rights import acls_of
 from tinykraft_wire.client.blocking import BlockingConnection
 from tinykraft_wire.client.exchange import ConnectionFailed, LoginFailed

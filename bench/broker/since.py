@@ -18,8 +18,8 @@ from pathlib import Path
 
 from peers.earlier import ROOT, SOURCES, Earlier, unpack
 from rich.console import Console
+from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.failures import check
-from tinykraft.cli.wire import Connection
 from tinykraft.testing.ports import free_ports
 from tinykraft.testing.settings import HOST, test_settings
 from tinykraft.testing.topics import replace_topic

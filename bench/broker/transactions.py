@@ -16,8 +16,8 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaException, Producer
 from peers.java import compiled, run_program
-from tinykraft.cli.cluster import Cluster as Connections
-from tinykraft.cli.wire import Connection
+from tinykraft.cli.client.cluster import Cluster as Connections
+from tinykraft.cli.client.wire import Connection
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.find_coordinator import Coordinator, FindCoordinatorRequest, FindCoordinatorResponse
 from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse

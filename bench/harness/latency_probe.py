@@ -6,7 +6,7 @@ from contextlib import closing, contextmanager
 from multiprocessing import get_context
 from multiprocessing.connection import Connection as Pipe
 
-from tinykraft.cli.wire import Connection
+from tinykraft.cli.client.wire import Connection
 from tinykraft_wire.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 from bench.report.table import LONGEST_WAIT, Figures

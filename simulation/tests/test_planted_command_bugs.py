@@ -5,8 +5,8 @@ import re
 from typing import Any
 
 import pytest
-from tinykraft.cli import move_throttle, mover
-from tinykraft.cli.reassignments import list_moves, reassign
+from tinykraft.cli.balancing import move_throttle, mover
+from tinykraft.cli.client.reassignments import list_moves, reassign
 from tinykraft.controller.elections import PartitionChange
 from tinykraft.replication.partition import Partition
 
@@ -24,7 +24,7 @@ def moves_to_a_leaving_broker_are_cancelled(patch: pytest.MonkeyPatch) -> None:
 
 
 def hidden_topics_are_taken_for_absent(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("tinykraft.cli.decommission.may_hide_topics", lambda cluster: False)
+    patch.setattr("tinykraft.cli.commands.replicas.decommission.may_hide_topics", lambda cluster: False)
 
 
 def every_throttled_replica_is_removed(patch: pytest.MonkeyPatch) -> None:

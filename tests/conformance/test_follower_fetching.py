@@ -9,7 +9,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from peers.apache_kafka import ApacheKafka
 from repeats import soak_after
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.testing import Cluster
 from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

@@ -19,11 +19,11 @@ from confluent_kafka import Producer
 from peers.apache_kafka import ApacheKafka
 from repeats import soak_after
 from tinykraft import testing
-from tinykraft.cli import throttles
-from tinykraft.cli.cluster import Cluster
+from tinykraft.cli.client import throttles
+from tinykraft.cli.client.cluster import Cluster
+from tinykraft.cli.client.reassignments import Move, list_moves, log_directories, partition_states, replica_sizes
+from tinykraft.cli.client.retrying import through_failover
 from tinykraft.cli.main import main
-from tinykraft.cli.reassignments import Move, list_moves, log_directories, partition_states, replica_sizes
-from tinykraft.cli.retrying import through_failover
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -294,7 +294,7 @@ def test_a_move_is_cancelled_through_a_controller(three: Three, tmp_path: Path) 
 
 
 def test_rebalance_spreads_replicas_and_leaders_over_racks(three: Three, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("tinykraft.cli.mover.MOVES_AT_ONCE", 4)
+    monkeypatch.setattr("tinykraft.cli.balancing.mover.MOVES_AT_ONCE", 4)
     topic, other = three.create("2,2,2,2,2,2"), three.create("2,2")
     throttles.alter_topics(three.client.any(), {topic: {throttles.LEADERS: "*", throttles.FOLLOWERS: "0:1,5:2"}})
     throttles.alter_brokers(three.client, [1], {throttles.RATES[0]: "7"})

@@ -20,7 +20,7 @@ from kafka import KafkaProducer
 from peers.apache_kafka import CLUSTER_ID, ApacheKafka, KafkaNode, tool
 from repeats import soak_after
 from tinykraft.cli import main as cli
-from tinykraft.cli.scram_options import upsertion
+from tinykraft.cli.commands.scram_options import upsertion
 from tinykraft.testing import BrokerProcess, Cluster
 from tinykraft.testing.certificates import CertificateAuthority
 from tinykraft.testing.ports import free_ports

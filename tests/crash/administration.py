@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages import create_partitions as partitions
 from tinykraft_wire.protocol.messages import create_topics as creation

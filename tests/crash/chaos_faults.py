@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from crash.chaos_load import PARTITIONS, TOPIC, Load
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
 from tinykraft.testing.cluster import Cluster
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError

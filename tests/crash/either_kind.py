@@ -18,9 +18,9 @@ from confluent_kafka import Message
 from crash.chaos_check import everything
 from peers.apache_kafka import TOOLS, KafkaNode
 from peers.java import PROGRAM_FLAGS, java
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
+from tinykraft.cli.commands.quorum.metadata_quorum import quorum_of
 from tinykraft.cli.failures import Failure
-from tinykraft.cli.metadata_quorum import quorum_of
 from tinykraft.testing.cluster import Cluster
 from tinykraft.testing.process import BrokerProcess
 from tinykraft_wire.protocol.errors import KafkaError

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from crash.chaos_load import QUIET
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.testing.cluster import Cluster
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse

@@ -29,7 +29,7 @@ from crash.exactly_once import (
     python_worker,
 )
 from peers.java import PROGRAM_FLAGS, compiled, jars, java, streams_jars
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.testing.cluster import Cluster
 
 OVERRIDES = {

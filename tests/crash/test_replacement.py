@@ -18,8 +18,8 @@ from crash.chaos_check import directory_problems
 from crash.chaos_load import QUIET
 from crash.exactly_once import aborted_transactions
 from crash.mixed_load import SETTINGS, MixedLoad, run
-from tinykraft.cli.cluster import Cluster as Connections
-from tinykraft.cli.metadata_quorum import quorum_of
+from tinykraft.cli.client.cluster import Cluster as Connections
+from tinykraft.cli.commands.quorum.metadata_quorum import quorum_of
 from tinykraft.testing import Cluster
 from waiting import TIMEOUT_SECONDS, wait_until
 

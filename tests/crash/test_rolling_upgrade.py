@@ -10,7 +10,7 @@ from crash.chaos_load import TOPIC, Load
 from crash.stepwise import PARTITIONS, Librdkafka, visible
 from peers.earlier import Earlier, unpack
 from tinykraft.cli import main as cli
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.testing import Cluster
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse

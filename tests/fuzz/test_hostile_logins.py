@@ -10,8 +10,8 @@ import pytest
 from identity_provider import AUDIENCE, ISSUER, IdentityProvider
 from repeats import soak_after
 from sample_messages import mutate, request_frame
+from tinykraft.cli.commands.scram_options import parse_add_scram
 from tinykraft.cli.failures import UsageError
-from tinykraft.cli.scram_options import parse_add_scram
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.config.setting import Password

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import pytest
 from tinykraft.cli import main as cli
-from tinykraft.cli.cluster import Cluster
+from tinykraft.cli.client.cluster import Cluster
 from tinykraft.testing import BrokerProcess
 
 from .fake_broker import free_address

@@ -4,10 +4,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tinykraft.cli.groups_reset import read_plan
+from tinykraft.cli.commands.groups.groups_reset import read_plan
+from tinykraft.cli.commands.node.start import load_config
+from tinykraft.cli.commands.partitions_file import read_partitions
 from tinykraft.cli.options import read_properties
-from tinykraft.cli.partitions_file import read_partitions
-from tinykraft.cli.start import load_config
 from tinykraft.config import ConfigError
 
 Save = Callable[[str], bytes]

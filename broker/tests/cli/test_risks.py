@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from tinykraft.cli.cluster import Cluster as Connections
-from tinykraft.cli.metadata_quorum import quorum_of
-from tinykraft.cli.reassignments import reassign
+from tinykraft.cli.client.cluster import Cluster as Connections
+from tinykraft.cli.client.reassignments import reassign
+from tinykraft.cli.commands.quorum.metadata_quorum import quorum_of
 from tinykraft.config.security import STANDARD_AUTHORIZER
 from tinykraft.testing import Cluster
 from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource, AlterConfigsResponse
@@ -15,8 +15,8 @@ from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerR
 from tinykraft_wire.protocol.types import uuid_to_base64
 from waiting import wait_until
 
+from .commands.test_transactions import Producer
 from .conftest import Fresh, Result, Run
-from .test_transactions import Producer
 
 pytestmark = pytest.mark.full
 SETTINGS = {

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from tinykraft.cli.start import load_config
+from tinykraft.cli.commands.node.start import load_config
 from tinykraft.config import BrokerConfig, ConfigError
 
 PROVIDERS = """

@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable
 
 import pytest
-from tinykraft.cli.scram_options import upsertion
+from tinykraft.cli.commands.scram_options import upsertion
 from tinykraft.client import ClientConnection, LinkSecurity
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.slices import STEPS_PER_TURN

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 from identity_provider import IdentityProvider
-from tinykraft.cli.scram_options import upsertion
-from tinykraft.cli.start import load_config
+from tinykraft.cli.commands.node.start import load_config
+from tinykraft.cli.commands.scram_options import upsertion
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.simulated import SimulatedClock
 from tinykraft.config import ConfigError

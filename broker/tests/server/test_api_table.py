@@ -282,7 +282,7 @@ PACKAGES_AT_START = {"tinykraft", "tinykraft_wire", "crc32c", "cramjam", "uvloop
 START = """
 import os, signal, sys
 before = {name.partition(".")[0] for name in sys.modules}
-from tinykraft.cli import start
+from tinykraft.cli.commands.node import start
 
 def say(broker):
     print("\\n".join(sorted(name for name in sys.modules if name.partition(".")[0] not in before)))

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.testing.cluster import Cluster
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import (

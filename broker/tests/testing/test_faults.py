@@ -8,9 +8,9 @@ import aiokafka
 import kafka
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
-from tinykraft.cli.cluster import Cluster as Connections
-from tinykraft.cli.groups import list_groups
-from tinykraft.cli.wire import Connection
+from tinykraft.cli.client.cluster import Cluster as Connections
+from tinykraft.cli.client.groups import list_groups
+from tinykraft.cli.client.wire import Connection
 from tinykraft.testing import BrokerThread, Cluster
 from tinykraft.testing.topics import create_topic
 from tinykraft_wire.protocol.errors import ErrorCode

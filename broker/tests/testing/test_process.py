@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.testing import BrokerThread, Cluster, start
 from tinykraft.testing.disk import BLOCK_BYTES
 from tinykraft.testing.process import BrokerProcess, NotRunningError

@@ -11,7 +11,7 @@ import confluent_kafka
 import kafka
 import pytest
 from kafka.net.sasl.oauth import AbstractTokenProvider
-from tinykraft.cli import topics as topics_command
+from tinykraft.cli.commands.topics import topics as topics_command
 from tinykraft.testing import BrokerProcess, BrokerThread, ClientSettings, Cluster, Security
 from tinykraft.testing.topics import create_topic
 

@@ -1,11 +1,11 @@
-"""The command line: `main` and one module per script of Kafka's, on what these share.
+"""The `tinykraft` command line, whose commands follow Apache Kafka's shell scripts. Each layer imports only those below it:
 
-- `start`, `format`, `random_uuid`   run and prepare a broker
-- `topics`, `get_offsets`, `delete_records`, `console_producer`, `console_consumer`, `consumer_groups`   the tools of a client
-- `options`, `failures`, `tables`    options and settings, failures as one line, columns
-- `wire`, `cluster`, `retrying`      one broker on a blocking socket, all of them, "not yet"
-- `offsets`, `group_offsets`, `groups`, `partitions_file`       what several tools ask, or read
-- `sender`, `line_reader` | `subscription`, `membership`, `fetcher`, `formatter`   what the two consoles are made of
+- `main`: the table of commands, which it imports on demand
+- `commands`: the options and the output of each command
+- `balancing`: planning and carrying out replica moves
+- `options`, `risks`: option parsing, and warnings about risky changes
+- `client`: a blocking Kafka client
+- `files`, `tables`, `failures`, `fast_imports`: small shared helpers
 
-Every wait has a bound but those for a person's input and for records to come.
+Every wait has a timeout, except those for the user's input and for new records.
 """

@@ -7,42 +7,42 @@ from contextlib import nullcontext
 from tinykraft import __version__
 from tinykraft.cli.fast_imports import fast_imports
 
-# The commands with their summaries, grouped and ordered as `--help` shows them.
+# The commands with their modules (below `tinykraft`) and summaries, grouped and ordered as `--help` shows them.
 GROUPS = {
     "Everyday use": {
-        "start": "run a broker",
-        "topics": "create, list, describe, alter and delete topics",
-        "console-producer": "send lines as records",
-        "console-consumer": "print records",
-        "consumer-groups": "list, describe, reset and delete groups and their offsets",
-        "test-cluster": "run brokers for a test in any language, with an HTTP API that injects faults",
+        "start": ("cli.commands.node.start", "run a broker"),
+        "topics": ("cli.commands.topics.topics", "create, list, describe, alter and delete topics"),
+        "console-producer": ("cli.commands.console.console_producer", "send lines as records"),
+        "console-consumer": ("cli.commands.console.console_consumer", "print records"),
+        "consumer-groups": ("cli.commands.groups.consumer_groups", "list, describe, reset and delete groups and offsets"),
+        "test-cluster": ("testing.command.main", "run brokers for tests in any language, with an HTTP API for faults"),
     },
     "Records, groups and transactions": {
-        "get-offsets": "print the offsets of partitions, the latest or at a time",
-        "delete-records": "delete records before an offset",
-        "groups": "list groups of all types",
-        "share-groups": "list, describe, reset and delete share groups and their offsets",
-        "transactions": "list, describe and abort transactions",
+        "get-offsets": ("cli.commands.topics.get_offsets", "print the offsets of partitions, the latest or at a time"),
+        "delete-records": ("cli.commands.topics.delete_records", "delete records before an offset"),
+        "groups": ("cli.commands.groups.groups", "list groups of all types"),
+        "share-groups": ("cli.commands.groups.share_groups", "list, describe, reset and delete share groups and offsets"),
+        "transactions": ("cli.commands.transactions", "list, describe and abort transactions"),
     },
     "Settings and access": {
-        "configs": "describe and alter settings of topics and brokers, SCRAM users and quotas",
-        "acls": "add, remove and list ACLs",
-        "features": "describe, raise and lower feature levels, such as transaction.version",
+        "configs": ("cli.commands.settings.configs", "describe and alter topic and broker settings, SCRAM users and quotas"),
+        "acls": ("cli.commands.settings.acls", "add, remove and list ACLs"),
+        "features": ("cli.commands.quorum.features", "describe, raise and lower feature levels, such as transaction.version"),
     },
     "Replicas and leaders": {
-        "rebalance": "spread replicas, leaders and bytes over brokers and racks",
-        "decommission": "move all replicas off a broker, and unregister it",
-        "reassign-partitions": "move replicas by a JSON plan; list, verify and cancel such moves",
-        "leader-election": "elect leaders: preferred replicas, or any",
+        "rebalance": ("cli.commands.replicas.rebalance", "spread replicas, leaders and bytes over brokers and racks"),
+        "decommission": ("cli.commands.replicas.decommission", "move all replicas off a broker, and unregister it"),
+        "reassign-partitions": ("cli.commands.replicas.reassign_partitions", "move replicas by a JSON plan; verify or cancel it"),
+        "leader-election": ("cli.commands.replicas.leader_election", "elect leaders: preferred replicas, or any"),
     },
     "Cluster setup": {
-        "format": "write the identity of a log directory",
-        "random-uuid": "print an id for a new cluster",
-        "metadata-quorum": "describe the metadata quorum, and add or remove controllers",
-        "migrate": "check whether a cluster can move to Apache Kafka, or back",
+        "format": ("cli.commands.node.format", "write the identity of a log directory"),
+        "random-uuid": ("cli.commands.node.random_uuid", "print an id for a new cluster"),
+        "metadata-quorum": ("cli.commands.quorum.metadata_quorum", "describe the metadata quorum; add or remove controllers"),
+        "migrate": ("cli.commands.migrate.migrate", "check whether a cluster can move to Apache Kafka, or back"),
     },
 }
-COMMANDS = {name: summary for commands in GROUPS.values() for name, summary in commands.items()}
+COMMANDS = {name: summary for commands in GROUPS.values() for name, (_, summary) in commands.items()}
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -77,13 +77,13 @@ def _run(arguments: list[str]) -> int:
 
 def module_of(command: str) -> str:
     """Return the name of a command's module. `test-cluster` belongs to `testing`, which is a layer above this package."""
-    return "tinykraft.testing.command.main" if command == "test-cluster" else f"tinykraft.cli.{command.replace('-', '_')}"
+    return next(f"tinykraft.{commands[command][0]}" for commands in GROUPS.values() if command in commands)
 
 
 def _usage() -> str:
     lines = ["usage: tinykraft COMMAND [options]; `tinykraft COMMAND --help` shows them"]
     for title, commands in GROUPS.items():
-        lines += ["", f"{title}:", *(f"  {name:<21}{summary}" for name, summary in commands.items())]
+        lines += ["", f"{title}:", *(f"  {name:<21}{summary}" for name, (_, summary) in commands.items())]
     return "\n".join(lines)
 
 

@@ -16,10 +16,10 @@ from tinykraft_wire.client.security import ClientSecurity, SecurityError, is_sec
 from tinykraft_wire.protocol.errors import KafkaError
 
 from tinykraft import __version__
-from tinykraft.cli.cluster import BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, Cluster
+from tinykraft.cli.client.cluster import BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, Cluster
+from tinykraft.cli.client.wire import REQUEST_TIMEOUT_S
 from tinykraft.cli.failures import Failure, UsageError, meaning
 from tinykraft.cli.files import read_text
-from tinykraft.cli.wire import REQUEST_TIMEOUT_S
 
 DEFAULT_BOOTSTRAP = "localhost:9092"
 # As in a shell, a command that a signal ends exits with this plus the signal's number.

@@ -17,11 +17,11 @@ from tinykraft_wire.protocol.messages.describe_configs import (
     DescribeConfigsResult,
 )
 
-from tinykraft.cli.cluster import Cluster
+from tinykraft.cli.client.cluster import Cluster
+from tinykraft.cli.client.offsets import TopicPartition
+from tinykraft.cli.client.reassignments import Move, Moves, by_topic, partition_states
+from tinykraft.cli.client.wire import Connection
 from tinykraft.cli.failures import Failure, check, meaning
-from tinykraft.cli.offsets import TopicPartition
-from tinykraft.cli.reassignments import Move, Moves, by_topic, partition_states
-from tinykraft.cli.wire import Connection
 from tinykraft.config import BrokerConfig, ConfigError, TopicConfig
 from tinykraft.config.entries import ConfigSource
 from tinykraft.config.sources import SHIPPED

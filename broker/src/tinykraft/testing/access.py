@@ -9,8 +9,8 @@ from pathlib import Path
 
 from tinykraft_wire.protocol.acls import Acl
 
-from tinykraft.cli.acls import create_acls, delete_acls, describe_acls
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.acls import create_acls, delete_acls, describe_acls
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import Unavailable
 from tinykraft.testing.clients import ClientSettings
 from tinykraft.testing.rights import acls_of

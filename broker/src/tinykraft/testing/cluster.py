@@ -25,7 +25,7 @@ from tinykraft_wire.protocol.messages.describe_quorum import (
 from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tinykraft_wire.protocol.types import uuid_to_base64
 
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import Failure
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config.sources import BOOTSTRAP_SERVERS, VOTERS

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 
 from tinykraft_wire.protocol.types import uuid_to_base64
 
-from tinykraft.cli.scram_options import parse_add_scram
+from tinykraft.cli.commands.scram_options import parse_add_scram
 from tinykraft.clock.randomness import Randomness
 from tinykraft.clock.real import RealClock
 from tinykraft.config import BrokerConfig

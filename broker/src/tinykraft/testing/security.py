@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from tinykraft_wire.client.login import OAUTHBEARER, PLAIN
 from tinykraft_wire.client.scram import ITERATIONS_MIN, SCRAMS
 
-from tinykraft.cli.scram_options import SALT_BYTES
+from tinykraft.cli.commands.scram_options import SALT_BYTES
 from tinykraft.config.security import STANDARD_AUTHORIZER, SecurityProtocol
 from tinykraft.config.sources import SHIPPED
 from tinykraft.testing.clients import ClientSettings, login_module, login_options

@@ -16,7 +16,7 @@ from pathlib import Path
 from tinykraft.cli.fast_imports import fast_imports
 
 with fast_imports():
-    from tinykraft.cli import start
+    from tinykraft.cli.commands.node import start
     from tinykraft.clock.randomness import Randomness
     from tinykraft.clock.real import RealClock
     from tinykraft.network.real import RealNetwork

@@ -13,7 +13,7 @@ from tinykraft_wire.protocol.messages.create_topics import (
 )
 from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse, DeleteTopicState
 
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import check
 from tinykraft.testing.settings import CLIENT_ID
 

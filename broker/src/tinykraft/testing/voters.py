@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from tinykraft_wire.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse, Listener
 from tinykraft_wire.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
 
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
+from tinykraft.cli.commands.quorum.metadata_quorum import quorum_of
 from tinykraft.cli.failures import check
-from tinykraft.cli.metadata_quorum import quorum_of
 from tinykraft.clock.randomness import Randomness
 from tinykraft.config.broker import Endpoint
 from tinykraft.raft.voter_set import Voter, VoterSet

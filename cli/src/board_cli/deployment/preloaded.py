@@ -47,7 +47,7 @@ _HANDLERS = (
     *("share_group_heartbeat", "vote"),
 )
 BROKER_MODULES = (
-    *("tinykraft.cli.main", "tinykraft.cli.start", "tinykraft.node.monitor", "tinykraft.node.share_state"),
+    *("tinykraft.cli.main", "tinykraft.cli.commands.node.start", "tinykraft.node.monitor", "tinykraft.node.share_state"),
     *("tinykraft.group.consumer.conversion", "tinykraft.group.share.membership", "tinykraft.share.manager"),
     *(f"tinykraft.server.handlers.{name}" for name in _HANDLERS),
 )

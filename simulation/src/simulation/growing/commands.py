@@ -11,12 +11,12 @@ import signal
 from collections.abc import Callable
 from typing import Any, cast
 
-from tinykraft.cli.cluster import Cluster
-from tinykraft.cli.decommission import decommission
+from tinykraft.cli.client.cluster import Cluster
+from tinykraft.cli.client.wire import Connection
+from tinykraft.cli.commands.replicas.decommission import decommission
+from tinykraft.cli.commands.replicas.rebalance import rebalance
 from tinykraft.cli.failures import Failure, Unavailable
 from tinykraft.cli.options import EndedBySignal
-from tinykraft.cli.rebalance import rebalance
-from tinykraft.cli.wire import Connection
 from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.message import Request, Response
 

@@ -9,7 +9,7 @@ from tinykraft_wire.client.login import OAUTHBEARER
 from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.metadata import MetadataResponse
 
-from tinykraft.cli.cluster import Cluster as Connections
+from tinykraft.cli.client.cluster import Cluster as Connections
 from tinykraft.cli.failures import Unavailable
 from tinykraft.testing import topics
 from tinykraft.testing.clients import ClientSettings

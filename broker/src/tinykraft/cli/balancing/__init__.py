@@ -1,0 +1,1 @@
+"""Plans and carries out the replica moves of `tinykraft rebalance` and `tinykraft decommission`."""

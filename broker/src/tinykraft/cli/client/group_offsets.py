@@ -1,0 +1,108 @@
+"""Reads and commits a consumer group's offsets at its coordinator."""
+
+from collections.abc import Callable, Mapping
+from typing import NamedTuple, TypeVar
+
+from tinykraft_wire.client.retriable import STALE_COORDINATOR
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+)
+from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse
+
+from tinykraft.cli.client.cluster import Cluster
+from tinykraft.cli.client.offsets import TopicPartition
+from tinykraft.cli.client.retrying import RETRY_S, with_retries
+from tinykraft.cli.failures import Unavailable, check
+
+# The newest versions that use topic names instead of topic ids.
+OFFSET_COMMIT_VERSION = 9
+OFFSET_FETCH_VERSION = 9
+NO_OFFSET = -1
+NO_GENERATION = -1
+T = TypeVar("T")
+
+
+class Committed(NamedTuple):
+    """A committed offset and its leader epoch, which is -1 if unknown."""
+
+    offset: int
+    leader_epoch: int
+
+
+def with_coordinator_retries(cluster: Cluster, group: str, ask: Callable[[], T]) -> T:
+    """Call `ask`, and look the coordinator up again while it moves or loads. `ask` must be idempotent.
+
+    If the coordinator does not respond, `ask` is retried once, because an idle connection may have been closed unnoticed.
+    """
+
+    def ask_once() -> T:
+        try:
+            return ask()
+        except Unavailable:
+            cluster.forget_coordinator(group)
+            return ask()
+        except KafkaError as error:
+            if error.code in STALE_COORDINATOR:
+                cluster.forget_coordinator(group)
+            raise
+
+    return with_retries(ask_once, STALE_COORDINATOR, RETRY_S)
+
+
+def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
+    """Return all committed offsets of a group."""
+
+    def ask() -> dict[TopicPartition, Committed]:
+        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=None)])
+        response = cluster.coordinator(group).ask(request, OffsetFetchResponse, version_max=OFFSET_FETCH_VERSION)
+        result = response.groups[0]
+        check(result.error_code, f"group '{group}'")
+        found = {}
+        for topic in result.topics:
+            for partition in topic.partitions:
+                check(partition.error_code, f"group '{group}', {topic.name}-{partition.partition_index}")
+                if partition.committed_offset != NO_OFFSET:
+                    found[topic.name, partition.partition_index] = Committed(
+                        partition.committed_offset, partition.committed_leader_epoch
+                    )
+        return found
+
+    return with_coordinator_retries(cluster, group, ask)
+
+
+def commit(
+    cluster: Cluster,
+    group: str,
+    offsets: Mapping[TopicPartition, int],
+    *,
+    generation_id: int = NO_GENERATION,
+    member_id: str = "",
+    group_instance_id: str | None = None,
+) -> None:
+    """Commit offsets. Without `member_id` the group must be empty. Raises KafkaError, which names the rejected partition."""
+    topics: dict[str, list[OffsetCommitRequestPartition]] = {}
+    for (topic, index), offset in sorted(offsets.items()):
+        part = OffsetCommitRequestPartition(partition_index=index, committed_offset=offset, committed_metadata="")
+        topics.setdefault(topic, []).append(part)
+    if not topics:
+        return
+    request = OffsetCommitRequest(
+        group_id=group,
+        generation_id_or_member_epoch=generation_id,
+        member_id=member_id,
+        group_instance_id=group_instance_id,
+        topics=[OffsetCommitRequestTopic(name=topic, partitions=parts) for topic, parts in topics.items()],
+    )
+
+    def ask() -> None:
+        response = cluster.coordinator(group).ask(request, OffsetCommitResponse, version_max=OFFSET_COMMIT_VERSION)
+        for topic in response.topics:
+            for partition in topic.partitions:
+                if partition.error_code != ErrorCode.NONE:
+                    check(partition.error_code, f"group '{group}', {topic.name}-{partition.partition_index}")
+
+    with_coordinator_retries(cluster, group, ask)

@@ -1,0 +1,1 @@
+"""The commands for groups of consumers: `groups`, `consumer-groups` and `share-groups`."""

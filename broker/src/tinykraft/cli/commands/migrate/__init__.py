@@ -1,0 +1,1 @@
+"""The command `migrate check`, which reports what prevents a move to Apache Kafka, or back."""

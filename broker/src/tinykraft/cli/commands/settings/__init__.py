@@ -1,0 +1,1 @@
+"""The commands for dynamic settings, users, quotas and permissions: `configs` and `acls`."""

@@ -1,0 +1,47 @@
+"""Tests which errors `with_retries` retries, and for how long."""
+
+import pytest
+from tinykraft.cli.client import retrying
+from tinykraft.cli.client.retrying import with_retries
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+
+PASSING = {ErrorCode.COORDINATOR_NOT_AVAILABLE}
+
+
+class Answers:
+    """A callable that raises the given errors in turn, and then returns "done"."""
+
+    def __init__(self, *codes: ErrorCode) -> None:
+        self.left = list(codes)
+        self.asked = 0
+
+    def __call__(self) -> str:
+        self.asked += 1
+        if self.left:
+            raise KafkaError(self.left.pop(0))
+        return "done"
+
+
+@pytest.fixture(autouse=True)
+def short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(retrying, "PAUSE_S", 0.001)
+
+
+def test_retriable_errors_are_retried_until_success() -> None:
+    responses = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 3)
+    assert with_retries(responses, PASSING, 60) == "done"
+    assert responses.asked == 4
+
+
+def test_other_errors_are_raised_without_a_retry() -> None:
+    responses = Answers(ErrorCode.COORDINATOR_NOT_AVAILABLE, ErrorCode.INVALID_GROUP_ID)
+    with pytest.raises(KafkaError, match="INVALID_GROUP_ID"):
+        with_retries(responses, PASSING, 60)
+    assert responses.asked == 2
+
+
+def test_last_error_is_raised_after_the_deadline() -> None:
+    responses = Answers(*[ErrorCode.COORDINATOR_NOT_AVAILABLE] * 1000)
+    with pytest.raises(KafkaError, match="COORDINATOR_NOT_AVAILABLE"):
+        with_retries(responses, PASSING, 0.01)
+    assert 1 <= responses.asked < 1000
