@@ -6,7 +6,9 @@ ALIASES = {
     "tinykraft.authorizer.standard:REMEMBERED_NAME_MAX": "tinykraft.authorizer.standard:CACHED_NAME_MAX",
     "tinykraft.cli.features:abilities": "tinykraft.cli.commands.quorum.features:api_versions",
     "tinykraft.cli.group_offsets:asking_coordinator": "tinykraft.cli.client.group_offsets:with_coordinator_retries",
-    "tinykraft.cli.migrate_controllers:controller_abilities": "tinykraft.cli.commands.migrate.migrate_controllers:controller_api_versions",
+    "tinykraft.cli.migrate_controllers:controller_abilities": (
+        "tinykraft.cli.commands.migrate.migrate_controllers:controller_api_versions"
+    ),
     "tinykraft.cli.migrate_stores:stores_for_kafka": "tinykraft.cli.commands.migrate.migrate_stores:store_problems_on_kafka",
     "tinykraft.cli.migrate_stores:stores_for_us": "tinykraft.cli.commands.migrate.migrate_stores:store_problems_on_tinykraft",
     "tinykraft.cli.subscription:GroupShare": "tinykraft.cli.client.subscription:GroupSubscription",

@@ -55,11 +55,9 @@ def warn(found: Iterable[Risk]) -> None:
 
 def assignment_of(move: Move | None, replicas: Sequence[int]) -> Assignment:
     """Return a partition's assignment from its `move` in progress, or else from its `replicas`."""
-    return (
-        Assignment(tuple(replicas))
-        if move is None
-        else Assignment(tuple(move.replicas), tuple(move.adding), tuple(move.removing))
-    )
+    if move is None:
+        return Assignment(tuple(replicas))
+    return Assignment(tuple(move.replicas), tuple(move.adding), tuple(move.removing))
 
 
 def running_racks(cluster: Cluster) -> dict[int, str | None]:
@@ -152,13 +150,8 @@ def of_settings(
     """Judge changes to the settings of a topic, a broker or all brokers. None deletes a setting."""
     if kind not in (TOPIC_RESOURCE, BROKER_RESOURCE) or changes.keys().isdisjoint((*risks.SETTINGS, *risks.DEFAULTS)):
         return
-    source = (
-        ConfigSource.TOPIC
-        if kind == TOPIC_RESOURCE
-        else ConfigSource.DYNAMIC_BROKER
-        if name
-        else ConfigSource.DYNAMIC_DEFAULT_BROKER
-    )
+    broker_source = ConfigSource.DYNAMIC_BROKER if name else ConfigSource.DYNAMIC_DEFAULT_BROKER
+    source = ConfigSource.TOPIC if kind == TOPIC_RESOURCE else broker_source
     assignments: dict[str, dict[int, Assignment]] = {name: {}} if kind == TOPIC_RESOURCE else {}
     if has_metadata:
         for (topic, index), state in partition_states(cluster, list(assignments) or None).items():

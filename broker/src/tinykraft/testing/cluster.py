@@ -345,9 +345,8 @@ class Cluster(Access):
     def _listed_brokers(self) -> list[set[int]]:
         """Return the ids in the Metadata response of each live broker."""
         with self._connect() as connections:
-            responses = [
-                connections.node(node_id).ask(MetadataRequest(topics=[]), MetadataResponse) for node_id in connections.node_ids()
-            ]
+            request = MetadataRequest(topics=[])
+            responses = [connections.node(node_id).ask(request, MetadataResponse) for node_id in connections.node_ids()]
         return [{broker.node_id for broker in response.brokers} for response in responses]
 
     # Injecting failures.
@@ -463,13 +462,8 @@ class Cluster(Access):
 
     def isr_of(self, topic: str, partition: int) -> list[int]:
         """Return the sorted node ids of a partition's ISR, or an empty list if the partition does not exist."""
-        states = [
-            state
-            for described in self.metadata(topic).topics
-            for state in described.partitions
-            if state.partition_index == partition
-        ]
-        return sorted(states[0].isr_nodes) if states else []
+        states = [state for described in self.metadata(topic).topics for state in described.partitions]
+        return next((sorted(state.isr_nodes) for state in states if state.partition_index == partition), [])
 
     def wait_until_in_sync(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         """Wait until every partition has a leader and all its replicas in the ISR. Raises TimeoutError after `timeout_s`."""

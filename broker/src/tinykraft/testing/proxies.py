@@ -10,6 +10,7 @@ import socket
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 
 from tinykraft.testing.settings import HOST
 
@@ -82,9 +83,7 @@ class Proxies:
         servers = []
         for route in self._routes:
             route.open.set()
-            servers.append(
-                await asyncio.start_server(lambda r, w, route=route: self._connected(route, r, w), sock=route.listening)
-            )  # type: ignore[misc]
+            servers.append(await asyncio.start_server(partial(self._connected, route), sock=route.listening))
         self._ready.set()
         await self._stop.wait()
         for server in servers:

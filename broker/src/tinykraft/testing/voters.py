@@ -23,9 +23,8 @@ ADD_TIMEOUT_MS = 10_000
 
 def first_voters(ports: Mapping[int, int]) -> VoterSet:
     """Return the initial voters, with new directory ids. `ports` has the controller listener's port for each node id."""
-    return VoterSet.of(
-        [Voter(node_id, Randomness().uuid4(), (Endpoint(LISTENER, HOST, port),)) for node_id, port in ports.items()]
-    )
+    voters = [Voter(node_id, Randomness().uuid4(), (Endpoint(LISTENER, HOST, port),)) for node_id, port in ports.items()]
+    return VoterSet.of(voters)
 
 
 def try_add(connections: Connections, node_id: int, port: int) -> bool:

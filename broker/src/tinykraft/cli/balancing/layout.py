@@ -66,10 +66,7 @@ def print_plan(layout: Layout, moves: Moves, *, each_partition: bool) -> None:
     copies = [partition.size for partition in moved for _ in moves[partition.key].adding]
     print(f"Plan: change {len(moves)} partition(s), copy {len(copies)} replica(s) with {in_units(sum(copies))}.")
     if each_partition:
-        rows = [
-            [name_of(partition.key), joined(partition.replicas), joined(moves[partition.key].target), in_units(partition.size)]
-            for partition in moved
-        ]
+        rows = [[name_of(old.key), joined(old.replicas), joined(moves[old.key].target), in_units(old.size)] for old in moved]
         print_table(["PARTITION", "FROM", "TO", "SIZE"], rows, [10, 8, 8, 4])
     print_loads(layout, moves)
 
@@ -77,34 +74,15 @@ def print_plan(layout: Layout, moves: Moves, *, each_partition: bool) -> None:
 def print_loads(layout: Layout, moves: Moves) -> None:
     """Print a row for each broker, with `old -> new` where the moves change a number."""
     before = _loads(layout.partitions)
-    after = _loads(
-        [
-            partition._replace(replicas=moves[partition.key].target) if partition.key in moves else partition
-            for partition in layout.partitions
-        ]
-    )
+    after = _loads([old._replace(replicas=moves[old.key].target) if old.key in moves else old for old in layout.partitions])
     registered = {broker.id: broker for broker in layout.brokers}
     empty, rows = ("0", "0", in_units(0)), []
-    for broker in sorted({*registered, *before}):
-        registration = registered.get(broker)
-        state = (
-            "unregistered"
-            if registration is None
-            else "fenced"
-            if registration.fenced
-            else "cordoned"
-            if registration.cordoned
-            else "up"
-        )
-        pairs = zip(before.get(broker, empty), after.get(broker, empty), strict=True)
-        rows.append(
-            [
-                broker,
-                (registration and registration.rack) or "-",
-                state,
-                *(old if old == new else f"{old} -> {new}" for old, new in pairs),
-            ]
-        )
+    for broker_id in sorted({*registered, *before}):
+        broker = registered.get(broker_id)
+        state = "unregistered" if broker is None else "fenced" if broker.fenced else "cordoned" if broker.cordoned else "up"
+        pairs = zip(before.get(broker_id, empty), after.get(broker_id, empty), strict=True)
+        changes = [old if old == new else f"{old} -> {new}" for old, new in pairs]
+        rows.append([broker_id, (broker and broker.rack) or "-", state, *changes])
     print_table(["BROKER", "RACK", "STATE", "REPLICAS", "LEADERS", "SIZE"], rows, [7, 5, 9, 13, 13, 4])
     print(flush=True)
 

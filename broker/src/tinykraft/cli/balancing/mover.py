@@ -214,9 +214,8 @@ class Mover:
         due = [key for key in due if states[key].leader_id != NO_LEADER]
         if not due:
             return
-        topics = [
-            TopicPartitions(topic=name, partitions=indexes) for name, indexes in by_topic(due[:PARTITIONS_PER_REQUEST]).items()
-        ]
+        batch = by_topic(due[:PARTITIONS_PER_REQUEST])
+        topics = [TopicPartitions(topic=name, partitions=indexes) for name, indexes in batch.items()]
         request = ElectLeadersRequest(
             election_type=ELECTIONS["preferred"], topic_partitions=topics, timeout_ms=ELECTION_TIMEOUT_MS
         )

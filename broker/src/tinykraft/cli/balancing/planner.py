@@ -155,7 +155,5 @@ class _Placer:
         reasons = "".join(f"; broker {broker.id} is {'fenced' if broker.fenced else 'cordoned'}" for broker in others)
         lower = f", or run tinykraft rebalance --topic {partition.topic} --replication-factor {len(chosen)}" if chosen else ""
         free = ", start a fenced one or lift a cordon" if others else ""
-        return (
-            f"{partition.topic}-{partition.partition} needs {factor} replica(s), but only {len(chosen)} broker(s) can hold one{reasons}. "
-            f"Add a broker{free}{lower}"
-        )
+        name, count = f"{partition.topic}-{partition.partition}", len(chosen)
+        return f"{name} needs {factor} replica(s), but only {count} broker(s) can hold one{reasons}. Add a broker{free}{lower}"

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple, TypeVar
 
 from tinykraft_wire.client.retriable import STALE_COORDINATOR
-from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -63,12 +63,10 @@ def committed(cluster: Cluster, group: str) -> dict[TopicPartition, Committed]:
         check(result.error_code, f"group '{group}'")
         found = {}
         for topic in result.topics:
-            for partition in topic.partitions:
-                check(partition.error_code, f"group '{group}', {topic.name}-{partition.partition_index}")
-                if partition.committed_offset != NO_OFFSET:
-                    found[topic.name, partition.partition_index] = Committed(
-                        partition.committed_offset, partition.committed_leader_epoch
-                    )
+            for stored in topic.partitions:
+                check(stored.error_code, f"group '{group}', {topic.name}-{stored.partition_index}")
+                if stored.committed_offset != NO_OFFSET:
+                    found[topic.name, stored.partition_index] = Committed(stored.committed_offset, stored.committed_leader_epoch)
         return found
 
     return with_coordinator_retries(cluster, group, ask)
@@ -102,7 +100,6 @@ def commit(
         response = cluster.coordinator(group).ask(request, OffsetCommitResponse, version_max=OFFSET_COMMIT_VERSION)
         for topic in response.topics:
             for partition in topic.partitions:
-                if partition.error_code != ErrorCode.NONE:
-                    check(partition.error_code, f"group '{group}', {topic.name}-{partition.partition_index}")
+                check(partition.error_code, f"group '{group}', {topic.name}-{partition.partition_index}")
 
     with_coordinator_retries(cluster, group, ask)

@@ -26,8 +26,7 @@ def list_offsets(
 ) -> dict[TopicPartition, int]:
     """Return each partition's first offset at or after `timestamp`, or -1 if it has no such record.
 
-    `timestamp` may also be LATEST, EARLIEST or MAX_TIMESTAMP. Retries while leaders move. Raises KafkaError for an unknown
-    partition.
+    `timestamp` may also be LATEST, EARLIEST or MAX_TIMESTAMP. Raises KafkaError for an unknown partition.
     """
     wanted = sorted(set(partitions))
 

@@ -156,10 +156,8 @@ class Sender:
             try:
                 connection = self._cluster.node(leader)
                 request = self._request(leader_batches)
-                has_response = self._settings.acks != 0
-                pending.append(
-                    (leader_batches, connection, connection.begin(request, version_max=PRODUCE_VERSION, answered=has_response))
-                )
+                sent = connection.begin(request, version_max=PRODUCE_VERSION, answered=self._settings.acks != 0)
+                pending.append((leader_batches, connection, sent))
             except Unavailable as error:
                 outcomes |= dict.fromkeys(leader_batches, (ErrorCode.NETWORK_EXCEPTION, str(error)))
         for leader_batches, connection, sent in pending:

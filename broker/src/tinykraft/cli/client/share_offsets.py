@@ -52,14 +52,10 @@ def share_offsets(cluster: Cluster, group_id: str) -> dict[TopicPartition, Share
         check(found.error_code, f"group '{group_id}'", found.error_message)
         offsets = {}
         for topic in found.topics:
-            for partition in topic.partitions:
-                check(
-                    partition.error_code,
-                    f"group '{group_id}', {topic.topic_name}-{partition.partition_index}",
-                    partition.error_message,
-                )
-                offsets[topic.topic_name, partition.partition_index] = ShareOffset(
-                    partition.leader_epoch, partition.start_offset, partition.lag
+            for result in topic.partitions:
+                check(result.error_code, f"group '{group_id}', {topic.topic_name}-{result.partition_index}", result.error_message)
+                offsets[topic.topic_name, result.partition_index] = ShareOffset(
+                    result.leader_epoch, result.start_offset, result.lag
                 )
         return offsets
 
@@ -78,12 +74,8 @@ def alter_offsets(cluster: Cluster, group_id: str, offsets: Mapping[TopicPartiti
         response = cluster.coordinator(group_id).ask(request, alter.AlterShareGroupOffsetsResponse)
         check(response.error_code, f"group '{group_id}'", response.error_message)
         for topic in response.responses:
-            for partition in topic.partitions:
-                check(
-                    partition.error_code,
-                    f"group '{group_id}', {topic.topic_name}-{partition.partition_index}",
-                    partition.error_message,
-                )
+            for result in topic.partitions:
+                check(result.error_code, f"group '{group_id}', {topic.topic_name}-{result.partition_index}", result.error_message)
 
     with_coordinator_retries(cluster, group_id, ask)
 

@@ -100,9 +100,7 @@ class GroupSubscription:
         self._wanted = self._topics()
         assigned = self._member.join(self._wanted)
         committed = self._member.committed()
-        positions = committed | {
-            partition: offset for partition, offset in self._fetcher.positions.items() if partition in self._member.kept
-        }
+        positions = committed | {key: offset for key, offset in self._fetcher.positions.items() if key in self._member.kept}
         self._fetcher.assign({partition: positions.get(partition) for partition in assigned})
         self._committed = {partition: committed[partition] for partition in assigned if partition in committed}
         self._assigned = True

@@ -85,20 +85,14 @@ def describe_producers(
         if broker_id is None:
             targets = {name: cluster.leaders(name) for name in names}
         else:
-            targets = {
-                name: {partition.partition_index: broker_id for partition in cluster.topic(name).partitions} for name in names
-            }
+            targets = {name: {state.partition_index: broker_id for state in cluster.topic(name).partitions} for name in names}
         found = []
         for node_id, topics in by_leader(partitions, targets).items():
             asked = [TopicRequest(name=name, partition_indexes=indexes) for name, indexes in topics.items()]
             for topic in cluster.node(node_id).ask(DescribeProducersRequest(topics=asked), DescribeProducersResponse).topics:
-                for partition in topic.partitions:
-                    check(
-                        partition.error_code,
-                        f"{topic.name}-{partition.partition_index} on broker {node_id}",
-                        partition.error_message,
-                    )
-                    found += [((topic.name, partition.partition_index), producer) for producer in partition.active_producers]
+                for result in topic.partitions:
+                    check(result.error_code, f"{topic.name}-{result.partition_index} on broker {node_id}", result.error_message)
+                    found += [((topic.name, result.partition_index), producer) for producer in result.active_producers]
         return sorted(found, key=lambda pair: (pair[0], pair[1].producer_id))
 
     return with_retries(ask, LEADER_MOVED if broker_id is None else ())

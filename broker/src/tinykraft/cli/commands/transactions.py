@@ -109,13 +109,8 @@ def _list(cluster: Cluster, options: argparse.Namespace) -> None:
         duration_filter=max(options.duration_filter, -1), transactional_id_pattern=options.transactional_id_pattern or None
     )
     listed = admin.list_transactions(cluster, request)
-    print_tabbed_table(
-        LIST_HEADER,
-        [
-            (transaction.transactional_id, node, transaction.producer_id, transaction.transaction_state)
-            for node, transaction in listed
-        ],
-    )
+    rows = [(state.transactional_id, node, state.producer_id, state.transaction_state) for node, state in listed]
+    print_tabbed_table(LIST_HEADER, rows)
 
 
 def _describe(cluster: Cluster, options: argparse.Namespace) -> None:
@@ -140,19 +135,11 @@ def _terminate(cluster: Cluster, options: argparse.Namespace) -> None:
 
 
 def _describe_producers(cluster: Cluster, options: argparse.Namespace) -> None:
-    rows = [
-        (
-            *(
-                producer.producer_id,
-                producer.producer_epoch,
-                producer.coordinator_epoch,
-                producer.last_sequence,
-                producer.last_timestamp,
-            ),
-            producer.current_txn_start_offset if producer.current_txn_start_offset >= 0 else None,
-        )
-        for _, producer in admin.describe_producers(cluster, [(options.topic, options.partition)], options.broker_id)
-    ]
+    rows = []
+    for _, state in admin.describe_producers(cluster, [(options.topic, options.partition)], options.broker_id):
+        identity = (state.producer_id, state.producer_epoch, state.coordinator_epoch)
+        start_offset = state.current_txn_start_offset if state.current_txn_start_offset >= 0 else None
+        rows.append((*identity, state.last_sequence, state.last_timestamp, start_offset))
     print_tabbed_table(PRODUCERS_HEADER, rows)
 
 
@@ -160,9 +147,7 @@ def _abort(cluster: Cluster, options: argparse.Namespace) -> None:
     partition = (options.topic, options.partition)
     if options.start_offset is not None:
         producers = admin.describe_producers(cluster, [partition], None)
-        found = next(
-            (producer for _, producer in producers if 0 <= producer.current_txn_start_offset == options.start_offset), None
-        )
+        found = next((state for _, state in producers if 0 <= state.current_txn_start_offset == options.start_offset), None)
         if found is None:
             raise Failure(
                 f"no open transaction begins at offset {options.start_offset} of {options.topic}-{options.partition}; "

@@ -75,9 +75,8 @@ def _mirror(cls: type[Struct], requested: Any, version: int, code: ErrorCode) ->
         elif _has_structs(field):
             values[field.name] = [_mirror(field.element, element, version, code) for element in _mirrored(field, requested)]
         elif field.name in NAMES and isinstance(requested, Struct):
-            values[field.name] = getattr(requested, field.name, None) or getattr(
-                requested, RENAMED.get(field.name, ""), field.default
-            )
+            fallback = getattr(requested, RENAMED.get(field.name, ""), field.default)
+            values[field.name] = getattr(requested, field.name, None) or fallback
         elif field.name in NAMES and not is_named:
             values[field.name], is_named = requested, True
     return cls(**values)

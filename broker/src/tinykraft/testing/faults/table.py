@@ -14,13 +14,8 @@ from pathlib import Path
 
 from tinykraft.testing.disk import Switch, throw_switch
 
-FAIL, DELAY, DISCONNECT_BEFORE, DISCONNECT_AFTER, REBALANCE = (
-    "fail",
-    "delay",
-    "disconnect before",
-    "disconnect after",
-    "rebalance",
-)
+FAIL, DELAY, REBALANCE = "fail", "delay", "rebalance"
+DISCONNECT_BEFORE, DISCONNECT_AFTER = "disconnect before", "disconnect after"
 # The fields in which requests name topics and groups. OffsetFetch has its topics within its groups as well.
 TOPIC_ARRAYS = ("topic_data", "topics", "topic_names", "v3_and_below_topics")
 GROUP_FIELDS = ("group_id", "groups", "group_ids", "groups_names", "coordinator_keys")

@@ -132,14 +132,12 @@ def _settings(options: argparse.Namespace) -> dict[str, str]:
 def _run(options: argparse.Namespace) -> int:
     settings = _settings(options)
     linger_ms = number(settings, "linger.ms", LINGER_MS, 0)
-    producer_settings = sender_settings(settings)
+    config = sender_settings(settings)
     reader = LineReader(
         read_properties(options.reader_config) | key_values(options.reader_property + options.property, "--reader-property")
     )
     with connect(options, NAME, settings) as cluster:
-        sender = Sender(
-            cluster, options.topic, producer_settings, lambda text: print(f"tinykraft {NAME}: {text}", file=sys.stderr)
-        )
+        sender = Sender(cluster, options.topic, config, lambda text: print(f"tinykraft {NAME}: {text}", file=sys.stderr))
         try:
             _send_lines(Lines(sys.stdin.fileno()), reader, sender, linger_ms, sync=options.sync)
         finally:

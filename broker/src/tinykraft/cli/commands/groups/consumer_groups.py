@@ -125,11 +125,8 @@ def _delete_offsets(cluster: Cluster, options: argparse.Namespace) -> int:
     def ask() -> list[tuple[TopicPartition, int]]:
         response = cluster.coordinator(group).ask(request, OffsetDeleteResponse)
         check(response.error_code, f"group '{group}'")
-        return [
-            ((topic.name, partition.partition_index), partition.error_code)
-            for topic in response.topics
-            for partition in topic.partitions
-        ]
+        results = [(topic.name, result) for topic in response.topics for result in topic.partitions]
+        return [((name, result.partition_index), result.error_code) for name, result in results]
 
     outcomes = with_coordinator_retries(cluster, group, ask)
     failed = any(code != ErrorCode.NONE for _, code in outcomes)

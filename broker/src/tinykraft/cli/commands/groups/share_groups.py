@@ -72,27 +72,12 @@ def _print_offsets(cluster: Cluster, group_id: str, *, verbose: bool) -> None:
 
 
 def _print_members(group: Group, *, verbose: bool) -> None:
-    columns = {
-        "GROUP": 15,
-        "CONSUMER-ID": 15,
-        "HOST": 15,
-        "CLIENT-ID": 15,
-        "#PARTITIONS": 12,
-        "MEMBER-EPOCH": 13,
-        "ASSIGNMENT": 0,
-    }
-    rows = [
-        [
-            group.group_id,
-            member.member_id,
-            member.host,
-            member.client_id,
-            len(member.partitions),
-            member.epoch,
-            assignment_text(member.partitions),
-        ]
-        for member in sorted(group.members, key=lambda member: member.member_id)
-    ]
+    names = ("GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID")
+    columns = dict.fromkeys(names, 15) | {"#PARTITIONS": 12, "MEMBER-EPOCH": 13, "ASSIGNMENT": 0}
+    rows = []
+    for member in sorted(group.members, key=lambda member: member.member_id):
+        identity = [group.group_id, member.member_id, member.host, member.client_id]
+        rows.append([*identity, len(member.partitions), member.epoch, assignment_text(member.partitions)])
     _print(columns, rows, verbose=verbose)
 
 
@@ -143,11 +128,8 @@ def _delete(cluster: Cluster, options: argparse.Namespace) -> int:
 def _delete_offsets(cluster: Cluster, options: argparse.Namespace) -> int:
     outcomes = delete_offsets(cluster, options.group[0], options.topic)
     rows = [
-        (
-            outcome.topic_name,
-            f"Error: {outcome.error_message or meaning(outcome.error_code)}" if outcome.error_code else "Successful",
-        )
-        for outcome in sorted(outcomes, key=lambda outcome: outcome.topic_name)
+        (topic.topic_name, f"Error: {meaning(topic.error_code, topic.error_message)}" if topic.error_code else "Successful")
+        for topic in sorted(outcomes, key=lambda topic: topic.topic_name)
     ]
     print_table(["TOPIC", "STATUS"], rows, [15, 0])
     return int(any(outcome.error_code for outcome in outcomes))

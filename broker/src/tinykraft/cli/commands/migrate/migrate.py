@@ -154,7 +154,8 @@ def _moving(cluster: Cluster) -> Iterator[str]:
     response = cluster.any().ask(ListPartitionReassignmentsRequest(topics=None), ListPartitionReassignmentsResponse)
     check(response.error_code, "partitions that move", response.error_message)
     if response.topics:
-        yield f"partitions of {_first_few([topic.name for topic in response.topics])} are being reassigned: wait until that is done"
+        names = _first_few([topic.name for topic in response.topics])
+        yield f"partitions of {names} are being reassigned: wait until that is done"
 
 
 def _missing_authorizer(cluster: Cluster, path: str) -> Iterator[str]:

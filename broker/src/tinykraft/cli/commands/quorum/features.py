@@ -102,9 +102,8 @@ def _describe(versions: ApiVersionsResponse) -> None:
     finalized = {feature.name: feature.max_version_level for feature in versions.finalized_features}
     epoch = versions.finalized_features_epoch if versions.finalized_features_epoch >= 0 else "-"
     for feature in sorted(versions.supported_features, key=lambda feature: feature.name):
-        lowest, highest, level = (
-            _shown(feature.name, at) for at in (feature.min_version, feature.max_version, finalized.get(feature.name, 0))
-        )
+        levels = (feature.min_version, feature.max_version, finalized.get(feature.name, 0))
+        lowest, highest, level = (_shown(feature.name, number) for number in levels)
         print(
             f"Feature: {feature.name:<40}  SupportedMinVersion: {lowest:<15}  SupportedMaxVersion: {highest:<15}  "
             f"FinalizedVersionLevel: {level:<15}  Epoch: {epoch}"

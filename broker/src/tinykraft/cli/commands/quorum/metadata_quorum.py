@@ -80,9 +80,8 @@ def _run(options: argparse.Namespace) -> int:
         cluster_id = cluster.describe().cluster_id
         quorum, endpoints = with_retries(lambda: quorum_of(cluster, controllers=options.bootstrap_controller is not None), MOVED)
     # A leader that has just removed itself is an observer.
-    leader = next(
-        (replica for replica in (*quorum.current_voters, *quorum.observers) if replica.replica_id == quorum.leader_id), None
-    )
+    replicas = (*quorum.current_voters, *quorum.observers)
+    leader = next((replica for replica in replicas if replica.replica_id == quorum.leader_id), None)
     if leader is None:
         raise Unavailable("the quorum has no leader: are most of the controllers running?")
     if options.status:
@@ -151,11 +150,8 @@ def _endpoint(listener: Listener) -> str:
 def _rows(quorum: ResponsePartitionData, leader: ReplicaState, *, ago: bool) -> Iterator[tuple[object, ...]]:
     now_ms = time.time_ns() // 1_000_000
     followers = [(voter, "Follower") for voter in quorum.current_voters if voter is not leader]
-    for replica, status in [
-        (leader, "Leader"),
-        *followers,
-        *((observer, "Observer") for observer in quorum.observers if observer is not leader),
-    ]:
+    observers = [(observer, "Observer") for observer in quorum.observers if observer is not leader]
+    for replica, status in [(leader, "Leader"), *followers, *observers]:
         times = [replica.last_fetch_timestamp, replica.last_caught_up_timestamp]
         yield (
             replica.replica_id,

@@ -276,9 +276,8 @@ def _directories(cluster: Cluster, brokers: set[int]) -> dict[Replica, str]:
 
 
 def _with_directories(cluster: Cluster, assignment: Assignment) -> str:
-    return format_assignment(
-        assignment, _directories(cluster, {broker for replicas in assignment.values() for broker in replicas})
-    )
+    brokers = {broker for replicas in assignment.values() for broker in replicas}
+    return format_assignment(assignment, _directories(cluster, brokers))
 
 
 def _directory_status(replica: Replica, actual: str | None, wanted: str) -> str:

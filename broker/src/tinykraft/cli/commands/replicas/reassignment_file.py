@@ -19,9 +19,7 @@ Replica = tuple[int, str, int]
 def read_topics(path: str) -> list[str]:
     """Return the topics of a --topics-to-move-json-file. Raises UsageError if it is malformed or names a topic twice."""
     topics = _read(path).get("topics")
-    if not isinstance(topics, list) or not all(
-        isinstance(topic, dict) and isinstance(topic.get("topic"), str) for topic in topics
-    ):
+    if not isinstance(topics, list) or not all(isinstance(part, dict) and isinstance(part.get("topic"), str) for part in topics):
         raise UsageError(f"{path} is not of the form {TOPICS_FORMAT}")
     names = [topic["topic"] for topic in topics]
     if len(set(names)) < len(names):
@@ -31,7 +29,8 @@ def read_topics(path: str) -> list[str]:
 
 def read_assignment(path: str) -> tuple[Assignment, dict[Replica, str]]:
     """Return each partition's replicas, and the log directories that are named. Raises UsageError if the file is malformed."""
-    assignment, directories = {}, {}
+    assignment: Assignment = {}
+    directories: dict[Replica, str] = {}
     for part in partitions_in(_read(path), path, FORMAT):
         key, replicas = (part["topic"], part["partition"]), part.get("replicas")
         if not isinstance(replicas, list) or not all(map(is_number, replicas)):
@@ -40,9 +39,7 @@ def read_assignment(path: str) -> tuple[Assignment, dict[Replica, str]]:
         if not isinstance(named, list) or len(named) != len(replicas) or not all(isinstance(name, str) for name in named):
             raise UsageError(f'{path}: the log_dirs of {name_of(key)} need a path or "{ANY_DIRECTORY}" for each replica')
         assignment[key] = tuple(replicas)
-        directories.update(
-            {(broker, *key): directory for broker, directory in zip(replicas, named, strict=True) if directory != ANY_DIRECTORY}
-        )
+        directories |= {(broker, *key): name for broker, name in zip(replicas, named, strict=True) if name != ANY_DIRECTORY}
     return dict(sorted(assignment.items())), directories
 
 

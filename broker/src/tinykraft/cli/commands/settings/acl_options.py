@@ -25,9 +25,7 @@ RESOURCE_OPTIONS = {
     "delegation-token": ResourceType.DELEGATION_TOKEN,
     "user-principal": ResourceType.USER,
 }
-OPERATION_NAMES = {
-    operation.name.title().replace("_", ""): operation for operation in AclOperation if operation is not AclOperation.ANY
-}
+OPERATION_NAMES = {member.name.title().replace("_", ""): member for member in AclOperation if member is not AclOperation.ANY}
 # The operations that --producer and --consumer grant, by resource type.
 ROLES: dict[str, dict[int, tuple[AclOperation, ...]]] = {
     "producer": {
@@ -157,13 +155,10 @@ def entries_by_resource(options: argparse.Namespace) -> dict[Resource, list[Entr
     found = {}
     for resource in resources(options):
         operations = _operations(resource, options)
-        if wrong := [
-            operation for operation in operations if operation not in (AclOperation.ALL, *OPERATIONS[resource.resource_type])
-        ]:
-            allowed = ", ".join(operation.name for operation in OPERATIONS[resource.resource_type])
-            raise UsageError(
-                f"{ResourceType(resource.resource_type).name} has no operation {wrong[0].name}, only {allowed} and ALL"
-            )
+        valid = OPERATIONS[resource.resource_type]
+        if wrong := [operation for operation in operations if operation not in (AclOperation.ALL, *valid)]:
+            kind, allowed = ResourceType(resource.resource_type).name, ", ".join(operation.name for operation in valid)
+            raise UsageError(f"{kind} has no operation {wrong[0].name}, only {allowed} and ALL")
         if operations:
             found[resource] = list(dict.fromkeys(_entries(options, operations)))
     return found

@@ -41,11 +41,8 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _list(node: Connection, wanted: list[Resource], principals: list[str]) -> None:
-    found = {
-        acl
-        for acl_filter in [AclFilter(*resource) for resource in wanted] or [EVERY_ACL]
-        for acl in describe_acls(node, acl_filter)
-    }
+    filters = [AclFilter(*resource) for resource in wanted] or [EVERY_ACL]
+    found = {acl for acl_filter in filters for acl in describe_acls(node, acl_filter)}
     if not principals:
         _print(found)
     for principal in principals:

@@ -66,9 +66,7 @@ def _timestamp(text: str) -> int:
 
 
 def _all_partitions(cluster: Cluster) -> list[TopicPartition]:
-    return [
-        (topic.name or "", partition.partition_index) for topic in cluster.metadata(None).topics for partition in topic.partitions
-    ]
+    return [(topic.name or "", state.partition_index) for topic in cluster.metadata(None).topics for state in topic.partitions]
 
 
 def _topic_and_partitions(topic: str | None, partitions: str | None) -> Filter:
