@@ -22,9 +22,9 @@ from peers.apache_kafka import ApacheKafka
 from peers.fixtures import jars  # noqa: F401 - the fixture kafka_jars
 from repeats import soak_after
 from tinykraft.testing import BrokerProcess
-from tinykraft_celery import groups
 from tinykraft_celery.admin import Queue
 from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.kafka import groups
 from tinykraft_celery.options import Options
 from waiting import wait_until
 

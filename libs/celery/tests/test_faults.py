@@ -13,10 +13,10 @@ from peers.apache_kafka import ApacheKafka
 from repeats import soak_after
 from tinykraft.cli.main import main as tinykraft
 from tinykraft.testing import BrokerProcess, Cluster, Security
-from tinykraft_celery import groups
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused
-from tinykraft_celery.member import LEAVE
+from tinykraft_celery.kafka import groups
+from tinykraft_celery.kafka.member import LEAVE
 from tinykraft_celery.topics import DUE
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest, CreateTopicsResponse
 from waiting import wait_until
@@ -128,7 +128,7 @@ def test_rights_that_name_only_the_required_topics_are_enough(start_brokers, mak
 
 @pytest.mark.soak
 def test_a_worker_says_when_its_group_cannot_begin(make_project, overrides, caplog, monkeypatch):
-    monkeypatch.setattr("tinykraft_celery.member.QUICK_FOR_S", 0)
+    monkeypatch.setattr("tinykraft_celery.kafka.member.QUICK_FOR_S", 0)
     monkeypatch.setattr("tinykraft_celery.loop.QUIET_S", 0)
     with BrokerProcess(overrides={**overrides, "share.coordinator.state.topic.replication.factor": "3"}) as broker:
         consumer = make_project(broker.bootstrap_servers).consume()

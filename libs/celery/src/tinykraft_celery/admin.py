@@ -20,19 +20,19 @@ from tinykraft_wire.protocol.messages.delete_records import (
 )
 from tinykraft_wire.record.records import Record
 
-from tinykraft_celery import records
 from tinykraft_celery.cluster import Cluster, Placement
-from tinykraft_celery.configs import describe, raise_size_limit
 from tinykraft_celery.errors import NotAllowed, Refused, check
-from tinykraft_celery.groups import RESET, prepare_group, progress_of, require_share_groups
+from tinykraft_celery.kafka.configs import describe, raise_size_limit
+from tinykraft_celery.kafka.groups import RESET, prepare_group, progress_of, require_share_groups
+from tinykraft_celery.kafka.producer import Outgoing, Producer
+from tinykraft_celery.kafka.reader import EARLIEST, Table, offset_of
 from tinykraft_celery.link import REQUEST_TIMEOUT_S
 from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
-from tinykraft_celery.producer import Outgoing, Producer
-from tinykraft_celery.reader import EARLIEST, Table, offset_of
-from tinykraft_celery.records import Entry
-from tinykraft_celery.references import task_in
-from tinykraft_celery.sender import Sender
+from tinykraft_celery.tasks import records
+from tinykraft_celery.tasks.records import Entry
+from tinykraft_celery.tasks.references import task_in
+from tinykraft_celery.tasks.sender import Sender
 from tinykraft_celery.topics import DUE, QueueTopics, Topic, size_limit
 
 

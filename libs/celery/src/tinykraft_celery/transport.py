@@ -17,13 +17,13 @@ from typing import Any
 from kombu.transport import virtual
 from tinykraft_wire import __version__
 
-from tinykraft_celery.client import Client, client_for
+from tinykraft_celery.channels.client import Client, client_for
+from tinykraft_celery.channels.worker_channel import WorkerChannel
 from tinykraft_celery.errors import BadOption, Unavailable
 from tinykraft_celery.link import within
 from tinykraft_celery.loop import log
 from tinykraft_celery.options import DEFAULT_PORT, SECRET, Options, without_secrets
 from tinykraft_celery.threads import setter_of
-from tinykraft_celery.worker_channel import WorkerChannel
 
 # Celery's loop gets its turn after this time. With the solo pool, which runs a task as it gets it, that is after each task.
 TURN_S = 0.005

@@ -12,9 +12,9 @@ from page_visitor import Visitor
 from tinykraft_celery.admin import Queue
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import Unavailable
+from tinykraft_celery.kafka.producer import Producer
 from tinykraft_celery.options import Options
-from tinykraft_celery.producer import Producer
-from tinykraft_celery.sender import Sender
+from tinykraft_celery.tasks.sender import Sender
 
 PAGE = "/console/queues"
 ARGUMENT = "s3cret-argument"

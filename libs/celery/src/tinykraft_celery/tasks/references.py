@@ -8,11 +8,11 @@ import re
 
 from tinykraft_wire.record.records import Record
 
-from tinykraft_celery import records
 from tinykraft_celery.cluster import Cluster
-from tinykraft_celery.locks import Position
-from tinykraft_celery.producer import Outgoing
-from tinykraft_celery.reader import Reader
+from tinykraft_celery.kafka.locks import Position
+from tinykraft_celery.kafka.producer import Outgoing
+from tinykraft_celery.kafka.reader import Reader
+from tinykraft_celery.tasks import records
 from tinykraft_celery.topics import QueueTopics
 
 _PLACE = re.compile(r"(?P<level>[0-9]+) (?P<partition>[0-9]+) (?P<offset>[0-9]+) (?P<topic_id>.+)")

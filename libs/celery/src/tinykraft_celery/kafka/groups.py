@@ -13,11 +13,11 @@ from tinykraft_wire.protocol.messages.describe_share_group_offsets import (
 )
 from tinykraft_wire.protocol.messages.share_fetch import ShareFetchRequest
 
-from tinykraft_celery import configs
 from tinykraft_celery.cluster import Cluster, Placement
 from tinykraft_celery.errors import NoShareGroups, NotAllowed, Refused, Unavailable, check
+from tinykraft_celery.kafka import configs
+from tinykraft_celery.kafka.reader import EARLIEST, LATEST, offset_of
 from tinykraft_celery.options import Address
-from tinykraft_celery.reader import EARLIEST, LATEST, offset_of
 from tinykraft_celery.topics import Topic
 
 GROUP_RESOURCE = configs.RESOURCE_TYPES["group"]

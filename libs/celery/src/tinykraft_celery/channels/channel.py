@@ -20,16 +20,16 @@ from kombu.utils.json import dumps, loads
 from kombu.utils.uuid import uuid
 
 from tinykraft_celery.admin import Queue
-from tinykraft_celery.bindings import Binding
-from tinykraft_celery.broadcasts import Mailbox
-from tinykraft_celery.client import Client
-from tinykraft_celery.custody import Delivery
+from tinykraft_celery.channels.bindings import Binding
+from tinykraft_celery.channels.broadcasts import Mailbox
+from tinykraft_celery.channels.client import Client
+from tinykraft_celery.channels.failures import mark_as_failed
 from tinykraft_celery.errors import NotAllowed, Refused, Unavailable
-from tinykraft_celery.failures import mark_as_failed
-from tinykraft_celery.intake import Intake
+from tinykraft_celery.kafka.producer import Outgoing
 from tinykraft_celery.loop import log
-from tinykraft_celery.producer import Outgoing
-from tinykraft_celery.records import identify
+from tinykraft_celery.tasks.in_flight import Delivery
+from tinykraft_celery.tasks.intake import Intake
+from tinykraft_celery.tasks.records import identify
 from tinykraft_celery.topics import QueueTopics, Topic, exchange_topic
 
 # A worker sends events and replies from its main loop, which has better things to do.

@@ -12,15 +12,15 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 
-from tinykraft_celery import records
-from tinykraft_celery.custody import Custody, Delivery, Lane
-from tinykraft_celery.groups import require_share_groups
+from tinykraft_celery.kafka.groups import require_share_groups
+from tinykraft_celery.kafka.member import Member
+from tinykraft_celery.kafka.producer import Producer
+from tinykraft_celery.kafka.session import HOLDING_WAIT_S, Acquired, Credit, Session
 from tinykraft_celery.link import time_left, within
 from tinykraft_celery.loop import NEVER, log
-from tinykraft_celery.member import Member
-from tinykraft_celery.producer import Producer
-from tinykraft_celery.scheduler import Scheduler
-from tinykraft_celery.session import HOLDING_WAIT_S, Acquired, Credit, Session
+from tinykraft_celery.tasks import records
+from tinykraft_celery.tasks.in_flight import Custody, Delivery, Lane
+from tinykraft_celery.tasks.scheduler import Scheduler
 from tinykraft_celery.threads import new_mutex
 from tinykraft_celery.topics import DUE, LEVELS, QueueTopics
 

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.kafka.reader import Reader
 from tinykraft_celery.loop import LOG_EVERY_S, Loop, log
-from tinykraft_celery.reader import Reader
 from tinykraft_celery.threads import new_mutex
 from tinykraft_celery.topics import exchange_topic
 

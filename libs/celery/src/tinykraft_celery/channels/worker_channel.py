@@ -16,12 +16,12 @@ from typing import Any
 from celery import current_app  # type: ignore[import-untyped]
 from kombu.exceptions import OperationalError
 
-from tinykraft_celery import revocations
-from tinykraft_celery.channel import Channel
+from tinykraft_celery.channels import revocations
+from tinykraft_celery.channels.channel import Channel
+from tinykraft_celery.channels.send_buffer import SendBuffer, is_unreachable
 from tinykraft_celery.errors import TransportError, Unavailable
 from tinykraft_celery.link import within
 from tinykraft_celery.loop import NEVER
-from tinykraft_celery.send_buffer import SendBuffer, is_unreachable
 
 HURRIED_CLOSE_S = 0.5
 

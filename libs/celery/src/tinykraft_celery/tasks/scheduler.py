@@ -15,14 +15,14 @@ from collections.abc import Callable
 
 from tinykraft_wire.record.records import Record
 
-from tinykraft_celery import records
 from tinykraft_celery.errors import Refused
+from tinykraft_celery.kafka.producer import BATCH_BYTES, Outgoing, Producer
+from tinykraft_celery.kafka.reader import Table
 from tinykraft_celery.link import time_left, within
 from tinykraft_celery.loop import Loop, log
-from tinykraft_celery.producer import BATCH_BYTES, Outgoing, Producer
-from tinykraft_celery.reader import Table
-from tinykraft_celery.records import Entry
-from tinykraft_celery.references import task_in
+from tinykraft_celery.tasks import records
+from tinykraft_celery.tasks.records import Entry
+from tinykraft_celery.tasks.references import task_in
 from tinykraft_celery.topics import DUE, QueueTopics
 
 LEASE_S = 5.0

@@ -2,9 +2,9 @@
 
 import pytest
 from celery import Celery, chord
-from tinykraft_celery import configs
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import Refused, TaskTooLarge
+from tinykraft_celery.kafka import configs
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -66,8 +66,8 @@ def test_a_task_too_large_for_the_other_topics_is_still_delayed_dead_and_requeue
 
 
 def test_a_task_too_large_for_the_delayed_topic_is_parked_and_comes_back(project, limited, monkeypatch):
-    monkeypatch.setattr("tinykraft_celery.custody.PARKED_LEASE_S", 1)
-    monkeypatch.setattr("tinykraft_celery.custody.RENEW_EVERY_S", 3600)
+    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.PARKED_LEASE_S", 1)
+    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.RENEW_EVERY_S", 3600)
     lower_limits(project, project.queue.topics.delayed)
     project.set_group(share_partition_max_record_locks=100)
     for name in (LARGE, *range(150)):

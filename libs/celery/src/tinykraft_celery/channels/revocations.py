@@ -17,10 +17,10 @@ from kombu.serialization import loads
 
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import Refused
+from tinykraft_celery.kafka.producer import Outgoing, Producer
+from tinykraft_celery.kafka.reader import Reader
 from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
-from tinykraft_celery.producer import Outgoing, Producer
-from tinykraft_celery.reader import Reader
 from tinykraft_celery.topics import Topic, exchange_topic
 
 CONTROL_EXCHANGE = re.compile(r"(?!reply\.).*\.pidbox")

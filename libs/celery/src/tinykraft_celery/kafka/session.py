@@ -35,10 +35,10 @@ from tinykraft_wire.record.records import Record, iter_records
 
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import check
-from tinykraft_celery.locks import LINGER_S, Ack, Locks, Position
+from tinykraft_celery.kafka.locks import LINGER_S, Ack, Locks, Position
+from tinykraft_celery.kafka.reader import FETCH_BYTES, batches_in
 from tinykraft_celery.loop import NEVER, Loop, log
 from tinykraft_celery.options import Address
-from tinykraft_celery.reader import FETCH_BYTES, batches_in
 
 # It also bounds the healing on Apache Kafka, which notices a closed connection only when it has answered the waiting fetch.
 HOLDING_WAIT_S = 0.25

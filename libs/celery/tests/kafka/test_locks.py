@@ -2,7 +2,7 @@
 
 from uuid import UUID
 
-from tinykraft_celery.locks import Locks, Position
+from tinykraft_celery.kafka.locks import Locks, Position
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
 A, B, C = (Position(UUID(int=1), 0, offset) for offset in range(3))

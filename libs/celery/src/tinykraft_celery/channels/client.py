@@ -3,14 +3,14 @@
 import os
 from weakref import WeakSet
 
-from tinykraft_celery.bindings import Bindings
-from tinykraft_celery.broadcasts import Broadcasts
+from tinykraft_celery.channels.bindings import Bindings
+from tinykraft_celery.channels.broadcasts import Broadcasts
+from tinykraft_celery.channels.revocations import History
 from tinykraft_celery.cluster import Cluster
+from tinykraft_celery.kafka.producer import Producer
 from tinykraft_celery.link import Link
 from tinykraft_celery.options import Options
-from tinykraft_celery.producer import Producer
-from tinykraft_celery.revocations import History
-from tinykraft_celery.sender import Sender
+from tinykraft_celery.tasks.sender import Sender
 
 
 class Client:

@@ -15,10 +15,10 @@ from typing import NamedTuple
 from tinykraft_wire.record.records import Record
 
 from tinykraft_celery.errors import Refused, Unavailable
+from tinykraft_celery.kafka.producer import Outgoing, Producer
+from tinykraft_celery.kafka.reader import Table
 from tinykraft_celery.link import time_left
 from tinykraft_celery.loop import log
-from tinykraft_celery.producer import Outgoing, Producer
-from tinykraft_celery.reader import Table
 from tinykraft_celery.topics import bindings_topic
 
 # Compaction removes a tombstone after a day. A process that has not looked for this long reads the whole topic again.

@@ -6,7 +6,7 @@ import time
 
 import pytest
 from tinykraft.testing import BrokerProcess
-from tinykraft_celery import revocations
+from tinykraft_celery.channels import revocations
 from tinykraft_celery.command import main
 from waiting import wait_until
 from wheels import run

@@ -16,15 +16,15 @@ from dataclasses import dataclass, field
 
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 
-from tinykraft_celery import records
 from tinykraft_celery.errors import TaskTooLarge
-from tinykraft_celery.groups import progress_of
-from tinykraft_celery.locks import Position
+from tinykraft_celery.kafka.groups import progress_of
+from tinykraft_celery.kafka.locks import Position
+from tinykraft_celery.kafka.member import Member
+from tinykraft_celery.kafka.producer import BATCH_BYTES, Outgoing, Producer
+from tinykraft_celery.kafka.reader import LATEST, offset_of
 from tinykraft_celery.loop import LOG_EVERY_S, NEVER, Loop, log
-from tinykraft_celery.member import Member
-from tinykraft_celery.producer import BATCH_BYTES, Outgoing, Producer
-from tinykraft_celery.reader import LATEST, offset_of
-from tinykraft_celery.references import as_reference
+from tinykraft_celery.tasks import records
+from tinykraft_celery.tasks.references import as_reference
 from tinykraft_celery.topics import DUE, QueueTopics, Topic
 
 # Tasks that end sooner are neither parked nor reported.

@@ -17,12 +17,12 @@ from tinykraft_wire.protocol.types import UUID
 
 from tinykraft_celery.cluster import Cluster
 from tinykraft_celery.errors import TransportError, Unavailable, check
-from tinykraft_celery.groups import Limits, prepare_group
+from tinykraft_celery.kafka.groups import Limits, prepare_group
+from tinykraft_celery.kafka.locks import LINGER_S, Locks, Position
+from tinykraft_celery.kafka.session import Holder, Membership, Session
 from tinykraft_celery.link import REQUEST_TIMEOUT_S, time_left, within
-from tinykraft_celery.locks import LINGER_S, Locks, Position
 from tinykraft_celery.loop import NEVER, Loop
 from tinykraft_celery.options import Address
-from tinykraft_celery.session import Holder, Membership, Session
 from tinykraft_celery.topics import Topic
 
 JOIN, LEAVE = 0, -1

@@ -6,9 +6,9 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
-from tinykraft_celery import records
 from tinykraft_celery.errors import TaskTooLarge
-from tinykraft_celery.producer import Outgoing, Producer
+from tinykraft_celery.kafka.producer import Outgoing, Producer
+from tinykraft_celery.tasks import records
 from tinykraft_celery.topics import QueueTopics
 
 # A task that is due sooner waits in the worker.

@@ -22,8 +22,8 @@ from tinykraft_wire.record.builder import RecordBatchBuilder
 from tinykraft_wire.record.records import Header
 
 from tinykraft_celery.cluster import Cluster, Placement
-from tinykraft_celery.configs import raise_size_limit
 from tinykraft_celery.errors import Refused, Unavailable, check
+from tinykraft_celery.kafka.configs import raise_size_limit
 from tinykraft_celery.link import REQUEST_TIMEOUT_S
 from tinykraft_celery.topics import RECORD_ROOM_BYTES, Topic, size_limit
 

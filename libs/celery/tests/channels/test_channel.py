@@ -12,11 +12,11 @@ from celery.utils import worker_direct
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
 from kombu.exceptions import ChannelError, DecodeError
-from tinykraft_celery import records
-from tinykraft_celery.broadcasts import BYTES_MAX, Mailbox
+from tinykraft_celery.channels.broadcasts import BYTES_MAX, Mailbox
 from tinykraft_celery.command import main
 from tinykraft_celery.errors import Refused, TaskTooLarge
-from tinykraft_celery.producer import Outgoing, Producer
+from tinykraft_celery.kafka.producer import Outgoing, Producer
+from tinykraft_celery.tasks import records
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -64,8 +64,8 @@ def test_a_long_task_is_parked_only_when_it_would_stop_the_queue(project):
 
 
 def test_a_parked_task_comes_back_when_nobody_renews_it(project, monkeypatch):
-    monkeypatch.setattr("tinykraft_celery.custody.PARKED_LEASE_S", 1)
-    monkeypatch.setattr("tinykraft_celery.custody.RENEW_EVERY_S", 3600)
+    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.PARKED_LEASE_S", 1)
+    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.RENEW_EVERY_S", 3600)
     project.set_group(share_partition_max_record_locks=100)
     for name in ("long", *range(60)):
         project.send("work", name)
@@ -152,7 +152,7 @@ def test_queues_whose_names_differ_only_in_dots_and_underscores_are_both_usable(
 
 
 def test_consumers_together_hold_more_tasks_than_the_window_of_their_group(project, caplog, monkeypatch):
-    monkeypatch.setattr("tinykraft_celery.custody.LONG_S", 0.2)
+    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.LONG_S", 0.2)
     project.set_group(share_partition_max_record_locks=100)
     for number in range(250):
         project.send("work", number)
@@ -174,8 +174,8 @@ def make_suspect(project, name, deliveries):
 
 
 def test_a_long_suspect_does_not_block_its_consumer_but_has_its_last_delivery_apart_from_others(project, monkeypatch):
-    monkeypatch.setattr("tinykraft_celery.intake.ISOLATION_S", 0.2)
-    monkeypatch.setattr("tinykraft_celery.intake.PUT_OFF_S", 3600)
+    monkeypatch.setattr("tinykraft_celery.tasks.intake.ISOLATION_S", 0.2)
+    monkeypatch.setattr("tinykraft_celery.tasks.intake.PUT_OFF_S", 3600)
     consumer = project.consume(prefetch=8)
     for name in ("long", "also long"):
         make_suspect(project, name, 3)

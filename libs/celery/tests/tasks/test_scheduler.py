@@ -4,9 +4,9 @@ import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from tinykraft_celery import records
-from tinykraft_celery.producer import Outgoing, Producer
-from tinykraft_celery.scheduler import LEASE_S, Election
+from tinykraft_celery.kafka.producer import Outgoing, Producer
+from tinykraft_celery.tasks import records
+from tinykraft_celery.tasks.scheduler import LEASE_S, Election
 from tinykraft_wire.record.records import Record
 
 
@@ -105,7 +105,7 @@ def test_only_the_parked_tasks_without_a_living_worker_are_sent(project):
 
 @pytest.mark.full
 def test_the_claim_of_a_dead_worker_ends(project, monkeypatch):
-    monkeypatch.setattr("tinykraft_celery.scheduler.LEASE_S", 2)
+    monkeypatch.setattr("tinykraft_celery.tasks.scheduler.LEASE_S", 2)
     project.send("work", "late", countdown=3600)
     project.wait_for_counts(delayed=1)
     (task,) = project.queue._delayed.look_up([0])
