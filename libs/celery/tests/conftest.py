@@ -1,4 +1,5 @@
-"""Brokers for the transport's tests, and a project on them: a namespace of its own, with senders, consumers and workers.
+"""Fixtures for the Celery transport's tests: brokers, and a `Project`, which sends, consumes and runs workers in its own
+namespace.
 
 Tests with `bootstrap` run against our broker, and in the soak tier against Apache Kafka.
 """
@@ -36,8 +37,8 @@ OVERRIDES = {
 }
 
 
-class Note(NamedTuple):
-    """A line of the journal of sample_app.py."""
+class JournalEntry(NamedTuple):
+    """A line of the journal file, in which the tasks of sample_app.py record events such as "began" and "ended"."""
 
     what: str
     name: object
@@ -47,7 +48,7 @@ class Note(NamedTuple):
 
 
 class Consumer:
-    """kombu's consumer in the test's own thread, which settles nothing by itself."""
+    """A kombu consumer in the test's own thread, which acknowledges nothing by itself."""
 
     def __init__(self, connection: Connection, queues: list[KombuQueue], prefetch: int) -> None:
         self.connection = connection
@@ -56,7 +57,7 @@ class Consumer:
         self.kombu.consume()
 
     def drain(self, seconds: float = 0.05) -> list[Message]:
-        """What has come and was not taken, once nothing has come for that time."""
+        """Receive until nothing arrives for `seconds`, and return the messages that `take` has not returned yet."""
         with suppress(TimeoutError):
             while True:
                 self.connection.drain_events(timeout=seconds)
@@ -68,7 +69,7 @@ class Consumer:
         return self.messages.pop(0)
 
     def finish(self, count: int) -> list[object]:
-        """Acknowledge so many tasks; their first arguments."""
+        """Acknowledge `count` tasks, and return the first argument of each."""
         names = []
         for _ in range(count):
             message = self.take()
@@ -78,7 +79,7 @@ class Consumer:
 
 
 class Project:
-    """`options` go into the URL."""
+    """A Celery application with its own namespace on the test broker. `options` go into its broker URL."""
 
     def __init__(self, bootstrap: str, directory: Path, stack: ExitStack, namespace: str = "", **options: object) -> None:
         self.directory, self._stack = directory, stack
@@ -102,7 +103,7 @@ class Project:
         return self.app.send_task(task, args, **{"ignore_result": True, **options})
 
     def set_group(self, **settings: int) -> None:
-        """Of the default queue, before its first consumer."""
+        """Configure the share group of the default queue. Call this before its first consumer starts."""
         group = self.queue.topics.waiting[0].name
         self.cluster.persist(lambda: groups._set(self.cluster, group, {k.replace("_", "."): str(v) for k, v in settings.items()}))
 
@@ -126,35 +127,39 @@ class Project:
         return worker
 
     def workers(self, count: int, *arguments: str, **settings: object) -> list[subprocess.Popen[bytes]]:
-        """Started and ready."""
+        """Start workers and wait until they are ready."""
         started = [self.start_worker(*arguments, **settings) for _ in range(count)]
-        wait_until(lambda: {one.pid for one in started} <= {note.worker for note in self.notes("ready")}, "the workers to start")
+        wait_until(
+            lambda: {worker.pid for worker in started} <= {entry.worker for entry in self.entries("ready")},
+            "the workers to start",
+        )
         return started
 
     def kill(self, *workers: subprocess.Popen[bytes]) -> None:
-        """kill -9, with their children."""
+        """Kill workers and their children with SIGKILL."""
         for worker in workers:
             with suppress(ProcessLookupError):
                 os.killpg(worker.pid, signal.SIGKILL)
         for worker in workers:
             worker.wait()
 
-    def notes(self, what: str) -> list[Note]:
+    def entries(self, what: str) -> list[JournalEntry]:
         lines = (self.directory / "journal").read_text().split("\n")[:-1]
-        return [Note(*json.loads(line)) for line in lines if line.startswith(f'["{what}"')]
+        return [JournalEntry(*json.loads(line)) for line in lines if line.startswith(f'["{what}"')]
 
     def names(self, what: str) -> list[object]:
-        return [note.name for note in self.notes(what)]
+        return [entry.name for entry in self.entries(what)]
 
-    def wait_for(self, what: str, count: int) -> list[Note]:
-        wait_until(lambda: len(self.notes(what)) >= count, f"{count} tasks to have {what}")
-        return self.notes(what)
+    def wait_for(self, what: str, count: int) -> list[JournalEntry]:
+        wait_until(lambda: len(self.entries(what)) >= count, f"{count} tasks to have {what}")
+        return self.entries(what)
 
     def wait_for_counts(self, **counts: int) -> None:
-        """Those that are not named must be 0."""
+        """Wait until the queue has these counts, and all its other counts are 0."""
         wait_until(lambda: {k: v for k, v in self.queue.counts()._asdict().items() if v} == counts, f"the queue to have {counts}")
 
     def open(self, gate: str) -> None:
+        """Create the file that a `work` task with this `gate` waits for, so that the task ends."""
         (self.directory / gate).touch()
 
 

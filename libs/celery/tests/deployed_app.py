@@ -4,17 +4,17 @@ import ctypes
 import os
 import sys
 
-from sample_app import add, app, note, work
+from sample_app import add, app, record_event, work
 
 __all__ = ["app", "application"]
 
 
 @app.task(name="block")
 def block(name: object, fifo: str) -> None:
-    """It blocks in a C call that releases the GIL, as a database driver does, until the test opens the named pipe."""
-    note("began", name)
+    """Block in a C call that releases the GIL, as a database driver does, until the test opens the named pipe."""
+    record_event("began", name)
     os.close(ctypes.CDLL(None).open(fifo.encode(), os.O_RDONLY))
-    note("ended", name)
+    record_event("ended", name)
 
 
 def application(environ, start_response):
@@ -28,7 +28,7 @@ def application(environ, start_response):
 
 def set_fork_hook(when: str) -> None:
     if os.environ["SAMPLE_FORK_HOOK"] == when:
-        sys.modules["uwsgi"].post_fork_hook = lambda: note("forked", os.getpid())
+        sys.modules["uwsgi"].post_fork_hook = lambda: record_event("forked", os.getpid())
 
 
 if "uwsgi" in sys.modules:

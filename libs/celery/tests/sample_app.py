@@ -15,30 +15,30 @@ app.conf.update(json.loads(os.environ["SAMPLE_SETTINGS"]))
 DIRECTORY = Path(os.environ["SAMPLE_DIRECTORY"])
 
 
-def note(what: str, name: object, deliveries: int = 0) -> None:
-    """A worker and its children are one process group."""
+def record_event(what: str, name: object, deliveries: int = 0) -> None:
+    """Append a line to the journal. The process group identifies the worker, whichever of its children runs the task."""
     with (DIRECTORY / "journal").open("a") as journal:
         journal.write(json.dumps([what, name, os.getpgrp(), deliveries, time.time()]) + "\n")
 
 
 @signals.worker_ready.connect
 def ready(**_: object) -> None:
-    note("ready", None)
+    record_event("ready", None)
 
 
 @signals.worker_shutting_down.connect
 def stopping(**_: object) -> None:
-    note("stopping", None)
+    record_event("stopping", None)
 
 
 @app.task(bind=True, name="work")
 def work(self: Task, name: object, seconds: float = 0, gate: str | None = None) -> None:
-    """With a gate, it lasts until the test makes that file."""
-    note("began", name, self.request.get("x-delivery-count"))
+    """Sleep for `seconds`. With a `gate`, also wait until the test creates a file of that name."""
+    record_event("began", name, self.request.get("x-delivery-count"))
     time.sleep(seconds)
     while gate and not (DIRECTORY / gate).exists():
         time.sleep(0.02)
-    note("ended", name)
+    record_event("ended", name)
 
 
 @app.task(name="add", ignore_result=False)
@@ -71,16 +71,16 @@ def fan_out(names: list[object]) -> None:
 
 @app.task(bind=True, name="flaky")
 def flaky(self: Task, name: object, countdown: float) -> None:
-    note("began", name)
+    record_event("began", name)
     if not self.request.retries:
         raise self.retry(countdown=countdown)
-    note("ended", name)
+    record_event("ended", name)
 
 
 @app.task(name="poison")
 def poison(name: object, whole_worker: bool) -> None:
-    """It is harmless once the file `cure` exists."""
-    note("began", name)
+    """Kill the worker, or only the process that runs the task, unless the file `cure` exists."""
+    record_event("began", name)
     if not (DIRECTORY / "cure").exists():
         os.kill(0 if whole_worker else os.getpid(), signal.SIGKILL)
-    note("ended", name)
+    record_event("ended", name)

@@ -48,14 +48,14 @@ def unpack_suite(directory):
             if member.isfile() and re.fullmatch(rf"{release}/(pyproject\.toml|t/(integration/)?\w+\.py)", member.name):
                 (directory / member.name).parent.mkdir(parents=True, exist_ok=True)
                 (directory / member.name).write_bytes(archive.extractfile(member).read())
-    mend_race(directory / release / "t/integration/test_tasks.py")
+    patch_race(directory / release / "t/integration/test_tasks.py")
     return directory / release
 
 
-def mend_race(path):
+def patch_race(path):
     """Some tests reset a flag after they send a task, which undoes what a quick worker has set by then."""
     text, count = re.subn(r"( +res = \w+\.delay\(\)\n)( +assertion_result = False\n)", r"\2\1", path.read_text("utf-8"))
-    assert count, "Celery has mended this race: remove mend_race"
+    assert count, "Celery has mended this race: remove patch_race"
     path.write_text(text, "utf-8")
 
 
@@ -81,7 +81,7 @@ def run_file(source, environment, file):
 
 @pytest.mark.soak
 @pytest.mark.timeout(TIMEOUT_S + 600)
-def test_only_what_the_readme_calls_unsupported_fails(ours, tmp_path):
+def test_only_tests_listed_as_unsupported_in_the_readme_fail(ours, tmp_path):
     allowed, source, packages = unsupported(), unpack_suite(tmp_path), tmp_path / "packages"
     install_into(packages, *PACKAGES)
     with valkey(tmp_path) as results:

@@ -1,4 +1,4 @@
-"""Which broker the transport asks for metadata."""
+"""Tests which broker the transport asks for metadata after a request has timed out."""
 
 import socket
 
@@ -12,7 +12,7 @@ from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataR
 
 
 @pytest.mark.full
-def test_a_broker_at_which_a_long_poll_timed_out_is_not_asked_for_its_successor() -> None:
+def test_broker_that_timed_out_is_not_asked_first_for_metadata() -> None:
     # Like a stopped process, a socket that only listens accepts connections and never responds.
     with socket.create_server(("127.0.0.1", 0)) as hanging, BrokerThread() as broker:
         host, _, port = broker.bootstrap_servers.partition(":")

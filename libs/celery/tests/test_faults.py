@@ -1,4 +1,4 @@
-"""Brokers that fail, refuse or are secured."""
+"""Tests the Celery transport against real brokers that drop connections, are killed, lack features, or enforce TLS and ACLs."""
 
 import random
 import time
@@ -34,7 +34,7 @@ def start_brokers(request, overrides):
         yield lambda count, **more: stack.enter_context(kind(count, overrides=overrides, **more))
 
 
-def test_a_send_whose_answer_was_lost_is_repeated_and_stored_once(ours, make_project):
+def test_send_with_a_lost_response_is_retried_and_stored_once(ours, make_project):
     project = make_project(ours.bootstrap_servers)
     project.send("work", 0)
     with ours.faults() as faults:
@@ -44,17 +44,17 @@ def test_a_send_whose_answer_was_lost_is_repeated_and_stored_once(ours, make_pro
     assert project.queue.counts().waiting == 2
 
 
-def test_a_send_that_is_never_confirmed_raises_and_kombu_does_not_double_it(ours, make_project):
-    patient = make_project(ours.bootstrap_servers)
-    patient.send("work", 0)
-    project = make_project(ours.bootstrap_servers, namespace=patient.namespace, send_timeout=1)
+def test_unconfirmed_send_raises_and_is_not_duplicated_by_kombu(ours, make_project):
+    healthy = make_project(ours.bootstrap_servers)
+    healthy.send("work", 0)
+    project = make_project(ours.bootstrap_servers, namespace=healthy.namespace, send_timeout=1)
     with ours.faults() as faults:
         faults.disconnect("Produce", "after", times=None)
         with pytest.raises(OperationalError, match="did not confirm"):
             project.send("work", 1)
-    assert patient.queue.counts().waiting <= 2
-    patient.send("work", 2)
-    assert patient.consume().finish(2) in ([0, 1], [0, 2])
+    assert healthy.queue.counts().waiting <= 2
+    healthy.send("work", 2)
+    assert healthy.consume().finish(2) in ([0, 1], [0, 2])
 
 
 def test_a_task_that_has_run_does_not_run_again_when_its_acknowledgement_is_lost(ours, make_project):
@@ -70,7 +70,7 @@ def test_a_task_that_has_run_does_not_run_again_when_its_acknowledgement_is_lost
     assert consumer.drain() == []
 
 
-def test_a_task_that_is_rejected_in_an_outage_comes_again(ours, make_project):
+def test_task_rejected_during_an_outage_is_redelivered(ours, make_project):
     """Celery rejects a task whose retry could not be sent."""
     project = make_project(ours.bootstrap_servers)
     project.send("work", "retrying")
@@ -87,18 +87,18 @@ def test_a_task_that_is_rejected_in_an_outage_comes_again(ours, make_project):
 
 
 @pytest.mark.soak  # it waits for a heartbeat
-def test_a_member_that_the_cluster_has_forgotten_sets_its_group_up_again(ours, make_project):
+def test_member_unknown_to_the_coordinator_configures_its_group_again(ours, make_project):
     project = make_project(ours.bootstrap_servers)
     consumer = project.consume()
-    (lane,) = consumer.kombu.channel._intake._lanes.values()
+    (subscription,) = consumer.kombu.channel._intake._subscriptions.values()
     project.set_group(share_auto_offset_reset="latest")
     # The coordinator does not know this member.
-    lane.member._heartbeat(LEAVE)
-    group, broker = lane.member.topic.name, project.cluster.options.servers[0]
+    subscription.member._heartbeat(LEAVE)
+    group, broker = subscription.member.topic.name, project.cluster.options.servers[0]
     wait_until(lambda: groups._settings(project.cluster, broker, group)[groups.RESET] == "earliest", "the setting")
 
 
-def test_rights_that_name_only_the_required_topics_are_enough(start_brokers, make_project, caplog):
+def test_acls_for_only_the_required_topics_are_enough(start_brokers, make_project, caplog):
     exchanges = [f"exchange.{name}" for name in ("celery.pidbox", "reply.celery.pidbox", "celeryev", "amq.default")]
     topics = ",".join(f"shop.{name}" for name in ("queue.celery", "delayed.celery", "dead.celery", *exchanges))
     levels = ",".join(f"shop.queue{level}.celery" for level in (3, 6, 9))
@@ -122,12 +122,12 @@ def test_rights_that_name_only_the_required_topics_are_enough(start_brokers, mak
     project.send("work", "now")
     project.app.control.revoke("unknown")
     project.start_worker("--pool=solo")
-    assert {note.name for note in project.wait_for("ended", 2)} == {"now", "later"}
+    assert {entry.name for entry in project.wait_for("ended", 2)} == {"now", "later"}
     project.wait_for_counts()
 
 
 @pytest.mark.soak
-def test_a_worker_says_when_its_group_cannot_begin(make_project, overrides, caplog, monkeypatch):
+def test_worker_warns_when_its_share_group_gets_no_partition(make_project, overrides, caplog, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.kafka.member.QUICK_FOR_S", 0)
     monkeypatch.setattr("tinykraft_celery.loop.QUIET_S", 0)
     with BrokerProcess(overrides={**overrides, "share.coordinator.state.topic.replication.factor": "3"}) as broker:
@@ -136,7 +136,7 @@ def test_a_worker_says_when_its_group_cannot_begin(make_project, overrides, capl
         consumer.connection.close()
 
 
-def test_without_share_groups_or_brokers_the_error_says_so(make_project, overrides):
+def test_errors_name_disabled_share_groups_and_unreachable_brokers(make_project, overrides):
     with BrokerProcess(overrides=overrides) as broker:
         tinykraft(["features", "--bootstrap-server", broker.bootstrap_servers, "disable", "--feature", "share.version"])
         project = make_project(broker.bootstrap_servers)
@@ -146,7 +146,7 @@ def test_without_share_groups_or_brokers_the_error_says_so(make_project, overrid
         gone.Producer().publish("nothing", routing_key="celery")
 
 
-def test_a_busy_consumer_strands_nothing_in_a_topic_of_several_partitions(project):
+def test_busy_consumer_does_not_block_tasks_in_any_partition(project):
     topic = CreatableTopic(name=project.queue.topics.waiting[0].name, num_partitions=4, replication_factor=1)
     project.cluster.ask_any(CreateTopicsRequest(topics=[topic]), CreateTopicsResponse)
     project.send("work", "long")
@@ -156,7 +156,7 @@ def test_a_busy_consumer_strands_nothing_in_a_topic_of_several_partitions(projec
     assert sorted(project.consume().finish(20)) == list(range(20))
 
 
-def test_tls_a_login_and_the_rights_that_the_readme_names(start_brokers, make_project, capsys):
+def test_acls_from_the_readme_suffice_over_tls_with_scram(start_brokers, make_project, capsys):
     users = {
         "owner": "read, write, create, delete topic own.*; read, describe-configs, alter-configs group own.*",
         "worker": "read, write topic shop.*; read group shop.*",
@@ -191,7 +191,7 @@ def test_tls_a_login_and_the_rights_that_the_readme_names(start_brokers, make_pr
 
 
 @pytest.mark.soak
-def test_workers_outlive_the_only_broker(start_brokers, make_project):
+def test_workers_survive_a_restart_of_the_only_broker(start_brokers, make_project):
     brokers = start_brokers(1)
     project = make_project(brokers.bootstrap_servers)
     workers = project.workers(2, "--task-events", worker_concurrency=2, worker_prefetch_multiplier=4)
@@ -227,7 +227,7 @@ def test_no_task_is_lost_while_workers_and_brokers_are_killed(start_brokers, mak
             project.kill(workers.pop(0))
             workers.append(project.start_worker(**settings))
             topic = project.queue.topics.waiting[0] if first == 0 else random.choice(project.queue.topics.always)
-            (leader,) = (one.leader_id for one in project.cluster.metadata(topic.name).topics[0].partitions)
+            (leader,) = (partition.leader_id for partition in project.cluster.metadata(topic.name).topics[0].partitions)
             brokers.kill(leader)
             sending.result()
         brokers.start(leader)

@@ -1,4 +1,4 @@
-"""URLs, options and the names of topics."""
+"""Tests the parsing of the transport's URL and options, the masking of secrets, and the topic names derived from queue names."""
 
 import re
 
@@ -9,13 +9,13 @@ from tinykraft_celery.options import Options
 from tinykraft_celery.topics import QueueTopics
 
 
-def test_a_url_names_brokers_a_namespace_and_options():
+def test_url_gives_brokers_namespace_and_options():
     options = Options.parse(" tinykraft://a,b:1, [::1]:2/shop/?idle_wait=3&create=No\n", {"idle_wait": 9, "max_deliveries": 4})
     assert options.servers == (("a", 9092), ("b", 1), ("::1", 2))
     assert (options.namespace, options.idle_wait, options.create, options.max_deliveries) == ("shop", 3, False, 4)
 
 
-def test_a_login_may_have_any_character():
+def test_user_and_password_may_contain_special_characters():
     options = Options.parse("tinykraft://al%69ce:p@ss:w+rd%2F@host?security.protocol=SASL_SSL")
     assert dict(options.security) == {"sasl.username": "alice", "sasl.password": "p@ss:w+rd/", "security.protocol": "SASL_SSL"}
 
@@ -40,7 +40,7 @@ def test_a_client_file_may_name_the_brokers(tmp_path):
         ("tinykraft://host?client_file=/no/such/file", "cannot read /no/such/file"),
     ],
 )
-def test_a_mistake_is_named_and_no_password_is(url, words):
+def test_invalid_url_raises_an_error_that_names_the_mistake_without_the_password(url, words):
     with pytest.raises(BadOption, match=words) as raised:
         Options.parse(url)
     assert "secret" not in str(raised.value)
@@ -90,7 +90,7 @@ def test_the_options_of_kombu_itself_are_accepted():
     assert Options.parse("tinykraft://host", options) == Options.parse("tinykraft://host")
 
 
-def test_a_connection_shows_no_secret_and_its_clone_has_them():
+def test_connection_masks_secrets_and_its_clone_keeps_them():
     connection = Connection("tinykraft://me:hush@a:1?ssl.key.password=hush;tinykraft://me:hush@b:2")
     assert "hush" not in f"{connection.info()} {connection.as_uri()} {connection!r}"
     options = connection.clone().transport._options
@@ -98,7 +98,7 @@ def test_a_connection_shows_no_secret_and_its_clone_has_them():
     assert dict(options.security) == {"sasl.username": "me", "sasl.password": "hush", "ssl.key.password": "hush"}
 
 
-def test_a_connection_shows_no_secret_of_its_transport_options_either():
+def test_connection_masks_secrets_in_transport_options():
     given = {"sasl.password": "hush", "idle_wait": 2}
     connection = Connection("tinykraft://a:1", transport_options=given)
     assert "hush" not in str(connection.info()) and given["sasl.password"] == "hush"
@@ -107,12 +107,12 @@ def test_a_connection_shows_no_secret_of_its_transport_options_either():
 
 
 @pytest.mark.parametrize("connection", [Connection("tinykraft://127.0.0.1", ssl=True), Connection("tinykraft://a:b@127.0.0.1")])
-def test_a_wish_for_security_never_ends_in_a_plain_connection(connection):
+def test_ssl_or_credentials_without_a_security_protocol_are_rejected(connection):
     with pytest.raises(BadOption, match=r"security\.protocol"):
         connection.connect()
 
 
-def test_every_queue_has_legal_topics_of_its_own():
+def test_every_queue_name_gives_valid_and_distinct_topic_names():
     queues = ["mail", "mail.dead", "a b", "a:b", "a-b", "메일", "편지", "..", "x" * 300, "x" * 301, "\ud800"]
     every = [QueueTopics.of(Options.parse(f"tinykraft://host/{'n' * 64}"), queue) for queue in queues]
     names = [topic.name for topics in every for topic in (*topics.waiting.values(), topics.delayed, topics.dead)]

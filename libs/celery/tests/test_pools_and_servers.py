@@ -1,4 +1,4 @@
-"""The transport in the real gevent, eventlet and uWSGI, which are installed for these tests alone."""
+"""Tests the Celery transport under the real gevent, eventlet and uWSGI, which are installed only for these tests."""
 
 import json
 import os
@@ -59,7 +59,7 @@ def start_worker(start, pool, *arguments, **variables):
 
 
 @pytest.mark.parametrize("pool", ["gevent", "eventlet"])
-def test_a_green_pool_runs_tasks_at_once_obeys_remote_control_and_shuts_down_warm(project, start, pool):
+def test_green_pool_runs_tasks_concurrently_obeys_remote_control_and_shuts_down_gracefully(project, start, pool):
     project.app.control.revoke("revoked")
     project.send("work", "revoked", task_id="revoked")
     worker = start_worker(start, pool, "--concurrency=20", "--task-events")
@@ -141,13 +141,13 @@ def connections_to(bootstrap, process):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
 @pytest.mark.parametrize("hook", soak_after(1, ["before the send", "after the send"]))
-def test_the_processes_of_uwsgi_share_no_connection_though_the_master_has_sent_a_task(project, start, bootstrap, hook):
+def test_uwsgi_processes_share_no_connection_after_the_master_has_sent_a_task(project, start, bootstrap, hook):
     """A fork hook that the application sets after its first send replaces the transport's."""
     project.start_worker("--pool=solo")
     address = f"127.0.0.1:{free_ports(1)[0]}"
     options = ("--master", "--processes=4", "--need-app", f"--http-socket={address}", "--module=deployed_app")
     master = start("-c", "import pyuwsgi; pyuwsgi.run()", *options, SAMPLE_FORK_HOOK=hook)
-    workers = [note.name for note in project.wait_for("forked", 4)]
+    workers = [entry.name for entry in project.wait_for("forked", 4)]
     masters = connections_to(bootstrap, master.pid)
     assert masters
     if hook == "before the send":
@@ -163,6 +163,6 @@ def test_the_processes_of_uwsgi_share_no_connection_though_the_master_has_sent_a
     with ThreadPoolExecutor(8) as threads:
         processes = set(threads.map(ask, range(1, 40)))
     connections = [connections_to(bootstrap, process) for process in (master.pid, *processes)]
-    assert set(Counter(inode for some in connections for inode in some).values()) == {1}
+    assert set(Counter(inode for inodes in connections for inode in inodes).values()) == {1}
     project.wait_for_counts()
     assert Counter(project.names("ended")) == Counter(["loading", *range(40)])

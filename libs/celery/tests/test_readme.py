@@ -1,4 +1,4 @@
-"""The README's first section, followed in a new environment and a new Django project."""
+"""Follows the first section of the Celery transport's README in a new virtual environment and a new Django project."""
 
 import os
 import re

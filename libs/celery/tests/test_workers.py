@@ -1,4 +1,4 @@
-"""Real Celery workers with the tasks of sample_app.py."""
+"""Tests the transport with real Celery worker processes, which run the tasks of sample_app.py against a real broker."""
 
 import os
 import signal
@@ -12,11 +12,11 @@ from waiting import wait_until
 pytestmark = pytest.mark.full
 
 
-def test_four_workers_share_one_partition_and_a_countdown_outlives_them_all(project):
+def test_four_workers_share_one_partition_and_a_delayed_task_survives_their_death(project):
     workers = project.workers(4)
     for number in range(4):
         project.send("work", f"first {number}", 0, "gate")
-    assert {note.worker for note in project.wait_for("began", 4)} == {worker.pid for worker in workers}
+    assert {entry.worker for entry in project.wait_for("began", 4)} == {worker.pid for worker in workers}
     project.open("gate")
     project.send("fan_out", list(range(80)))
     project.wait_for("ended", 84)
@@ -57,7 +57,7 @@ def test_locks_are_renewed_while_a_task_runs_in_the_workers_own_process(project,
     assert project.names("ended") == ["long"]
 
 
-def test_a_task_that_kills_its_worker_is_dead_and_its_neighbours_are_not(make_project, bootstrap):
+def test_task_that_kills_its_worker_is_dead_lettered_and_the_other_tasks_finish(make_project, bootstrap):
     project = make_project(bootstrap, max_deliveries=3)
     result = project.send("poison", "poison", True, ignore_result=False)
     for number in range(5):
@@ -81,7 +81,7 @@ def test_a_task_that_kills_its_worker_is_dead_and_its_neighbours_are_not(make_pr
 
 
 @pytest.mark.soak  # Celery takes seconds to notice each death
-def test_a_task_that_kills_its_process_is_dead_after_five_runs(project):
+def test_task_that_kills_its_process_is_dead_lettered_after_five_runs(project):
     project.send("poison", "poison", False)
     project.send("work", "neighbour")
     project.start_worker(worker_concurrency=2)
@@ -89,7 +89,7 @@ def test_a_task_that_kills_its_process_is_dead_after_five_runs(project):
     assert Counter(project.names("began")) == {"poison": 5, "neighbour": 1}
 
 
-def test_retries_results_control_events_and_a_warm_shutdown(project):
+def test_worker_supports_retries_results_control_events_and_warm_shutdown(project):
     (worker,) = project.workers(1, "--task-events", worker_prefetch_multiplier=3)
     control, events = project.app.control, []
     assert len(control.ping(limit=1, timeout=120)) == 1
@@ -117,7 +117,7 @@ def test_retries_results_control_events_and_a_warm_shutdown(project):
     project.wait_for_counts(held=2, delayed=1, retried=1, dead=1)
     wait_until(lambda: "running" in project.names("began"), "the task to begin")
     worker.terminate()
-    wait_until(lambda: project.notes("stopping"), "the shutdown to begin")
+    wait_until(lambda: project.entries("stopping"), "the shutdown to begin")
     project.open("gate")
     assert worker.wait(120) == 0
     assert project.names("ended") == ["flaky", "running"]

@@ -1,4 +1,4 @@
-"""`python -m tinykraft_celery`."""
+"""Runs the command `tinykraft-celery` as `python -m tinykraft_celery`."""
 
 import sys
 

@@ -165,10 +165,10 @@ class Queue:
             unfinished = max(unfinished, self._cluster.persist(self._unfinished))
         now, rows = time.time(), self._delayed.rows.items()
         locked = min(unfinished, sum(entry.held for key, entry in rows if key.startswith(records.HELD) and entry.due > now))
-        parked = [records.due_time(self._delayed.rows, key) > now for key, _ in rows if key.startswith(records.PARKED)]
+        offloaded = [records.due_time(self._delayed.rows, key) > now for key, _ in rows if key.startswith(records.OFFLOADED)]
         delayed = [entry.retries > 0 for key, entry in rows if key.startswith(records.TASK)]
-        waiting = unfinished - locked + parked.count(False)
-        return Counts(waiting, locked + parked.count(True), len(delayed), sum(delayed), len(self.dead()))
+        waiting = unfinished - locked + offloaded.count(False)
+        return Counts(waiting, locked + offloaded.count(True), len(delayed), sum(delayed), len(self.dead()))
 
     def purge(self) -> int:
         """Delete the waiting and the delayed tasks, and return their number. Workers still finish the tasks that they hold."""
@@ -239,7 +239,7 @@ class Queue:
             self._cluster.persist(table.read)
 
     def _delete_waiting(self) -> None:
-        """A share group follows the start of its log."""
+        """Delete all records of the queue's topics. Their share groups then continue at the new log start offset."""
         for placement in self._placements():
             for partition in range(len(placement.leaders)):
                 to_the_end = DeleteRecordsPartition(partition_index=partition, offset=-1)

@@ -66,7 +66,7 @@ class Cluster:
             self._security = ClientSecurity.of(dict(options.security))
         except SecurityError as error:
             raise BadOption(str(error)) from None
-        # The one that answered last is the first.
+        # The broker that responded last comes first.
         self._addresses = list(options.servers)
         self._broker_count = 0
         # When a background thread last failed in an outage, by the monotonic clock.
@@ -80,7 +80,7 @@ class Cluster:
         return Link(address, self._security, lambda: self._ask_last(address))
 
     def _ask_last(self, address: Address) -> None:
-        """A broker that hangs must not cost a second timeout when the cluster is asked who has replaced it."""
+        """Move a broker that failed to the end of the list, so that the next metadata request does not time out on it too."""
         self._addresses = sorted(self._addresses, key=lambda known: known == address)
 
     def ask(self, address: Address, request: Request, response: type[R]) -> R:
@@ -93,7 +93,7 @@ class Cluster:
         try:
             result = link.ask(request, response)
         except Unavailable:
-            _close(idle)  # they are as old as this one
+            _close(idle)  # the other pooled connections are probably broken too
             raise
         if len(idle) < IDLE_LINKS_MAX:
             idle.append(link)
@@ -173,7 +173,8 @@ class Cluster:
             return None
         check(found.error_code, "Describe", f"topic {name}")
         brokers = {broker.node_id: (broker.host, broker.port) for broker in response.brokers}
-        leaders = tuple(brokers.get(one.leader_id) for one in sorted(found.partitions, key=lambda one: one.partition_index))
+        partitions = sorted(found.partitions, key=lambda partition: partition.partition_index)
+        leaders = tuple(brokers.get(partition.leader_id) for partition in partitions)
         return Placement(name, found.topic_id, leaders, time.monotonic())
 
     def place(self, topic: Topic) -> Placement:

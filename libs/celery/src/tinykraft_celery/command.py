@@ -1,4 +1,4 @@
-"""The command `tinykraft-celery`: `admin` for people."""
+"""The command `tinykraft-celery`, which creates and counts queues, and lists, requeues or discards their dead tasks."""
 
 import argparse
 import sys
@@ -15,7 +15,7 @@ from tinykraft_celery.loop import log
 from tinykraft_celery.options import Options
 from tinykraft_celery.topics import Topic, bindings_topic, exchange_topic
 
-# Of remote control, its replies, events, and the results of `rpc://`.
+# The exchanges of remote control, its replies, events, and `rpc://` results.
 CELERY_EXCHANGES = ("celery.pidbox", "reply.celery.pidbox", "celeryev", "")
 
 
@@ -40,14 +40,14 @@ def _parser() -> argparse.ArgumentParser:
 
 def main(arguments: Sequence[str] | None = None, transport_options: Mapping[str, Any] | None = None) -> int:
     parser = _parser()
-    given = parser.parse_args(arguments)
-    if given.command in ("requeue", "discard") and given.all == bool(given.ids):
+    args = parser.parse_args(arguments)
+    if args.command in ("requeue", "discard") and args.all == bool(args.ids):
         parser.error("name the ids of tasks, or --all")
     try:
-        cluster = Cluster(Options.parse(given.url, transport_options))
+        cluster = Cluster(Options.parse(args.url, transport_options))
         try:
             cluster.metadata()  # a wrong address is refused at once
-            _run(cluster, given)
+            _run(cluster, args)
         finally:
             cluster.close()
     except TransportError as error:
@@ -57,35 +57,35 @@ def main(arguments: Sequence[str] | None = None, transport_options: Mapping[str,
 
 
 def _create_optional(cluster: Cluster, topic: Topic, consequence: str) -> None:
-    """Queues work without this topic, and ACLs that name each topic may leave it out."""
+    """Create a topic that queues can do without. If ACLs deny it, log `consequence` as a warning."""
     try:
         create_topic(cluster, topic)
     except Refused as error:
         log.warning("%s: %s", consequence, error)
 
 
-def _run(cluster: Cluster, given: argparse.Namespace) -> None:
-    if given.command == "create":
+def _run(cluster: Cluster, args: argparse.Namespace) -> None:
+    if args.command == "create":
         for exchange in CELERY_EXCHANGES:
             create_topic(cluster, exchange_topic(cluster.options, exchange))
         if cluster.options.bindings:
             _create_optional(cluster, bindings_topic(cluster.options), "Bindings will not be shared")
         revoked = revocations_topic(cluster.options, "celery.pidbox")
         _create_optional(cluster, revoked, "Revocations will reach only the workers that are running")
-    for queue in (Queue(cluster, name) for name in given.queues):
-        if given.command == "create":
-            queue.create(priorities=given.priorities)
+    for queue in (Queue(cluster, name) for name in args.queues):
+        if args.command == "create":
+            queue.create(priorities=args.priorities)
             print(f"{queue.name}: ready, in topic and group {cluster.place(queue.topics.waiting[0]).name}")
         elif not queue.exists():
             raise Refused(f"there is no queue {queue.name!r} in namespace {cluster.options.namespace}")
-        elif given.command == "status":
+        elif args.command == "status":
             print(f"{queue.name}: " + ", ".join(f"{n} {name}" for name, n in zip(Counts._fields, queue.counts(), strict=True)))
-        elif given.command == "dead":
+        elif args.command == "dead":
             for task in queue.dead():
                 columns = (task.id, f"{task.died_at:%Y-%m-%d %H:%M:%S} UTC", task.task or "-", task.reason)
                 print("  ".join(text if text.isprintable() else repr(text) for text in columns))
         else:
-            if unknown := set(given.ids) - {task.id for task in queue.dead()}:
+            if unknown := set(args.ids) - {task.id for task in queue.dead()}:
                 raise Refused(f"queue {queue.name!r} has no dead task {', '.join(sorted(unknown))}; nothing was changed")
-            count = (queue.requeue if given.command == "requeue" else queue.discard)(given.ids or None)
-            print(f"{queue.name}: {count} {'requeued' if given.command == 'requeue' else 'discarded'}")
+            count = (queue.requeue if args.command == "requeue" else queue.discard)(args.ids or None)
+            print(f"{queue.name}: {count} {'requeued' if args.command == 'requeue' else 'discarded'}")

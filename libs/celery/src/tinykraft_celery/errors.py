@@ -33,7 +33,7 @@ class TaskTooLarge(Refused):
 
 
 _DENIED = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
-_PASSING = RETRIABLE | {
+_TRANSIENT = RETRIABLE | {
     ErrorCode.UNKNOWN_SERVER_ERROR,
     ErrorCode.SHARE_SESSION_NOT_FOUND,
     ErrorCode.INVALID_SHARE_SESSION_EPOCH,
@@ -57,7 +57,7 @@ def check(code: int, operation: str, resource: str, detail: str | None = None) -
         return
     error = error_of(code)
     text = f"{operation} on {resource}: {error.name}" + (f" ({detail})" if detail else "")
-    if error in _PASSING:
+    if error in _TRANSIENT:
         raise Unavailable(text)
     if error in _DENIED:
         raise NotAllowed(f"{text}; give this user an ACL that allows it (README of tinykraft-celery, 'Permissions')")

@@ -1,4 +1,4 @@
-"""One connection to one broker, opened when it is needed, and the deadline that bounds all waiting of a thread.
+"""A lazily opened connection to one Kafka broker, and a context-local deadline that bounds all requests.
 
 Invariant: a forked child keeps no socket of its parent. A broker gives a dead worker's tasks to others when its connection
 closes, and a copy in a child would keep it open. A child that was forked without any fork hook closes its copies when it
@@ -31,7 +31,7 @@ _deadline: ContextVar[float] = ContextVar("deadline", default=float("inf"))
 
 @contextmanager
 def within(seconds: float) -> Iterator[None]:
-    """No request in this block waits beyond that time."""
+    """Set a deadline for all requests in this block. An earlier deadline of an enclosing block still applies."""
     token = _deadline.set(min(_deadline.get(), time.monotonic() + seconds))
     try:
         yield
@@ -44,9 +44,9 @@ def time_left() -> float:
 
 
 class Link:
-    """For one thread at a time; only `interrupt` may come from another. `on_unavailable` is called when a request fails."""
+    """A connection to one broker. Only `interrupt` is thread-safe. `on_unavailable` is called when a request fails."""
 
-    # By id. Unlike a WeakSet it can be listed while another thread adds to it.
+    # All instances, by `id()`. Unlike a WeakSet, this can be listed while another thread adds to it.
     _all: ClassVar["WeakValueDictionary[int, Link]"] = WeakValueDictionary()
     _forks = 0
 
@@ -61,7 +61,7 @@ class Link:
         self._all[id(self)] = self
 
     def ask(self, request: Request, response: type[R], *, wait_s: float = 0) -> R:
-        """`wait_s`: how long the request lets the broker wait.
+        """Send a request and return its response. `wait_s` is the long-poll time of the request, which extends the timeout.
 
         Raises Unavailable if no response comes, and Refused if a retry cannot help.
         """
@@ -98,7 +98,7 @@ class Link:
         return self._connection
 
     def interrupt(self) -> None:
-        """End the request that is waiting, and refuse all later ones."""
+        """Abort the request in flight, and make all later ones fail."""
         self._interrupted = True
         if (connection := self._connection) and self._process == os.getpid():
             connection.interrupt()
@@ -121,7 +121,7 @@ class Link:
 
 
 def _hook_into(uwsgi: Any) -> None:
-    """uWSGI forks without Python's hooks. It has one of its own, which the application may have set, or may replace later."""
+    """Add to uWSGI's fork hook, since uWSGI skips Python's. The application may have set that hook, or may replace it later."""
     earlier = getattr(uwsgi, "post_fork_hook", None)
 
     def after_fork() -> None:

@@ -1,6 +1,6 @@
-"""A background thread that repeats a few steps, and sleeps when none has anything to do.
+"""A background thread that calls a few step functions repeatedly, and sleeps until one is due or it is woken.
 
-A step that fails is logged and tried again later; the thread's other steps go on meanwhile.
+A step that raises is logged and retried with exponential backoff, while the thread's other steps continue.
 """
 
 import logging
@@ -16,17 +16,19 @@ from tinykraft_celery.errors import TransportError, Unavailable
 log = logging.getLogger("tinykraft_celery")
 NEVER = math.inf
 BACKOFF_S = (0.02, 1.0)
-# A change of leader is not worth a warning.
+# Transient errors are logged only after this time, because a change of leader is not worth a warning.
 QUIET_S = 3.0
 LOG_EVERY_S = 60.0
-# Trouble that has lasted this long is an outage.
+# Transient errors that have lasted this long count as an outage.
 OUTAGE_S = 1.0
-# Returns the seconds after which it wants to run again at the latest. It may be called earlier.
+# A step returns the seconds until it is due again. It may be called earlier.
 Step = Callable[[], float]
 
 
 @dataclass
-class _Trouble:
+class _Failure:
+    """The retry state of a step that keeps failing."""
+
     since: float
     log_at: float
     pause_s: float = BACKOFF_S[0]
@@ -34,11 +36,11 @@ class _Trouble:
 
 
 class Loop:
-    """`finish` runs in the thread, as its last act."""
+    """A background thread that runs `steps`. It calls `finish` just before it ends."""
 
     def __init__(self, name: str, cluster: Cluster, *steps: Step, finish: Callable[[], None] = lambda: None) -> None:
         self._name, self._cluster, self._steps, self._finish = name, cluster, steps, finish
-        self._troubles: dict[Step, _Trouble] = {}
+        self._failures: dict[Step, _Failure] = {}
         self._woken = threads.new_event()
         self._next_at = NEVER
         self.stopping = False
@@ -48,7 +50,7 @@ class Loop:
         self._thread.start()
 
     def wake(self, within_s: float = 0) -> None:
-        """Have the steps run, unless they will within that time anyway."""
+        """Run the steps now, unless they are due within `within_s` seconds anyway."""
         if not self._woken.is_set() and self._next_at > time.monotonic() + within_s:
             self._woken.set()
 
@@ -66,35 +68,35 @@ class Loop:
             self._woken.clear()
             if self.stopping:
                 break
-            self._next_at = min([self._take(step) for step in self._steps])
+            self._next_at = min([self._run_step(step) for step in self._steps])
             if (pause_s := self._next_at - time.monotonic()) > 0:
                 self._woken.wait(None if pause_s == NEVER else pause_s)
         self._finish()
         if threads.socket_owner():
             self._cluster.close()  # no other thread can use the idle connections of this one
 
-    def _take(self, step: Step) -> float:
-        """When the step is due again."""
-        trouble = self._troubles.get(step)
-        if trouble is not None and time.monotonic() < trouble.retry_at:
-            return trouble.retry_at
+    def _run_step(self, step: Step) -> float:
+        """Run a step unless it is backing off, and return the time when it is due again."""
+        failure = self._failures.get(step)
+        if failure is not None and time.monotonic() < failure.retry_at:
+            return failure.retry_at
         try:
             pause_s = step()
         except Exception as error:  # noqa: BLE001 - a thread that ended would leave a worker that looks alive and does nothing
             return self._failed(step, error)
-        self._troubles.pop(step, None)
+        self._failures.pop(step, None)
         return time.monotonic() + pause_s
 
     def _failed(self, step: Step, error: Exception) -> float:
-        now, passing = time.monotonic(), isinstance(error, Unavailable)
+        now, is_transient = time.monotonic(), isinstance(error, Unavailable)
         self._cluster.forget()
-        trouble = self._troubles.setdefault(step, _Trouble(now, now + QUIET_S if passing else now))
-        if passing and now >= trouble.since + OUTAGE_S:
+        failure = self._failures.setdefault(step, _Failure(now, now + QUIET_S if is_transient else now))
+        if is_transient and now >= failure.since + OUTAGE_S:
             self._cluster.outage_at = now
-        if now >= trouble.log_at and not self.stopping:
-            trouble.log_at = now + LOG_EVERY_S
-            level = logging.WARNING if passing else logging.ERROR
+        if now >= failure.log_at and not self.stopping:
+            failure.log_at = now + LOG_EVERY_S
+            level = logging.WARNING if is_transient else logging.ERROR
             log.log(level, "%s keeps trying: %s", self._name, error, exc_info=not isinstance(error, TransportError))
-        trouble.retry_at = now + trouble.pause_s
-        trouble.pause_s = min(2 * trouble.pause_s, BACKOFF_S[1])
-        return trouble.retry_at
+        failure.retry_at = now + failure.pause_s
+        failure.pause_s = min(2 * failure.pause_s, BACKOFF_S[1])
+        return failure.retry_at

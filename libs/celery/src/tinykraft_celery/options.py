@@ -36,8 +36,8 @@ _CHOICES = {"queue_order_strategy": ("round_robin", "priority", "sorted")}
 SECRET = re.compile(r"[\w.]*(?:password|secret|jaas|key)[\w.]*")
 _SWITCHES = ("create", "priorities", "bindings")
 _OWN = (*_SWITCHES, *_RANGES, *_CHOICES)
-# kombu reads these itself, and copies a publisher's retry policy among them. The last two ask for what is always so here.
-_KOMBUS = {
+# kombu reads these itself, and adds a publisher's retry policy to them. The last two have no effect on this transport.
+_KOMBU_OPTIONS = {
     *("max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout", "timeout"),
     *("errback", "callback", "on_revive", "retry_errors", "body_encoding", "deadletter_queue"),
     *("confirm_publish", "polling_interval"),
@@ -59,7 +59,7 @@ _HARMFUL_WITHOUT = {
     r"priority_steps": "priorities=false",
     r"kafka_.*_config|security_protocol|sasl_.*|ssl.*": "security.protocol",
 }
-_TRUTH = {"true": True, "yes": True, "on": True, "1": True, "false": False, "no": False, "off": False, "0": False}
+_BOOLEANS = {"true": True, "yes": True, "on": True, "1": True, "false": False, "no": False, "off": False, "0": False}
 
 
 @dataclass(frozen=True)
@@ -133,7 +133,7 @@ def without_secrets(url: str, mask: str = "**") -> str:
 
 
 def _query(text: str) -> dict[str, str]:
-    """A plus sign stays one: paths and passwords have them."""
+    """Parse the URL's query. Unlike `parse_qs` this keeps plus signs, which paths and passwords may contain."""
     found = {unquote(name): unquote(value) for name, _, value in (pair.partition("=") for pair in text.split("&") if pair)}
     known = ("client_file", *_OWN)
     for name in found:
@@ -145,7 +145,7 @@ def _query(text: str) -> dict[str, str]:
 
 def _check_foreign(given: Mapping[str, Any], settings: Mapping[str, bool]) -> None:
     """Refuse the options of other transports if ignoring one of them would do harm, and warn of them otherwise."""
-    foreign = [name for name in given if name not in ("client_file", *_OWN, *_KOMBUS) and not is_security_setting(name)]
+    foreign = [name for name in given if name not in ("client_file", *_OWN, *_KOMBU_OPTIONS) and not is_security_setting(name)]
     listed = ", ".join(f"{name} ({_advice(name)})" for name in foreign)
     problem = f"broker_transport_options has options that tinykraft:// does not have: {listed}"
     for pattern, setting in _HARMFUL_WITHOUT.items():
@@ -163,7 +163,7 @@ def _advice(name: str) -> str:
 
 @lru_cache
 def _warn_once(text: str) -> None:
-    """Every connection parses the options anew."""
+    """Log each warning only once, although every connection parses the options again."""
     logging.getLogger("tinykraft_celery").warning("%s", text)
 
 
@@ -191,9 +191,9 @@ def _servers(text: str) -> tuple[Address, ...]:
 def _value(name: str, given: Any) -> Any:
     text = str(given).strip().lower()
     if name in _SWITCHES:
-        if text not in _TRUTH:
+        if text not in _BOOLEANS:
             raise BadOption(f"{name}={given} is neither true nor false")
-        return _TRUTH[text]
+        return _BOOLEANS[text]
     if name in _CHOICES:
         if text not in _CHOICES[name]:
             raise BadOption(f"{name}={given} is none of {', '.join(_CHOICES[name])}")

@@ -1,4 +1,4 @@
-"""The threads, locks and wake-ups of the background work: those of `threading`, except under gevent's monkey patching.
+"""Threads, locks and events for the transport's background work: those of `threading`, except under gevent's monkey patching.
 
 There a `threading.Thread` is a greenlet, and a task that blocks in C (a database driver, say) stops all greenlets. Its record
 lock would expire and another worker would start it again. So under gevent the background work runs in operating system
@@ -31,34 +31,34 @@ def _unpatched(name: str) -> Any:
 
 
 def socket_owner() -> int:
-    """Callers that get the same number may use each other's sockets. A gevent socket belongs to the thread that opened it."""
+    """Return an id that is equal for callers that may share sockets. A gevent socket belongs to the thread that opened it."""
     return int(_unpatched("get_ident")()) if _has_gevent() else 0
 
 
 def new_thread(name: str, run: Callable[[], None], stop: Callable[[], None]) -> "threading.Thread | _NativeThread":
-    """A daemon thread that has not been started. `stop` asks `run` to return."""
+    """Return a daemon thread that has not been started. `stop` must make `run` return."""
     return _NativeThread(run, stop) if _has_gevent() else threading.Thread(target=run, name=name, daemon=True)
 
 
 def new_event() -> "threading.Event | _NativeEvent":
-    """Any thread may set it, and one background thread waits for it."""
+    """Return an event that any thread may set, and that one background thread waits for."""
     return _NativeEvent() if _has_gevent() else threading.Event()
 
 
 def new_mutex() -> threading.Condition:
-    """A reentrant lock with a condition, for the application's threads and the background threads alike."""
+    """Return a reentrant lock with a condition, which works between the application's greenlets and background threads."""
     return _PollingCondition() if _has_gevent() else threading.Condition()
 
 
 def setter_of(event: threading.Event) -> Callable[[], None]:
-    """A function with which any thread can set an event that the calling thread waits for."""
+    """Return a function with which any thread can set an event that the calling thread waits for."""
     if _has_gevent():
         return partial(sys.modules["gevent"].get_hub().loop.run_callback_threadsafe, event.set)
     return event.set
 
 
 class _NativeThread:
-    """It is ended before the interpreter exits, because a thread with greenlets that wakes up during the exit crashes it."""
+    """An operating system thread under gevent. It is stopped at exit, because waking up then crashes the interpreter."""
 
     def __init__(self, run: Callable[[], None], stop: Callable[[], None]) -> None:
         self._run, self._stop = run, stop
@@ -94,7 +94,7 @@ class _NativeThread:
             time.sleep(POLL_S)
 
     def cancel(self) -> None:
-        """Stop it, also in the middle of a request or a backoff."""
+        """Stop the thread, even in the middle of a request or a backoff."""
         self._stop()
         with self._lock:
             if self._abort is not None:
@@ -117,7 +117,7 @@ def _end_native_threads() -> None:
 
 
 class _NativeEvent:
-    """An operating system lock that is free while the event is set."""
+    """An event made of an operating system lock, which is free while the event is set."""
 
     def __init__(self) -> None:
         self._lock = _unpatched("allocate_lock")()
@@ -167,7 +167,7 @@ class _CooperativeLock:
 
 
 class _PollingCondition(threading.Condition):
-    """`wait_for` polls its predicate, which only a shutdown uses, so there is nobody to notify."""
+    """A condition whose `wait_for` polls and whose `notify` does nothing. That is cheap enough, since only a shutdown waits."""
 
     def __init__(self) -> None:
         super().__init__(_CooperativeLock())  # type: ignore[arg-type]

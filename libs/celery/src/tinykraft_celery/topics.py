@@ -1,6 +1,7 @@
-"""The topics of queues and exchanges: their names and settings. Each topic of waiting tasks has a share group of the same name.
+"""The names and settings of the Kafka topics behind Celery's queues and exchanges.
 
-The kind stands before the queue's name, so no name of a queue can be mistaken for a part of another queue.
+A name is NAMESPACE.KIND.QUEUE. The kind comes first, so that the topics of two queues cannot collide. Each topic of waiting tasks
+has a share group of the same name.
 """
 
 import hashlib
@@ -31,27 +32,27 @@ class Topic:
 
 @dataclass(frozen=True)
 class QueueTopics:
-    """Everything that one queue uses."""
+    """The topics of one queue: for its waiting, delayed and dead tasks."""
 
-    # By level. Those above 0 exist once a task has needed them.
+    # By priority level. The topics above level 0 are created when a task first needs them.
     waiting: dict[int, Topic]
     delayed: Topic
     dead: Topic
 
     @classmethod
     def of(cls, options: Options, queue: str) -> "QueueTopics":
-        kept = {"retention.ms": int(options.retention_days * 24 * _HOUR_MS), "segment.ms": 24 * _HOUR_MS}
+        retention = {"retention.ms": int(options.retention_days * 24 * _HOUR_MS), "segment.ms": 24 * _HOUR_MS}
         compacted = {"min.compaction.lag.ms": 60_000, "segment.bytes": 64 << 20}
         kinds = {level: f"queue{level or ''}" for level in LEVELS} | {DUE: "due"} if options.priorities else {0: "queue"}
         return cls(
-            {level: _topic(options, kind, queue, {"cleanup.policy": "delete", **kept}) for level, kind in kinds.items()},
+            {level: _topic(options, kind, queue, {"cleanup.policy": "delete", **retention}) for level, kind in kinds.items()},
             _topic(options, "delayed", queue, {"cleanup.policy": "compact", "segment.ms": _HOUR_MS, **compacted}),
-            _topic(options, "dead", queue, {"cleanup.policy": "compact,delete", **kept, **compacted}),
+            _topic(options, "dead", queue, {"cleanup.policy": "compact,delete", **retention, **compacted}),
         )
 
     @property
     def always(self) -> tuple[Topic, ...]:
-        """The topics of a queue whose tasks have no priority."""
+        """The topics that every queue needs, even without priorities."""
         return self.waiting[0], self.delayed, self.dead
 
     def level_of(self, priority: int) -> int:
@@ -59,13 +60,13 @@ class QueueTopics:
 
 
 def exchange_topic(options: Options, exchange: str) -> Topic:
-    """For messages that go to whoever listens at the moment: remote control, events, results."""
+    """Return the topic for an exchange's broadcasts to current listeners: remote control, events and results."""
     configs = {"cleanup.policy": "delete", "retention.ms": _HOUR_MS, "segment.ms": _HOUR_MS}
     return _topic(options, "exchange", exchange or "amq.default", configs)
 
 
 def bindings_topic(options: Options) -> Topic:
-    """For the bindings of all lasting queues of the namespace."""
+    """Return the topic that stores the bindings of all durable queues of the namespace."""
     return _topic(options, "bindings", "all", {"cleanup.policy": "compact", "segment.ms": 24 * _HOUR_MS})
 
 
@@ -81,7 +82,7 @@ def _topic(options: Options, kind: str, name: str, configs: dict[str, object]) -
 
 
 def size_limit(options: Options) -> int:
-    """The `max.message.bytes` that a topic needs."""
+    """Return the `max.message.bytes` that a topic needs."""
     return options.largest_message_bytes + RECORD_ROOM_BYTES
 
 

@@ -25,12 +25,13 @@ from tinykraft_celery.loop import log
 from tinykraft_celery.options import DEFAULT_PORT, SECRET, Options, without_secrets
 from tinykraft_celery.threads import setter_of
 
-# Celery's loop gets its turn after this time. With the solo pool, which runs a task as it gets it, that is after each task.
+# Delivering returns to Celery's event loop after this time. With the solo pool, which runs a task inline, that is after each
+# task.
 TURN_S = 0.005
 
 
 class _Masked(str):
-    """A text without its secrets. `inspect stats` sends a connection's URL and options to all who ask."""
+    """A string with its secrets masked, because `inspect stats` publishes the URL and options. `whole` is the original value."""
 
     whole: Any
 
@@ -77,8 +78,8 @@ class Transport(virtual.Transport):  # type: ignore[misc]
         if self.client.ssl:
             raise BadOption("broker_use_ssl is not read; put security.protocol=SSL and the ssl.* settings in the URL")
         urls = [url if "://" in url else f"tinykraft://{url}" for url in self.urls]
-        every = [Options.parse(url, self._given) for url in urls]
-        return replace(every[0], servers=tuple(dict.fromkeys(server for options in every for server in options.servers)))
+        parsed = [Options.parse(url, self._given) for url in urls]
+        return replace(parsed[0], servers=tuple(dict.fromkeys(server for options in parsed for server in options.servers)))
 
     @property
     def shared(self) -> Client:

@@ -1,4 +1,8 @@
-"""The transport as kombu's users see it, with consumers in the test's own process."""
+"""Tests the Celery transport through kombu, against a real broker and with consumers in the test's own process.
+
+The fixture `project` (conftest.py) sends tasks, starts consumers, and waits for the queue's counts of waiting, held, delayed and
+dead tasks. A task is "offloaded" when its worker copies it to the delayed topic, so that it does not block the share group.
+"""
 
 import json
 import subprocess
@@ -41,7 +45,7 @@ def test_a_consumer_takes_no_more_than_its_prefetch_count(project):
 
 
 @pytest.mark.soak  # test_workers.py has it with a real worker
-def test_a_task_is_held_beyond_its_lock(project):
+def test_lock_of_a_held_task_is_renewed_beyond_the_lock_duration(project):
     project.set_group(share_record_lock_duration_ms=6000)
     project.send("work", "long")
     held = project.consume().take()
@@ -50,7 +54,7 @@ def test_a_task_is_held_beyond_its_lock(project):
     project.wait_for_counts()
 
 
-def test_a_long_task_is_parked_only_when_it_would_stop_the_queue(project):
+def test_long_task_is_offloaded_only_when_it_would_block_the_queue(project):
     project.set_group(share_partition_max_record_locks=100)
     for name in ("long", *range(250)):
         project.send("work", name)
@@ -63,8 +67,8 @@ def test_a_long_task_is_parked_only_when_it_would_stop_the_queue(project):
     project.wait_for_counts()
 
 
-def test_a_parked_task_comes_back_when_nobody_renews_it(project, monkeypatch):
-    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.PARKED_LEASE_S", 1)
+def test_offloaded_task_is_redelivered_when_its_lease_is_not_renewed(project, monkeypatch):
+    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.OFFLOAD_LEASE_TTL_S", 1)
     monkeypatch.setattr("tinykraft_celery.tasks.in_flight.RENEW_EVERY_S", 3600)
     project.set_group(share_partition_max_record_locks=100)
     for name in ("long", *range(60)):
@@ -76,7 +80,7 @@ def test_a_parked_task_comes_back_when_nobody_renews_it(project, monkeypatch):
     assert (again.decode()[0], again.headers["x-delivery-count"]) == (["long"], 2)
 
 
-def test_closing_again_and_again_does_no_harm_to_prefetched_tasks(make_project, bootstrap):
+def test_repeated_consumer_shutdowns_do_not_dead_letter_a_prefetched_task(make_project, bootstrap):
     project = make_project(bootstrap, max_deliveries=4)
     project.send("work", "patient")
     counts = []
@@ -99,7 +103,7 @@ def test_a_task_that_is_requeued_every_time_is_dead_after_five_deliveries(projec
     assert project.queue.dead()[0].reason == "it was delivered 5 times and never finished"
 
 
-def test_a_higher_priority_goes_first_also_for_a_consumer_that_started_before_it_was_used(project):
+def test_higher_priority_goes_first_even_for_a_consumer_that_started_before_its_first_use(project):
     consumer = project.consume()
     project.send("work", "first", priority=9)
     held = consumer.take()
@@ -114,21 +118,23 @@ def test_a_higher_priority_goes_first_also_for_a_consumer_that_started_before_it
     assert order[:12].count("high") == 10, order
 
 
-def test_a_busy_queue_starves_no_other_whatever_its_name(project):
+def test_busy_queue_does_not_starve_a_queue_with_a_non_ascii_name(project):
     for number in range(30):
         project.send("work", number, queue="busy")
     project.send("work", "rare", queue="메일: 가끔")
     consumer = project.consume("busy", "메일: 가끔")
     held = consumer.take()
     sessions = consumer.kombu.channel._intake._sessions
-    wait_until(lambda: [session.promising and session._epoch > 0 for session in sessions()] == [True, True], "both to wait")
+    wait_until(
+        lambda: [session.may_have_records and session._epoch > 0 for session in sessions()] == [True, True], "both to wait"
+    )
     first = held.decode()[0][0]
     held.ack()
     assert "rare" in [first, *consumer.finish(10)]
 
 
 @pytest.mark.parametrize(("strategy", "first"), [("priority", "urgent"), ("sorted", "bulk")])
-def test_queues_can_have_an_order(make_project, bootstrap, strategy, first):
+def test_queue_order_strategy_decides_which_queue_is_consumed_first(make_project, bootstrap, strategy, first):
     project = make_project(bootstrap, queue_order_strategy=strategy)
     consumer = project.consume("urgent", "bulk")
     project.send("work", "held", queue=first)
@@ -168,12 +174,13 @@ def test_consumers_together_hold_more_tasks_than_the_window_of_their_group(proje
 
 
 def make_suspect(project, name, deliveries):
+    """Send a task that was already delivered so often that the transport suspects it of killing its worker."""
     envelope = {"body": json.dumps([[name]]), "content-type": "application/json", "content-encoding": "utf-8", "properties": {}}
     record = Outgoing(None, json.dumps(envelope).encode(), records.headers(deliveries=deliveries))
     Producer(project.cluster).send(project.queue.topics.waiting[0], [record])
 
 
-def test_a_long_suspect_does_not_block_its_consumer_but_has_its_last_delivery_apart_from_others(project, monkeypatch):
+def test_long_suspect_task_does_not_block_its_consumer_and_a_last_delivery_is_kept_apart_from_it(project, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.tasks.intake.ISOLATION_S", 0.2)
     monkeypatch.setattr("tinykraft_celery.tasks.intake.PUT_OFF_S", 3600)
     consumer = project.consume(prefetch=8)
@@ -215,7 +222,7 @@ def test_purge_counts_and_deletes_waiting_and_delayed_tasks(project):
         project.connect().default_channel.queue_declare("unknown", passive=True)
 
 
-def test_what_cannot_be_parsed_or_is_rejected_is_dead_and_can_be_requeued(project, capsys):
+def test_unparsable_and_rejected_tasks_are_dead_lettered_and_can_be_requeued(project, capsys):
     envelope = {"body": "{", "content-type": "application/json", "properties": {}, "headers": {"id": "torn"}}
     values = (b"\xff", b"[]", None, json.dumps(envelope).encode())
     Producer(project.cluster).send(project.queue.topics.waiting[0], [Outgoing(None, value) for value in values])
@@ -238,7 +245,7 @@ def test_what_cannot_be_parsed_or_is_rejected_is_dead_and_can_be_requeued(projec
     project.wait_for_counts()
 
 
-def test_the_largest_task_can_be_delayed_and_die_and_a_larger_one_is_refused(project):
+def test_largest_allowed_task_can_be_delayed_and_dead_lettered_and_a_larger_one_is_rejected(project):
     with pytest.raises(TaskTooLarge, match="max_task_bytes is 1000000"):
         project.send("work", "x" * 760_000)
     project.send("work", "x" * 745_000, countdown=1.2)
@@ -246,7 +253,7 @@ def test_the_largest_task_can_be_delayed_and_die_and_a_larger_one_is_refused(pro
     project.wait_for_counts(dead=1)
 
 
-def test_exchanges_route_to_lasting_queues_and_to_listeners(project):
+def test_exchanges_route_to_durable_and_temporary_queues(project):
     topic, fanout = Exchange("media", "topic"), Exchange("news", "fanout")
     video = Queue("video", topic, "video.*")
     project.send("work", "film", queue=video, routing_key="video.long")
@@ -260,7 +267,7 @@ def test_exchanges_route_to_lasting_queues_and_to_listeners(project):
     assert [listener.take().decode() for listener in listeners] == ["after", "after"]
 
 
-def test_a_routing_key_finds_the_queues_of_the_application(project):
+def test_routing_key_reaches_an_undeclared_queue_from_the_apps_configuration(project):
     """As a retry is sent: with exchange and routing key, and without the name of its queue."""
     media = Exchange("media", "topic")
     project.app.conf.task_queues = [Queue("celery", media, "task.#"), Queue("video", media, "video.#")]
@@ -269,13 +276,13 @@ def test_a_routing_key_finds_the_queues_of_the_application(project):
     project.wait_for_counts()
 
 
-def test_a_queue_whose_name_looks_like_one_for_replies_lasts(project):
+def test_queue_named_like_a_reply_queue_is_durable(project):
     name = str(uuid.uuid4())
     project.send("work", "kept", queue=name)
     assert project.consume(name).finish(1) == ["kept"]
 
 
-def test_a_time_without_a_zone_is_utc_as_for_celery(project):
+def test_naive_eta_is_read_as_utc(project):
     now = datetime.now(UTC).replace(tzinfo=None)
     project.send("work", "later", eta=now + timedelta(minutes=20))
     project.send("work", "due", eta=now - timedelta(minutes=20))
@@ -291,7 +298,7 @@ def test_a_broadcast_task_reaches_every_listener_and_a_direct_one_its_worker(pro
     assert project.consume(worker_direct("celery@here")).finish(1) == ["one"]
 
 
-def test_threads_send_at_the_same_time(project):
+def test_tasks_from_concurrent_threads_all_arrive(project):
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda number: project.send("work", number), range(200)))
     assert sorted(project.consume(prefetch=50).finish(200)) == list(range(200))

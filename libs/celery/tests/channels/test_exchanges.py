@@ -1,4 +1,4 @@
-"""Exchanges, with a sender that shares nothing with those who declare the queues."""
+"""Tests routing through exchanges on a real broker. The sender has its own client, so it knows only the stored bindings."""
 
 import uuid
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture
 def sender(project, make_project, bootstrap):
-    """Other options give it a client of its own, as another process has."""
+    """A second project in the same namespace. Its different options give it a separate client, as if it were another process."""
     return make_project(bootstrap, namespace=project.namespace, idle_wait=0.3)
 
 
@@ -43,35 +43,35 @@ def test_a_message_reaches_the_queues_that_another_process_has_bound(project, se
     assert waiting(project, *names) == [2 * count for count in counts]
 
 
-def test_an_exchange_of_a_type_that_is_not_there_is_refused_by_name(project):
+def test_unsupported_exchange_type_is_rejected_by_name(project):
     with pytest.raises(Refused, match="'by-headers' has the type 'headers'; use one of direct, topic, fanout"):
         declare(project, Queue("one", Exchange("by-headers", "headers")))
 
 
-def test_binding_unbinding_and_deleting_count_from_the_next_message_on(project, sender):
+def test_bind_unbind_and_delete_take_effect_for_the_next_message(project, sender):
     news, producer = Exchange("news", "topic"), sender.connect().Producer()
 
     def publish():
         producer.publish("text", exchange="news", routing_key="a", mandatory=True)
         return waiting(project, "one", "two")
 
-    (one,) = declare(sender, Queue("one", news, "a"))
+    (first,) = declare(sender, Queue("one", news, "a"))
     assert publish() == [1, 0]
-    (two,) = declare(project, Queue("two", news, "#"))
+    (second,) = declare(project, Queue("two", news, "#"))
     assert publish() == [2, 1]
-    one.bind(two.channel).unbind_from(news, "a")
+    first.bind(second.channel).unbind_from(news, "a")
     assert publish() == [2, 2]
-    one.declare()
-    two.delete(if_empty=True)
+    first.declare()
+    second.delete(if_empty=True)
     assert publish() == [3, 3]
-    two.delete()
+    second.delete()
     assert publish() == [4, 0]
-    news(two.channel).delete()
+    news(second.channel).delete()
     with pytest.raises(Refused, match="no queue is known"):
         publish()
 
 
-def test_a_listener_and_a_lasting_queue_both_get_a_message(project, sender):
+def test_temporary_and_durable_queue_both_get_a_message(project, sender):
     news = Exchange("news", "topic")
     declare(project, Queue("archive", news, "#"))
     listener = project.consume(Queue("screen", news, "a.*", auto_delete=True))
@@ -79,7 +79,7 @@ def test_a_listener_and_a_lasting_queue_both_get_a_message(project, sender):
     assert (listener.take().decode(), waiting(project, "archive")) == ("text", [1])
 
 
-def test_a_task_or_a_direct_message_that_no_queue_gets_is_refused(project, make_project, bootstrap):
+def test_unroutable_task_or_direct_message_is_rejected(project, make_project, bootstrap):
     with pytest.raises(Refused, match="no queue is known"):
         project.send("work", exchange=Exchange("news", "fanout"), routing_key="a", declare=[Exchange("news", "fanout")])
     with pytest.raises(Refused, match="no queue is known"):
@@ -90,7 +90,7 @@ def test_a_task_or_a_direct_message_that_no_queue_gets_is_refused(project, make_
     assert waiting(project, "strays") == [1]
 
 
-def test_a_lasting_queue_with_the_name_of_a_reply_queue_gets_what_others_send(project, sender):
+def test_durable_queue_named_like_a_reply_queue_gets_messages_from_other_processes(project, sender):
     name = str(uuid.uuid4())
     consumer = project.consume(name)
     sender.connect().Producer().publish([["plain"]], routing_key=name)
@@ -98,7 +98,7 @@ def test_a_lasting_queue_with_the_name_of_a_reply_queue_gets_what_others_send(pr
     assert consumer.finish(2) == ["plain", "retry"]
 
 
-def test_without_the_topic_of_bindings_a_sender_uses_its_own_and_warns(project, make_project, bootstrap, caplog):
+def test_sender_without_the_bindings_topic_uses_its_own_bindings_and_warns(project, make_project, bootstrap, caplog):
     """As after an upgrade in a cluster where only an administrator creates topics."""
     for name in ("celery", "archive"):
         admin.Queue(project.cluster, name).create()

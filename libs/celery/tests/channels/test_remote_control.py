@@ -1,4 +1,4 @@
-"""Revocations, events and Celery's command line, with real workers."""
+"""Tests revocations, events and Celery's command line, with real workers on a real broker."""
 
 import signal
 import sys
@@ -54,7 +54,7 @@ def test_the_last_revocations_are_read_whatever_the_serializer(project):
     assert revocations.stored(project.cluster, "other.pidbox", 10) == {}
 
 
-def test_a_sender_that_may_create_no_topic_stores_revocations_after_the_command_create(make_project, ours):
+def test_sender_that_may_not_create_topics_stores_revocations_after_the_create_command(make_project, ours):
     project = make_project(ours.bootstrap_servers, create="false")
     assert main([project.url.replace("create=false", "create=true"), "create"]) == 0
     project.app.control.revoke("revoked")
@@ -69,7 +69,7 @@ def test_a_revocation_that_cannot_be_stored_is_broadcast_with_a_warning(make_pro
     assert "reaches only the workers that are running now" in caplog.text
 
 
-def test_a_worker_with_events_goes_on_while_the_broker_is_down_and_sends_them_afterwards(make_project, overrides):
+def test_worker_keeps_running_while_the_broker_is_down_and_sends_its_events_afterwards(make_project, overrides):
     with BrokerProcess(overrides=overrides) as broker:
         project, events = make_project(broker.bootstrap_servers), []
         receiver = project.app.events.Receiver(project.connect(), handlers={"task-succeeded": events.append})

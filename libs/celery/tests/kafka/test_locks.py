@@ -1,4 +1,7 @@
-"""What a member remembers about its records."""
+"""Tests `Locks`, in which a share group member tracks its record locks, their renewals and its unsent acknowledgements.
+
+There is no broker: the tests pass the time in seconds, and report the broker's responses by calling `stored` or `refused`.
+"""
 
 from uuid import UUID
 
@@ -14,7 +17,7 @@ def holding(*positions):
     return locks
 
 
-def test_a_lock_is_renewed_long_before_it_ends_and_again_after_that():
+def test_lock_is_renewed_after_each_third_of_its_duration():
     locks = holding(A)
     assert (locks.is_urgent([0], 9), locks.is_urgent([0], 10), locks.is_urgent([1], 10)) == (False, True, False)
     (renewal,) = locks.take([0], 10)
@@ -23,7 +26,7 @@ def test_a_lock_is_renewed_long_before_it_ends_and_again_after_that():
     assert locks.next_due([0]) == 20
 
 
-def test_after_a_refusal_each_acknowledgement_goes_alone():
+def test_acknowledgements_are_retried_one_by_one_after_a_rejection():
     locks = holding(A, B, C)
     for position in (A, B, C):
         locks.settle(position, AcknowledgeType.ACCEPT, 1)
@@ -39,7 +42,7 @@ def test_after_a_refusal_each_acknowledgement_goes_alone():
     assert [(ack.position, ack.kind) for ack in locks.take_for_fetch([0])] == [(B, AcknowledgeType.ACCEPT)]
 
 
-def test_a_record_that_comes_again_is_new_only_if_it_was_released():
+def test_redelivered_record_is_run_again_only_if_it_was_released():
     locks = holding(A, B, C)
     locks.settle(B, AcknowledgeType.ACCEPT, 1)
     locks.settle(C, AcknowledgeType.RELEASE, 1)
@@ -47,7 +50,7 @@ def test_a_record_that_comes_again_is_new_only_if_it_was_released():
     assert list(locks.settled) == [B]
 
 
-def test_a_lost_lock_is_not_renewed_until_the_record_comes_again():
+def test_lost_lock_is_not_renewed_until_the_record_is_redelivered():
     locks = holding(A)
     assert locks.refused(locks.take([0], 10))
     assert not locks.is_urgent([0], 1000)

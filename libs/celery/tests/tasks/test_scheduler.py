@@ -1,4 +1,7 @@
-"""Tasks for later: who sends them, and that they are sent once and not early."""
+"""Tests delayed tasks: the election of the worker that sends them when they are due, and that they arrive once and not early.
+
+The delayed topic also has "offloaded" tasks: backup copies of running tasks, which are due when their worker's lease expires.
+"""
 
 import time
 from datetime import UTC, datetime, timedelta
@@ -11,7 +14,7 @@ from tinykraft_wire.record.records import Record
 
 
 def owners(*written):
-    """After each record: a claimant with how far it had read, or None for a release."""
+    """Return the elected sender after each record. A record is a claim (worker, offset read so far), or None for a release."""
     election, found = Election(), []
     for offset, claim in enumerate(written):
         record = Record(offset, 0, records.OWNER, claim and claim[0], records.headers(seen=claim[1]) if claim else ())
@@ -20,11 +23,11 @@ def owners(*written):
     return found
 
 
-def test_of_claims_at_the_same_time_the_first_counts():
+def test_first_of_concurrent_claims_wins():
     assert owners((b"a", 0), (b"b", 0), None, (b"c", 0), (b"b", 4)) == [b"a", b"a", None, None, b"b"]
 
 
-def test_nobody_waits_for_a_claim_of_long_ago():
+def test_outdated_claim_is_ignored():
     election = Election()
     election.take(Record(0, 0, records.OWNER, b"a"), now=7, wall_time=3600)
     assert election.until == 0
@@ -33,7 +36,7 @@ def test_nobody_waits_for_a_claim_of_long_ago():
 
 
 @pytest.mark.full
-def test_among_several_consumers_each_task_comes_once_and_not_before_its_time(project):
+def test_delayed_tasks_reach_one_of_several_consumers_once_and_not_early(project):
     consumers = [project.consume(prefetch=300) for _ in range(3)]
     project.send("work", "next year", eta=datetime.now(UTC) + timedelta(days=365))
     for number in range(250):
@@ -50,7 +53,7 @@ def test_among_several_consumers_each_task_comes_once_and_not_before_its_time(pr
 
 
 def come_due_behind_a_backlog(project, **options):
-    """The order in which a busy consumer then gets the tasks."""
+    """Let a delayed task become due behind 30 waiting ones, and return the order in which a consumer gets them."""
     for number in range(30):
         project.send("work", number, **options)
     consumer = project.consume()
@@ -76,35 +79,35 @@ def test_a_task_that_is_due_goes_to_the_end_when_its_topic_cannot_be_created(mak
     assert "go to the end of their queue" in caplog.text and "URL create" in caplog.text
 
 
-def test_a_parked_task_is_due_when_the_note_of_its_worker_has_expired():
-    note = records.new_key(records.HELD)
-    parked, without_note = records.parked_key(note), records.new_key(records.PARKED)
-    rows = {key: records.Entry(0, due, 0, 0) for key, due in ((parked, 10), (without_note, 20), (note, 30))}
-    assert (records.due_time(rows, parked), records.due_time(rows, without_note)) == (30, 20)
-    del rows[note]
-    assert records.due_time(rows, parked) == 10
+def test_offloaded_task_is_due_when_the_lease_of_its_worker_expires():
+    lease = records.new_key(records.HELD)
+    offloaded, without_lease = records.offload_key(lease), records.new_key(records.OFFLOADED)
+    rows = {key: records.Entry(0, due, 0, 0) for key, due in ((offloaded, 10), (without_lease, 20), (lease, 30))}
+    assert (records.due_time(rows, offloaded), records.due_time(rows, without_lease)) == (30, 20)
+    del rows[lease]
+    assert records.due_time(rows, offloaded) == 10
 
 
 @pytest.mark.full
-def test_only_the_parked_tasks_without_a_living_worker_are_sent(project):
-    project.send("work", "parked", countdown=3600)
+def test_only_offloaded_tasks_without_a_valid_lease_are_sent(project):
+    project.send("work", "offloaded", countdown=3600)
     project.wait_for_counts(delayed=1)
     (task,) = project.queue._delayed.look_up([0])
     alive, dead = records.new_key(records.HELD), records.new_key(records.HELD)
     written = [
         Outgoing(task.key),
         Outgoing(alive, b"", records.headers(due=int(time.time() + 3600) * 1000)),
-        *(Outgoing(records.parked_key(note), task.value, records.headers(until=1)) for note in (alive, dead)),
-        # Earlier releases renewed each parked task by itself.
-        Outgoing(records.new_key(records.PARKED), task.value, records.headers(due=1)),
+        *(Outgoing(records.offload_key(lease), task.value, records.headers(until=1)) for lease in (alive, dead)),
+        # Earlier releases renewed each offloaded task by itself.
+        Outgoing(records.new_key(records.OFFLOADED), task.value, records.headers(due=1)),
     ]
     Producer(project.cluster).send(project.queue.topics.delayed, written)
-    assert project.consume().finish(2) == ["parked", "parked"]
+    assert project.consume().finish(2) == ["offloaded", "offloaded"]
     project.wait_for_counts(held=1)
 
 
 @pytest.mark.full
-def test_the_claim_of_a_dead_worker_ends(project, monkeypatch):
+def test_claim_of_a_dead_worker_expires(project, monkeypatch):
     monkeypatch.setattr("tinykraft_celery.tasks.scheduler.LEASE_S", 2)
     project.send("work", "late", countdown=3600)
     project.wait_for_counts(delayed=1)

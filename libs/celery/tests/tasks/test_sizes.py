@@ -1,4 +1,4 @@
-"""Large messages, and topics whose size limit is lower than they need."""
+"""Tests large Celery messages on a real broker, especially when a topic's `max.message.bytes` is too low for them."""
 
 import pytest
 from celery import Celery, chord
@@ -24,12 +24,12 @@ def lower_limits(project, *topics):
 
 @pytest.fixture
 def limited(project, make_project, bootstrap):
-    """It may change no setting."""
+    """A project in the same namespace with `create=false`, which therefore cannot raise size limits."""
     project.queue.create()
     return make_project(bootstrap, namespace=project.namespace, create=False)
 
 
-def test_a_user_who_may_raises_the_limit_of_a_topic_when_it_is_needed(project):
+def test_size_limit_of_a_topic_is_raised_on_demand_if_that_is_allowed(project):
     project.queue.create()
     lower_limits(project, *project.queue.topics.always)
     project.send("work", LARGE)
@@ -47,7 +47,7 @@ def test_create_raises_the_limits_of_an_existing_queue_and_never_lowers_them(pro
     wait_until(lambda: all(limit_of(project, topic) > 30_000_000 for topic in topics), "every limit to be raised")
 
 
-def test_a_task_too_large_for_the_other_topics_is_still_delayed_dead_and_requeued(project, limited):
+def test_task_too_large_for_the_other_topics_can_still_be_delayed_dead_lettered_and_requeued(project, limited):
     lower_limits(project, project.queue.topics.delayed, project.queue.topics.dead)
     limited.send("work", LARGE, countdown=1000, task_id="large")
     consumer = limited.consume()
@@ -65,8 +65,8 @@ def test_a_task_too_large_for_the_other_topics_is_still_delayed_dead_and_requeue
         limited.queue.requeue()
 
 
-def test_a_task_too_large_for_the_delayed_topic_is_parked_and_comes_back(project, limited, monkeypatch):
-    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.PARKED_LEASE_S", 1)
+def test_task_too_large_for_the_delayed_topic_is_offloaded_and_redelivered(project, limited, monkeypatch):
+    monkeypatch.setattr("tinykraft_celery.tasks.in_flight.OFFLOAD_LEASE_TTL_S", 1)
     monkeypatch.setattr("tinykraft_celery.tasks.in_flight.RENEW_EVERY_S", 3600)
     lower_limits(project, project.queue.topics.delayed)
     project.set_group(share_partition_max_record_locks=100)
@@ -76,7 +76,7 @@ def test_a_task_too_large_for_the_delayed_topic_is_parked_and_comes_back(project
     assert set(limited.consume(prefetch=20).finish(151)) == {LARGE, *range(150)}
 
 
-def test_a_due_task_that_its_queue_refuses_stays_delayed_and_holds_up_no_other(make_project, bootstrap, caplog):
+def test_due_task_that_its_queue_rejects_stays_delayed_and_blocks_no_other(make_project, bootstrap, caplog):
     owner = make_project(bootstrap, priorities=False)
     owner.queue.create()
     lower_limits(owner, owner.queue.topics.waiting[0])

@@ -1,9 +1,8 @@
-"""Which lasting queues are bound to which exchanges. They are stored in one compacted topic, so that every sender knows them.
+"""Stores the bindings of durable queues to exchanges in one compacted topic, so that every sender knows them.
 
-A record's key is the JSON list [exchange, queue, binding key], and its value is the type of the exchange. Every lookup reads
-the topic to its end first, so a binding counts from the moment when its `add` has returned in any process.
-
-A user who may not create, read or write that topic keeps its bindings in its own process, and is warned.
+A record's key is the JSON list [exchange, queue, binding key], and its value is the type of the exchange. Every lookup first
+reads the topic to its end, so a binding takes effect in all processes as soon as `add` has returned. If ACLs deny access to the
+topic, bindings stay in the process that declared them, and a warning is logged.
 """
 
 import json
@@ -21,12 +20,12 @@ from tinykraft_celery.link import time_left
 from tinykraft_celery.loop import log
 from tinykraft_celery.topics import bindings_topic
 
-# Compaction removes a tombstone after a day. A process that has not looked for this long reads the whole topic again.
+# Compaction removes a tombstone after a day, so a cache that is older than this is rebuilt from the whole topic.
 CACHE_AGE_MAX_S = 3600
 
 
 class Binding(NamedTuple):
-    """`kind` is the type of the exchange: direct, topic or fanout."""
+    """The binding of a queue to an exchange. `kind` is the type of the exchange: direct, topic or fanout."""
 
     exchange: str
     queue: str
@@ -39,7 +38,7 @@ class Binding(NamedTuple):
 
 
 def _parse(record: Record) -> Binding | None:
-    """None for a record that the transport did not write."""
+    """Return the record's binding, or None for a record that the transport did not write."""
     try:
         exchange, queue, key = map(str, json.loads(record.key or b""))
         return Binding(exchange, queue, key, (record.value or b"").decode())
@@ -48,12 +47,12 @@ def _parse(record: Record) -> Binding | None:
 
 
 class Bindings:
-    """For any number of threads. Each method raises Unavailable after `send_timeout`."""
+    """The bindings of all durable queues. It is thread-safe, and each method raises Unavailable after `send_timeout`."""
 
     def __init__(self, producer: Producer) -> None:
         self._producer, self._cluster = producer, producer.cluster
         self._table = Table(self._cluster, bindings_topic(self._cluster.options), _parse)
-        self._reading = threading.Lock()
+        self._read_lock = threading.Lock()
         self._read_at = 0.0
         self._not_stored: set[Binding] = set()
         self._has_warned = False
@@ -84,7 +83,7 @@ class Bindings:
         self._not_stored.add(binding)
 
     def remove(self, is_meant: Callable[[Binding], bool]) -> None:
-        """Raises Refused if such a binding is stored and this user may not write."""
+        """Delete the bindings that match the predicate. Raises Refused if one is stored and ACLs deny writing."""
         self._not_stored.difference_update([binding for binding in list(self._not_stored) if is_meant(binding)])
         try:
             stored = self._stored()
@@ -97,7 +96,7 @@ class Bindings:
         return self._cluster.persist(self._read) if self._cluster.options.bindings else []
 
     def _read(self) -> list[Binding]:
-        if not self._reading.acquire(timeout=max(0, time_left())):
+        if not self._read_lock.acquire(timeout=max(0, time_left())):
             raise Unavailable(f"topic {self._table.topic.name}: no response in time")
         try:
             if time.time() > self._read_at + CACHE_AGE_MAX_S:
@@ -108,7 +107,7 @@ class Bindings:
             self._read_at = time.time()
             return [binding for binding in self._table.rows.values() if binding]
         finally:
-            self._reading.release()
+            self._read_lock.release()
 
     def _warn(self, error: Refused) -> None:
         if not self._has_warned:

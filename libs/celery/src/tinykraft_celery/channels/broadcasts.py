@@ -1,8 +1,8 @@
-"""Queues that last only while their process listens: remote control, its replies, events, and results of `rpc://`.
+"""Temporary queues, which exist only in the process that consumes them: for remote control, events and `rpc://` results.
 
-An exchange is a topic, and the routing key is the record's key. Each process reads the topic from the moment of its first
-binding, without a group, and keeps what its bindings match. These queues belong to the process, since Celery declares one on
-one connection and reads it on another.
+An exchange is a Kafka topic, and the routing key is the record's key. Each process reads the topic from the moment of its first
+binding, without a consumer group, and buffers the messages that match its bindings. The queues belong to the process and not to a
+connection, because Celery declares a queue on one connection and consumes it on another.
 """
 
 import threading
@@ -22,7 +22,7 @@ MESSAGES_MAX = 10_000
 BYTES_MAX = 64 << 20
 # Beyond this, the oldest queue that nobody consumes is dropped with a warning. `rpc://` has one for each thread or greenlet.
 QUEUES_MAX = 10_000
-# A leader that has fallen silent is noticed after this time and the timeout of a request.
+# How long a fetch waits. An unresponsive leader is detected after this time plus the request timeout.
 WAIT_S = 8.0
 STOP_TIMEOUT_S = 1.0
 _ADVICE = "If they are results of rpc://, read them sooner, set ignore_result, or use a result backend that stores them"
@@ -30,12 +30,12 @@ _ADVICE = "If they are results of rpc://, read them sooner, set ignore_result, o
 
 @dataclass
 class Mailbox:
-    """One such queue."""
+    """A temporary queue: its bindings, and a bounded buffer of unread messages."""
 
-    # (exchange, binding key) -> whether a routing key matches.
+    # Maps (exchange, binding key) to a function that returns whether a routing key matches.
     bindings: dict[tuple[str, str], Callable[[str], bool]] = field(default_factory=dict)
     messages: deque[bytes] = field(default_factory=deque)
-    # Set while it is consumed.
+    # Called for each new message. It is None while the queue has no consumer.
     on_ready: Callable[[], None] | None = None
     name: str = ""
     _bytes: int = 0
@@ -77,7 +77,7 @@ class _Listener(Reader):
 
 
 class Broadcasts:
-    """For any number of threads of one process."""
+    """The temporary queues of one process, with a reader thread for each exchange that they are bound to. It is thread-safe."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -95,7 +95,7 @@ class Broadcasts:
             return self.mailboxes.get(queue) or self.mailboxes.setdefault(queue, Mailbox(name=queue))
 
     def bind(self, queue: str, exchange: str, key: str, matches: Callable[[str], bool]) -> None:
-        """What is published after this has returned reaches the queue."""
+        """Bind a queue to an exchange. Every matching message that is published after this returns reaches the queue."""
         with self._mutex:
             self.declare(queue).bindings[exchange, key] = matches
             if exchange not in self._listeners:
@@ -122,7 +122,7 @@ class Broadcasts:
         return any(name == exchange for mailbox in self.mailboxes.values() for name, _ in mailbox.bindings)
 
     def _listen(self, exchange: str, reader: Reader) -> float:
-        """Without the mutex, which `bind` holds while it waits for the cluster; copies of dictionaries are made at once."""
+        """Route new records to the mailboxes. It works on copies, since `bind` holds the mutex while it waits for a broker."""
         for record in reader.read(WAIT_S):
             routing_key = (record.key or b"").decode(errors="replace")
             # Without an exchange, the routing key is the name of the queue.

@@ -1,8 +1,9 @@
-"""kombu's channel: AMQP's words in terms of this package.
+"""The kombu channel, which implements AMQP's operations (declare, bind, publish, consume, acknowledge) on Kafka.
 
-A queue lasts, as a topic with a share group, unless it is exclusive, for replies, Celery's own for control or events, or
-auto-deleted and bound to a topic or fanout exchange. Those are mailboxes of the process (`broadcasts`), which also keeps their
-bindings. The bindings of lasting queues are stored in the cluster (`bindings`).
+A durable queue (the connection's `lasting_queues`) is a topic with a share group, and its bindings are stored in the cluster
+(`bindings.py`). A temporary queue (`passing_queues`) is a `Mailbox` in this process, which also keeps its bindings
+(`broadcasts.py`). A queue is temporary if it is exclusive, a reply queue, one of Celery's control or event queues, or
+auto-deleted and bound to a topic or fanout exchange.
 """
 
 import os
@@ -32,36 +33,36 @@ from tinykraft_celery.tasks.intake import Intake
 from tinykraft_celery.tasks.records import identify
 from tinykraft_celery.topics import QueueTopics, Topic, exchange_topic
 
-# A worker sends events and replies from its main loop, which has better things to do.
+# A worker sends events and replies from its main loop, which must not block for long.
 BROADCAST_TIMEOUT_S = 5.0
 # Workers send the results of `rpc://` to queues that they never declare. Only the name tells them from others.
 _REPLY_QUEUE = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|amq\.gen-.*")
 
 
 def _is_celerys_own(exchange: str) -> bool:
-    """Remote control, its replies and events reach only those who listen, so no stored binding needs to be looked up."""
+    """Return whether the exchange is for remote control, its replies or events. These have only temporary queues."""
     if exchange == "celeryev" or exchange.endswith(".pidbox"):
         return True
     return any(app.configured and app.conf.event_exchange == exchange for app in list(_get_active_apps()))
 
 
 class Received(virtual.Message):  # type: ignore[misc]
-    """Notes that it could not be decoded, since Celery acknowledges such a message like a finished one."""
+    """A received message. It records a decoding error, because Celery acknowledges such a message as if it had run."""
 
     delivery: Delivery | None = None
     mailbox: Mailbox | None = None
-    flaw: str | None = None
+    decode_error: str | None = None
 
     def decode(self) -> Any:
         try:
             return super().decode()
         except Exception as error:
-            self.flaw = repr(error)
+            self.decode_error = repr(error)
             raise
 
 
 class Channel(virtual.Channel):  # type: ignore[misc]
-    """A kombu channel, which maps AMQP's operations to Kafka's topics and share groups."""
+    """A kombu channel on Kafka's topics and share groups."""
 
     Message = Received
     do_restore = False
@@ -71,9 +72,9 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         super().__init__(connection, **kwargs)
         self._process = os.getpid()
         self._intake: Intake | None = None
-        # By queue: whether it needs no acknowledgements, and who gets its messages.
+        # Maps a queue to its consumer's `no_ack` flag and callback.
         self._receivers: dict[str, tuple[bool, Callable[[Received], None]]] = {}
-        self._unsettled: dict[str, Received] = {}
+        self._unacked: dict[str, Received] = {}
         self._auto_deleted: set[str] = set()
         self._bound_mailboxes: set[str] = set()
         self._prefetch_count = 0
@@ -94,7 +95,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         super().exchange_declare(exchange, type, *args, **kwargs)
 
     def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Any) -> Any:
-        """The topics of a queue are made when it is first used. Only a passive declaration counts its messages."""
+        """Declare a queue. Its topics are created on first use, and only a passive declaration counts its messages."""
         name = queue or f"amq.gen-{uuid()}"
         if not queue or (_REPLY_QUEUE.fullmatch(name) and (kwargs.get("auto_delete") or kwargs.get("exclusive"))):
             self.connection.passing_queues.add(name)
@@ -133,7 +134,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             self._client.broadcasts.unbind(queue, exchange or "", routing_key)
 
     def queue_delete(self, queue: str, if_unused: bool = False, if_empty: bool = False, **kwargs: Any) -> None:
-        """A lasting queue is only unbound and emptied: its topics are the administrator's."""
+        """Delete a temporary queue. A durable one is only unbound and purged; deleting topics is left to the administrator."""
         if queue in self.connection.passing_queues:
             self.connection.passing_queues.discard(queue)
             self._client.broadcasts.delete(queue)
@@ -143,20 +144,20 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 self._purge(queue)
 
     def exchange_delete(self, exchange: str, if_unused: bool = False, nowait: bool = False) -> None:
-        """Its queues keep their messages."""
+        """Delete an exchange and its bindings. The queues keep their messages."""
         if not (if_unused and self._client.bindings.of_exchange(exchange)):
             self._client.bindings.remove(lambda binding: binding.exchange == exchange)
             self.state.exchanges.pop(exchange, None)
 
     def get_table(self, exchange: str) -> list[tuple[str, str | None, str]]:
-        """The bindings of an exchange in kombu's form."""
+        """Return the bindings of an exchange in kombu's format."""
         return [self._row_of(binding) for binding in self._client.bindings.of_exchange(exchange)]
 
     def _row_of(self, binding: Binding) -> Any:
         return self._kind_of(binding).prepare_bind(binding.queue, binding.exchange, binding.key, None)
 
     def _kind_of(self, binding: Binding) -> Any:
-        """The stored type counts, since a sender may name an exchange without declaring it."""
+        """Return the exchange type stored with the binding, since a sender may use an exchange without declaring it."""
         return self.exchange_types.get(binding.kind) or self.exchange_types["direct"]
 
     def after_reply_message_received(self, queue: str) -> None:
@@ -188,7 +189,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             raise OperationalError(f"the brokers did not confirm the message: {error}") from error
 
     def _route(self, message: dict[str, Any], exchange: str, routing_key: str, mandatory: bool) -> tuple[list[str], bool]:
-        """The lasting queues that get a message, and whether it also goes to the processes that listen to the exchange."""
+        """Return the durable queues that get a message, and whether it also goes to the exchange's temporary queues."""
         is_task, options = "task" in (message.get("headers") or {}), self._client.cluster.options
         if not exchange:
             is_reply = not is_task and self._is_reply_queue(routing_key, message)
@@ -199,7 +200,11 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             self._declare_task_queues(exchange)
         bindings = self._client.bindings.of_exchange(exchange)
         queues = sorted(
-            {one.queue for one in bindings if self._kind_of(one).lookup([self._row_of(one)], exchange, routing_key, None)}
+            {
+                binding.queue
+                for binding in bindings
+                if self._kind_of(binding).lookup([self._row_of(binding)], exchange, routing_key, None)
+            }
         )
         # The first listener creates the topic of an exchange.
         has_listeners = self._exists(exchange_topic(options, exchange))
@@ -217,7 +222,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return [], False
 
     def _is_reply_queue(self, queue: str, message: dict[str, Any]) -> bool:
-        """A result of `rpc://` has a correlation id, which saves asking the cluster for a lasting queue of that name."""
+        """Return whether this is a temporary reply queue. A correlation id (`rpc://`) saves looking for a topic of that name."""
         if queue in self.connection.lasting_queues or not _REPLY_QUEUE.fullmatch(queue):
             return False
         topic = QueueTopics.of(self._client.cluster.options, queue).waiting[0]
@@ -231,7 +236,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             return False
 
     def _declare_task_queues(self, exchange: str) -> None:
-        """Celery declares only one queue. The application's others must get the task, too, even before their first worker."""
+        """Declare all of the app's queues on this exchange. Celery declares only one, but the others must get the task too."""
         for app in list(_get_active_apps()):
             if app.configured and self.connection.urls[0] in str(app.conf.broker_write_url):
                 for queue in list(app.amqp.queues.values()):
@@ -275,7 +280,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return self._from_mailbox(queue, mailbox, no_ack)
 
     def deliver_one(self) -> bool:
-        """Give the next message to its consumer, remote control before tasks. Whether there was one."""
+        """Pass the next message to its consumer, remote control before tasks. Return whether there was one."""
         for queue, (no_ack, callback) in list(self._receivers.items()):
             if (mailbox := self._mailbox(queue)) and (message := self._from_mailbox(queue, mailbox, no_ack)):
                 callback(message)
@@ -283,13 +288,13 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         self._report_dead()
         while self._intake is not None and (delivery := self._intake.next()):
             try:
-                message = self._message(delivery.lane.queue, delivery.value, delivery.count)
+                message = self._message(delivery.subscription.queue, delivery.value, delivery.count)
             except Exception as error:  # noqa: BLE001 - anybody may have written the record
-                self._intake.bury(delivery, f"it cannot be parsed: {error!r}")
+                self._intake.dead_letter(delivery, f"it cannot be parsed: {error!r}")
                 continue
             message.delivery = delivery
-            no_ack, callback = self._receivers[delivery.lane.queue]
-            self._unsettled[message.delivery_tag] = message
+            no_ack, callback = self._receivers[delivery.subscription.queue]
+            self._unacked[message.delivery_tag] = message
             if no_ack:
                 self.basic_ack(message.delivery_tag)
             try:
@@ -302,11 +307,11 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         return False
 
     def _report_dead(self) -> None:
-        """In the worker's own thread, where Celery also calls its backend and errbacks for a lost task."""
+        """Mark dead tasks as failed. This runs in the worker's main thread, where Celery also reports lost tasks."""
         while self._intake is not None and self._intake.dead:
             delivery, reason = self._intake.dead.popleft()
             try:
-                mark_as_failed(self._message(delivery.lane.queue, delivery.value, delivery.count), reason)
+                mark_as_failed(self._message(delivery.subscription.queue, delivery.value, delivery.count), reason)
             except Exception:  # noqa: BLE001 - the task is safe in the dead-letter topic, and the worker must go on
                 log.exception("Could not mark the dead task %s as failed in the result backend", identify(delivery.value)[0])
 
@@ -319,7 +324,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 continue
             if not no_ack:
                 message.mailbox = mailbox
-                self._unsettled[message.delivery_tag] = message
+                self._unacked[message.delivery_tag] = message
             return message
         return None
 
@@ -335,18 +340,20 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def basic_ack(self, delivery_tag: str, multiple: bool = False) -> None:
         if multiple:
-            for earlier in [tag for tag in self._unsettled if int(tag) < int(delivery_tag)]:
+            for earlier in [tag for tag in self._unacked if int(tag) < int(delivery_tag)]:
                 self.basic_ack(earlier)
-        message = self._unsettled.pop(delivery_tag, None)
+        message = self._unacked.pop(delivery_tag, None)
         if message is None or message.delivery is None or self._intake is None:
             return
-        if message.flaw or message.errors:
-            self._intake.bury(message.delivery, f"it cannot be parsed: {message.flaw or repr(message.errors[0][1])}")
+        if message.decode_error or message.errors:
+            self._intake.dead_letter(
+                message.delivery, f"it cannot be parsed: {message.decode_error or repr(message.errors[0][1])}"
+            )
         else:
             self._intake.finish(message.delivery)
 
     def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:
-        message = self._unsettled.pop(delivery_tag, None)
+        message = self._unacked.pop(delivery_tag, None)
         if message is None:
             return
         if message.delivery is None or self._intake is None:
@@ -358,14 +365,14 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             # Celery also rejects a task whose retry could not be sent.
             self._intake.requeue(message.delivery)
         else:
-            self._intake.bury(message.delivery, "the worker rejected it, or does not know such a task")
+            self._intake.dead_letter(message.delivery, "the worker rejected it, or does not know such a task")
 
     def basic_recover(self, requeue: bool = False) -> None:
-        for delivery_tag in list(self._unsettled):
+        for delivery_tag in list(self._unacked):
             self.basic_reject(delivery_tag, requeue=True)
 
     def close(self) -> None:
-        """In a forked child it leaves alone what is the parent's."""
+        """Close the channel. In a forked child this does not touch the consumers and queues, which belong to the parent."""
         if not self.closed and self._process == os.getpid():
             for consumer_tag in list(self._tag_to_queue):
                 self.basic_cancel(consumer_tag)
@@ -374,5 +381,5 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             for queue in self._bound_mailboxes & self.connection.passing_queues:
                 self.queue_delete(queue)
         self._intake = None
-        self._unsettled.clear()
+        self._unacked.clear()
         super().close()

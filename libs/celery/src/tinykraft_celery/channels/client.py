@@ -1,4 +1,4 @@
-"""What all of kombu's connections with the same options share in one process. A forked child begins with nothing."""
+"""The Kafka clients that all kombu connections with the same options share within a process. A forked child gets new ones."""
 
 import os
 from weakref import WeakSet
@@ -14,7 +14,7 @@ from tinykraft_celery.tasks.sender import Sender
 
 
 class Client:
-    """Got from `client_for`."""
+    """The connection pool, producer and caches for one set of options. Get it from `client_for`."""
 
     def __init__(self, options: Options) -> None:
         self.cluster = Cluster(options)
@@ -23,19 +23,20 @@ class Client:
         self.bindings = Bindings(self.producer)
         self.broadcasts = Broadcasts(self.cluster)
         self.revocations = History()
+        # The open kombu connections.
         self.users: WeakSet[object] = WeakSet()
-        # The users on which a Celery worker takes tasks.
+        # The connections on which a Celery worker consumes tasks.
         self.workers: WeakSet[object] = WeakSet()
 
     def leave(self, user: object) -> None:
-        """The last one closes the idle connections."""
+        """Unregister a kombu connection. After the last one, close the idle connections to the brokers."""
         self.users.discard(user)
         self.workers.discard(user)
         if not self.users:
             self.cluster.close()
 
 
-# By process id as well, because servers such as uWSGI fork without running Python's fork hooks.
+# The key includes the process id, because servers such as uWSGI fork without running Python's fork hooks.
 _clients: dict[tuple[int, Options], Client] = {}
 
 

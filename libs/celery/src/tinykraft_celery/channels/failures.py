@@ -1,4 +1,4 @@
-"""Tells Celery's result backend of a task that the transport has moved to the dead-letter topic without running it again."""
+"""Reports a task as failed to Celery's result backend, after the transport has moved it to the dead-letter topic."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ from kombu.serialization import prepare_accept_content
 
 
 def mark_as_failed(message: Any, reason: str) -> None:
-    """As when a task's process dies: its result, the rest of its chain and its chord fail, and errbacks are called."""
+    """Fail the task as Celery does when its process dies: its result, chain and chord fail, and errbacks are called."""
     task = current_app.tasks.get(message.headers.get("task"))
     if task is None:
         return

@@ -30,7 +30,7 @@ SENT_AT = "sent_at"
 
 
 def revocations_topic(options: Options, exchange: str) -> Topic:
-    """For the remote control that uses this exchange. Each record has the id of one task as its key."""
+    """Return the topic for the revocations of this control exchange. Each record has the id of one task as its key."""
     topic = exchange_topic(options, f"{exchange}.revoked")
     kept = {"retention.ms": str(int(options.retention_days * DAY_MS)), "segment.ms": str(DAY_MS)}
     return replace(topic, configs=tuple((dict(topic.configs) | kept).items()))
@@ -59,7 +59,7 @@ def _revoked_by(message: Mapping[str, Any]) -> list[str]:
 
 
 def stored(cluster: Cluster, exchange: str, limit: int) -> dict[str, float]:
-    """The last `limit` ids, each with the time of its latest revocation. Raises Unavailable if the cluster cannot be reached."""
+    """Return the last `limit` revoked ids with their revocation times. Raises Unavailable if the cluster cannot be reached."""
     try:
         return cluster.persist(lambda: _read(cluster, revocations_topic(cluster.options, exchange), limit))
     except Refused as error:
@@ -79,20 +79,20 @@ def _read(cluster: Cluster, topic: Topic, limit: int) -> dict[str, float]:
 
 
 class History:
-    """When ids were revoked, for the thread in which a worker receives tasks. `revoked` is Celery's LimitedSet of ids."""
+    """A worker's revocation times. It is not thread-safe. The parameter `revoked` is Celery's LimitedSet of revoked ids."""
 
     def __init__(self) -> None:
         self._times: dict[str, float] = {}
 
     def recall(self, revoked: Any, times: dict[str, float]) -> None:
-        """Celery's set gets the revocations that have not expired, with their true age."""
+        """Load stored revocations, and add the unexpired ones to Celery's set with their original age."""
         self._times = times
         for task_id, revoked_at in times.items():
             if task_id not in revoked:
                 _add_unless_expired(revoked, task_id, revoked_at)
 
     def deliver(self, revoked: Any, receive: Callable[[Any], None], message: Any) -> None:
-        """Celery looks a task up in its set while it receives it, so an expired id is there only for that moment, if at all."""
+        """Call `receive`. During that call, the task's id is in Celery's set only if the revocation applies to this message."""
         task_id = str(message.headers.get("id"))
         revoked_at = self._times.get(task_id, 0)
         # Celery's set has no public way to ask for the age of one item.

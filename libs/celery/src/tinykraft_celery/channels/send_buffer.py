@@ -20,12 +20,12 @@ OUTAGE_WINDOW_S = REQUEST_TIMEOUT_S + 2
 
 
 def is_unreachable(cluster: Cluster) -> bool:
-    """Whether the background threads of this process have lately failed to reach the brokers."""
+    """Return whether the background threads of this process have recently failed to reach the brokers."""
     return cluster.outage_at > 0 and time.monotonic() < cluster.outage_at + OUTAGE_WINDOW_S
 
 
 class SendBuffer:
-    """A message is a function that sends it, and that is called again if it raises OperationalError or Unavailable."""
+    """A queue of functions that each send one message. One that raises OperationalError or Unavailable is called again."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -37,7 +37,7 @@ class SendBuffer:
         self._loop.start()
 
     def add(self, message: Callable[[], None]) -> None:
-        """A full buffer slows the caller down to the brokers' speed. During an outage it drops the oldest message instead."""
+        """Queue a message. If the buffer is full this blocks, or during an outage drops the oldest message."""
         if not self._wait_until(lambda: len(self._messages) < MESSAGES_MAX) and time.monotonic() >= self._warn_at:
             self._warn_at = time.monotonic() + LOG_EVERY_S
             log.warning("%d events and replies wait for the brokers; the oldest are dropped", MESSAGES_MAX)

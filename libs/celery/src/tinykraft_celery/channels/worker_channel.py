@@ -1,4 +1,4 @@
-"""What Celery's remote control and monitoring need of a channel beyond AMQP's operations.
+"""Extends the kombu channel with what Celery's remote control and monitoring need beyond AMQP's operations.
 
 Revocations are stored, and a worker reads them before it takes a task (`revocations`). A worker's events and replies leave
 through a buffer (`send_buffer`): Celery sends them from its main loop, which also enforces time limits and handles signals,
@@ -27,7 +27,7 @@ HURRIED_CLOSE_S = 0.5
 
 
 class WorkerChannel(Channel):
-    """The channel of every connection. Outside a Celery worker it only stores revocations and notes when a task was sent."""
+    """The channel of every connection. Outside a Celery worker it only stores revocations and timestamps each task."""
 
     _buffer: SendBuffer | None = None
     _takes_tasks = False
@@ -68,7 +68,7 @@ class WorkerChannel(Channel):
     def _is_buffered(self, message: dict[str, Any], exchange: str) -> bool:
         if exchange:
             return exchange == current_app.conf.event_exchange or (exchange.startswith("reply.") and exchange.endswith(".pidbox"))
-        # The main loop also sends results of `rpc://`: that of a task that it is about to kill for its time limit, for one.
+        # The main loop also sends `rpc://` results, e.g. that of a task that it is about to kill for its time limit.
         is_result = "correlation_id" in message["properties"] and not message.get("headers")
         return is_result and is_unreachable(self._client.cluster)
 
@@ -80,7 +80,7 @@ class WorkerChannel(Channel):
             super().close()
 
     def _is_cut_off(self) -> bool:
-        """Whether there is an outage in which no broker responds, so that waiting for acknowledgements is of no use."""
+        """Return whether no broker responds, so that it is useless to wait for acknowledgements."""
         if self.closed or not is_unreachable(self._client.cluster):
             return False
         try:

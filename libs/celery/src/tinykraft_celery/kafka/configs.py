@@ -1,4 +1,4 @@
-"""Reading and changing the settings of a topic or of a share group."""
+"""Reads and changes the configuration of a Kafka topic or share group."""
 
 from tinykraft_wire.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -21,7 +21,7 @@ SIZE_LIMIT = "max.message.bytes"
 
 
 def describe(cluster: Cluster, broker: Address, kind: str, name: str, keys: list[str]) -> dict[str, str | None]:
-    """The settings as this broker knows them. `kind` is "topic" or "group"."""
+    """Return these settings as one broker sees them. `kind` is "topic" or "group"."""
     resource = DescribeConfigsResource(resource_type=RESOURCE_TYPES[kind], resource_name=name, configuration_keys=keys)
     result = cluster.ask(broker, DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse).results[0]
     check(result.error_code, "DescribeConfigs", f"{kind} {name}")
@@ -36,7 +36,7 @@ def alter(cluster: Cluster, kind: str, name: str, settings: dict[str, str]) -> N
 
 
 def raise_size_limit(cluster: Cluster, placement: Placement, size: int) -> None:
-    """Let the topic take record batches of this size. A higher limit stays."""
+    """Raise the topic's `max.message.bytes` to `size`, unless it is already higher."""
     limit = describe(cluster, placement.leader(), "topic", placement.name, [SIZE_LIMIT]).get(SIZE_LIMIT)
     if int(limit or 0) < size:
         alter(cluster, "topic", placement.name, {SIZE_LIMIT: str(size)})

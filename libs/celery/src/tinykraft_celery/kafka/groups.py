@@ -1,4 +1,4 @@
-"""A share group from outside: whether the cluster has such groups, its settings, and how far it has come."""
+"""Administers Kafka's share groups (KIP-932): checks that the cluster has them, configures them, and reads their lag."""
 
 from contextlib import suppress
 from typing import NamedTuple
@@ -22,25 +22,25 @@ from tinykraft_celery.topics import Topic
 
 GROUP_RESOURCE = configs.RESOURCE_TYPES["group"]
 RESET, DELIVERIES, WINDOW = "share.auto.offset.reset", "share.delivery.count.limit", "share.partition.max.record.locks"
-# A broker drops a record silently at this limit. It allows 10 unless told otherwise, and never more than 25.
+# A broker silently drops a record at the delivery limit. Brokers allow a limit of up to 10 by default, and 25 at most.
 DELIVERY_LIMITS = (25, 10)
 
 
 class Limits(NamedTuple):
-    """Of a share group. The defaults are Kafka's."""
+    """The limits of a share group. The defaults are Kafka's."""
 
     deliveries: int = 5
-    # How far beyond its oldest unfinished record a partition gives out records.
+    # The in-flight window: how far beyond its oldest unacknowledged record a partition delivers records.
     window: int = 2000
 
 
 class Progress(NamedTuple):
-    """Of a share group in one partition."""
+    """The position of a share group in one partition."""
 
-    # The oldest record that is not finished, and the end of the log.
+    # The offset of the oldest unacknowledged record, and the log end offset.
     start: int
     end: int
-    # Waiting or held.
+    # The number of records that are waiting or in flight.
     unfinished: int
 
 
@@ -60,7 +60,7 @@ def require_share_groups(cluster: Cluster) -> None:
 
 
 def prepare_group(cluster: Cluster, topic: Topic) -> Limits:
-    """Make the topic's group begin with the oldest task. By default it would skip all that were sent before its first fetch."""
+    """Configure the topic's share group and return its limits. By default it would skip tasks sent before its first fetch."""
     placement = cluster.place(topic)
     group = placement.name
     leaders = sorted({placement.leader(partition) for partition in range(len(placement.leaders))})
@@ -96,9 +96,9 @@ def _set(cluster: Cluster, group: str, settings: dict[str, str]) -> None:
 
 
 def progress_of(cluster: Cluster, placement: Placement) -> list[Progress]:
-    """By partition. A group that has not fetched yet stands at the beginning."""
+    """Return the progress of the topic's share group in each partition. A new group is at the start of the log."""
     group, partitions = placement.name, range(len(placement.leaders))
-    # Before the group's lag, so that a record that arrives between the two does not look finished.
+    # Read the ends before the lag, so that a record that arrives in between does not seem to be acknowledged.
     ends = [offset_of(cluster, placement, LATEST, partition) for partition in partitions]
     topics = [DescribeShareGroupOffsetsRequestTopic(topic_name=placement.name, partitions=list(partitions))]
     request = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=topics)])

@@ -1,7 +1,8 @@
-"""What one member of a share group holds, and what it has yet to tell the brokers about that. No I/O and no clock.
+"""Tracks the record locks of one share group member (KIP-932) and its unsent acknowledgements. It does no I/O.
 
-A broker takes all acknowledgements of a partition or none, so one lock that was lost spoils a request; each is then sent alone.
-A record that comes again, after a change of leader or a lost lock, is not run again if this member still has it or finished it.
+A broker applies all acknowledgements of a partition or none, so one expired lock fails a whole request; each is then retried
+alone. A record that is redelivered, after a change of leader or an expired lock, is not run again if this member still holds it
+or has finished it.
 """
 
 import math
@@ -12,14 +13,14 @@ from typing import NamedTuple
 from tinykraft_wire.protocol.messages.share_acknowledge import AcknowledgeType
 from tinykraft_wire.protocol.types import UUID
 
-# Acknowledgements wait this long for a fetch to carry them, before they get a request of their own.
+# Acknowledgements wait this long to be piggybacked on a fetch, before they are sent in a request of their own.
 LINGER_S = 0.025
 FINISHED_MAX = 10_000
 RENEWALS_PER_LOCK = 3
 
 
 class Position(NamedTuple):
-    """Of a record."""
+    """The location of a record."""
 
     topic_id: UUID
     partition: int
@@ -28,7 +29,7 @@ class Position(NamedTuple):
 
 @dataclass(eq=False, slots=True)
 class Ack:
-    """What is to be said about a record, and from when on."""
+    """An acknowledgement or lock renewal to be sent at the time `due`. With `alone` it needs a request of its own."""
 
     position: Position
     kind: AcknowledgeType
@@ -37,22 +38,20 @@ class Ack:
 
 
 class Locks:
-    """Tracks the records that a share group member has acquired, and the acknowledgements that it still has to send.
-
-    Times are those of one monotonic clock, in seconds.
-    """
+    """The acquired records of one member. Times are in seconds of a monotonic clock."""
 
     def __init__(self) -> None:
         self.lock_s = 30.0
         self.acquired_at = 0.0
         # The next renewal of each record that is held.
         self.held: dict[Position, Ack] = {}
+        # Acknowledgements that the broker has not confirmed yet.
         self.settled: dict[Position, Ack] = {}
-        # Accepted too late, oldest first.
+        # Records that were finished after their lock had expired, oldest first.
         self._finished: dict[Position, None] = {}
 
     def acquired(self, position: Position, now: float) -> bool:
-        """Whether the record is new to this member."""
+        """Register a fetched record, and return whether it is new to this member and so has to be run."""
         self.acquired_at = now
         earlier = self.settled.pop(position, None)
         if position in self._finished or (earlier is not None and earlier.kind == AcknowledgeType.ACCEPT):
@@ -64,30 +63,33 @@ class Locks:
         return is_new
 
     def settle(self, position: Position, kind: AcknowledgeType, now: float) -> None:
-        """Nothing happens if the record is not held."""
+        """Queue an acknowledgement. This does nothing if the record is not held."""
         if self.held.pop(position, None) is not None:
             self.settled[position] = Ack(position, kind, now + LINGER_S)
 
     def next_due(self, partitions: Collection[int]) -> float:
-        return min((ack.due for acks in (self.settled, self.held) for ack in _of(acks, partitions)), default=math.inf)
+        return min((ack.due for acks in (self.settled, self.held) for ack in _in_partitions(acks, partitions)), default=math.inf)
 
     def is_urgent(self, partitions: Collection[int], now: float) -> bool:
-        """Whether something is due that a fetch cannot carry."""
-        return any(ack.alone for ack in _of(self.settled, partitions)) or any(
-            ack.due <= now for ack in _of(self.held, partitions)
+        """Return whether a renewal or a single retry is due, which cannot be piggybacked on a fetch."""
+        return any(ack.alone for ack in _in_partitions(self.settled, partitions)) or any(
+            ack.due <= now for ack in _in_partitions(self.held, partitions)
         )
 
     def take_for_fetch(self, partitions: Collection[int]) -> list[Ack]:
-        """They stay here until they are `stored` or `refused`."""
-        return _of(self.settled, partitions)
+        """Return the acknowledgements to piggyback on a fetch. They stay queued until `stored` or `refused` is called."""
+        return _in_partitions(self.settled, partitions)
 
     def take(self, partitions: Collection[int], now: float) -> list[Ack]:
-        """For a request of their own. Renewals that are due soon go along."""
+        """Return the acknowledgements for a ShareAcknowledge request, including the renewals that are due soon."""
         soon = now + self.lock_s / RENEWALS_PER_LOCK / 2
-        acks = _of(self.settled, partitions) + [ack for ack in _of(self.held, partitions) if ack.due <= soon]
+        acks = _in_partitions(self.settled, partitions) + [
+            ack for ack in _in_partitions(self.held, partitions) if ack.due <= soon
+        ]
         return [ack for ack in acks if ack.alone][:1] or acks
 
     def stored(self, acks: list[Ack], sent_at: float) -> None:
+        """Record that the broker has confirmed these acknowledgements."""
         for ack in acks:
             ack.alone = False
             if ack.kind == AcknowledgeType.RENEW:
@@ -96,7 +98,7 @@ class Locks:
                 del self.settled[ack.position]
 
     def refused(self, acks: list[Ack]) -> bool:
-        """The broker says that one of these, all of one partition, is not this member's. Whether it is known which."""
+        """Handle the broker's error that one of these locks of a partition was lost. Return whether it is known which one."""
         if len(acks) > 1:
             for ack in acks:
                 ack.alone = True
@@ -112,10 +114,10 @@ class Locks:
         return True
 
     def keep_only(self, topic_id: UUID) -> None:
-        """The topic may have been deleted and made again."""
+        """Forget the records of other topic ids, since the topic may have been deleted and created again."""
         self.held = {position: ack for position, ack in self.held.items() if position.topic_id == topic_id}
         self.settled = {position: ack for position, ack in self.settled.items() if position.topic_id == topic_id}
 
 
-def _of(acks: dict[Position, Ack], partitions: Collection[int]) -> list[Ack]:
+def _in_partitions(acks: dict[Position, Ack], partitions: Collection[int]) -> list[Ack]:
     return [ack for ack in acks.values() if ack.position.partition in partitions]

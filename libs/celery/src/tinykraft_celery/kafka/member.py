@@ -1,7 +1,7 @@
-"""A member of the share group of one topic: its heartbeats, and a session at each broker that leads a partition.
+"""A member of the share group (KIP-932) of one topic: it sends heartbeats, and keeps a share session with each leader.
 
-It fetches from all partitions, not only from those assigned to it, which brokers allow: with an assignment, the tasks in a busy
-worker's partitions would wait while others are idle. All of it runs in the background, whatever the worker's own thread does.
+It fetches from all partitions and not only from those assigned to it, which brokers allow. Otherwise the tasks in a busy worker's
+partitions would wait while other workers are idle. It runs in background threads, independently of the worker's own.
 """
 
 import base64
@@ -26,14 +26,14 @@ from tinykraft_celery.options import Address
 from tinykraft_celery.topics import Topic
 
 JOIN, LEAVE = 0, -1
-# The first assignment says that the group's state is ready. Heartbeats come quickly until then, but not for ever.
+# The first assignment shows that the group is ready. Until then heartbeats are sent at this interval, for a limited time.
 QUICK_BEAT_S, QUICK_FOR_S = 0.1, 5.0
-# A silent coordinator must not keep the member from following a new leader for long.
+# An unresponsive coordinator must not keep the member from following a new leader for long.
 BEAT_TIMEOUT_S = 3.0
 
 
 class Member:
-    """`join`, `start`, and at last `close`."""
+    """One share group membership. Call `join`, then `start`, and finally `close`."""
 
     def __init__(self, cluster: Cluster, topic: Topic, holder: Holder, mutex: threading.Condition) -> None:
         self.topic, self._cluster = topic, cluster
@@ -42,34 +42,34 @@ class Member:
         self.membership = Membership(cluster, topic.name, member_id, self.locks, holder, mutex)
         self.sessions: dict[tuple[Address, UUID, tuple[int, ...]], Session] = {}
         self._epoch, self._is_assigned = JOIN, False
-        self._joined_at = self._beat_at = 0.0
-        self._keeper = Loop(f"{topic.name} (member)", cluster, self._beat, self._follow_leaders)
+        self._joined_at = self._heartbeat_at = 0.0
+        self._loop = Loop(f"{topic.name} (member)", cluster, self._heartbeat_if_due, self._follow_leaders)
 
     def join(self) -> None:
-        """One attempt, in the caller's thread, so that a refusal reaches it."""
-        self._beat()
+        """Try once to join the group. This runs in the caller's thread, so that the caller gets the error."""
+        self._heartbeat_if_due()
 
     def start(self) -> None:
-        self._keeper.start()
+        self._loop.start()
 
     @property
     def is_starting(self) -> bool:
         return not self.sessions and time.monotonic() < self._joined_at + QUICK_FOR_S
 
     def settle(self, position: Position, kind: AcknowledgeType) -> None:
-        """With the mutex held."""
+        """Queue an acknowledgement. The caller must hold the mutex."""
         self.locks.settle(position, kind, time.monotonic())
         for session in self.sessions.values():
             session.loop.wake(LINGER_S)
 
     def close(self) -> None:
-        """What is still held, the brokers release."""
-        self._keeper.stop()
+        """Stop the threads and leave the group. The brokers release the records that are still held."""
+        self._loop.stop()
         with self.membership.mutex:
             sessions = list(self.sessions.values())
         for session in sessions:
             session.stop()
-        for loop in (self._keeper, *(session.loop for session in sessions)):
+        for loop in (self._loop, *(session.loop for session in sessions)):
             loop.join(time_left())
         with suppress(TransportError):
             self._heartbeat(LEAVE)
@@ -85,14 +85,14 @@ class Member:
         with within(REQUEST_TIMEOUT_S if epoch == JOIN else BEAT_TIMEOUT_S):
             return self._cluster.ask(self._cluster.coordinator(self.topic.name), request, ShareGroupHeartbeatResponse)
 
-    def _beat(self) -> float:
-        if time.monotonic() >= self._beat_at:
+    def _heartbeat_if_due(self) -> float:
+        if time.monotonic() >= self._heartbeat_at:
             if self._epoch == JOIN:
                 # At every join: a cluster that has lost its data has lost the group's settings, too.
                 self.limits, self._joined_at = prepare_group(self._cluster, self.topic), time.monotonic()
             response = self._heartbeat(self._epoch)
-            forgotten = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
-            if self._epoch != JOIN and response.error_code in forgotten:
+            unknown_member = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.GROUP_ID_NOT_FOUND)
+            if self._epoch != JOIN and response.error_code in unknown_member:
                 self._epoch = JOIN
                 return 0
             check(response.error_code, "Read", f"group {self.topic.name}", response.error_message)
@@ -101,11 +101,11 @@ class Member:
                 self._is_assigned = True
                 self._cluster.forget()  # the topic may have new partitions
             is_quick = not self._is_assigned and self.is_starting
-            self._beat_at = time.monotonic() + (QUICK_BEAT_S if is_quick else response.heartbeat_interval_ms / 1000)
-        return self._beat_at - time.monotonic()
+            self._heartbeat_at = time.monotonic() + (QUICK_BEAT_S if is_quick else response.heartbeat_interval_ms / 1000)
+        return self._heartbeat_at - time.monotonic()
 
     def _follow_leaders(self) -> float:
-        """It asks the cluster only after an error or a new assignment."""
+        """Keep one session for each partition leader. The metadata is fetched again only after an error or a new assignment."""
         if not self._is_assigned:
             if self.is_starting:
                 return NEVER
@@ -115,12 +115,16 @@ class Member:
             )
         placement = self._cluster.place(self.topic)
         wanted = [
-            (leader, placement.id, tuple(partition for partition, its in enumerate(placement.leaders) if its == leader))
+            (
+                leader,
+                placement.id,
+                tuple(partition for partition, its_leader in enumerate(placement.leaders) if its_leader == leader),
+            )
             for leader in dict.fromkeys(placement.leaders)
             if leader is not None
         ]
         with self.membership.mutex:
-            if set(wanted) != set(self.sessions) and not self._keeper.stopping:
+            if set(wanted) != set(self.sessions) and not self._loop.stopping:
                 self.locks.keep_only(placement.id)
                 for key in set(self.sessions) - set(wanted):
                     self.sessions.pop(key).stop()
@@ -133,4 +137,4 @@ class Member:
 
     def _refresh_metadata(self) -> None:
         self._cluster.forget()
-        self._keeper.wake()
+        self._loop.wake()

@@ -1,7 +1,7 @@
-"""Writing records: `send` returns when all in-sync replicas have them, or raises.
+"""An idempotent, synchronous Kafka producer: `send` returns when all in-sync replicas have the records, or raises.
 
-Invariant: its retries double nothing. A batch is repeated with the same producer id and sequence number, which the broker
-recognises. Each thread borrows an id for the time of a send, so threads do not wait for each other.
+Retries write no duplicates, because a batch is repeated with the same producer id and sequence number. Each thread borrows a
+producer id from a pool for the duration of a send, so threads do not wait for each other.
 """
 
 import os
@@ -31,11 +31,15 @@ from tinykraft_celery.topics import RECORD_ROOM_BYTES, Topic, size_limit
 BATCH_BYTES = 16 << 10
 RECORD_OVERHEAD_BYTES = 64
 IDLE_IDENTITIES_MAX = 64
-_FORGOTTEN = (ErrorCode.UNKNOWN_PRODUCER_ID, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.INVALID_PRODUCER_EPOCH)
+_UNKNOWN_PRODUCER_ERRORS = (
+    ErrorCode.UNKNOWN_PRODUCER_ID,
+    ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+    ErrorCode.INVALID_PRODUCER_EPOCH,
+)
 
 
 class Outgoing(NamedTuple):
-    """A record to write. One without a value deletes its key."""
+    """A record to write. Without a value it is a tombstone."""
 
     key: bytes | None
     value: bytes | None = None
@@ -49,6 +53,8 @@ class Outgoing(NamedTuple):
 
 @dataclass
 class _Identity:
+    """A producer id and epoch, with the next sequence number for each partition."""
+
     id: int
     epoch: int
     # A forked child must not continue its parent's sequences: the broker would drop its records as duplicates.
@@ -66,7 +72,7 @@ class _Batch:
 
 
 class Producer:
-    """For any number of threads."""
+    """Writes records with `acks=all`. It is thread-safe."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -74,13 +80,13 @@ class Producer:
         self._round_robin = count(os.getpid())
 
     def send(self, topic: Topic, records: Sequence[Outgoing], seconds: float | None = None) -> None:
-        """Records with a key go to partition 0, others to each in turn. After Unavailable they may have been written."""
-        for some in _batches(records):
-            self._send_batch(_Batch(topic, some), seconds)
+        """Write records with a key to partition 0, and others round robin. After Unavailable they may have been written."""
+        for batch in _batches(records):
+            self._send_batch(_Batch(topic, batch), seconds)
 
     def _send_batch(self, batch: _Batch, seconds: float | None) -> None:
         self.cluster.persist(lambda: self._attempt(batch), seconds)
-        # Not after a failure: nobody knows then which sequence number comes next.
+        # The id is reused only after a success, because after a failure the next sequence number is unknown.
         assert batch.identity is not None
         self._idle.append(batch.identity)
 
@@ -101,17 +107,17 @@ class Producer:
             topic_data=[TopicProduceData(name=placement.name, topic_id=placement.id, partition_data=data)],
         )
         result = self.cluster.ask(placement.leader(batch.partition), request, ProduceResponse).responses[0].partition_responses[0]
-        if result.error_code in _FORGOTTEN:
+        if result.error_code in _UNKNOWN_PRODUCER_ERRORS:
             batch.identity = None
             raise Unavailable(f"topic {placement.name} has forgotten this producer")
-        if result.error_code == ErrorCode.MESSAGE_TOO_LARGE and self._make_room(placement, batch):
+        if result.error_code == ErrorCode.MESSAGE_TOO_LARGE and self._try_raising_size_limit(placement, batch):
             raise Unavailable(f"max.message.bytes of topic {placement.name} is being raised")
         if result.error_code != ErrorCode.DUPLICATE_SEQUENCE_NUMBER:
             check(result.error_code, "Write", f"topic {placement.name}", result.error_message)
         identity.sequences[placement.id, batch.partition] = add_sequence(sequence, len(batch.records))
 
-    def _make_room(self, placement: Placement, batch: _Batch) -> bool:
-        """The topic was created under a lower limit than the message has passed. Whether this user could raise it."""
+    def _try_raising_size_limit(self, placement: Placement, batch: _Batch) -> bool:
+        """Raise the `max.message.bytes` of a topic that was created with a lower limit. Return whether that was allowed."""
         if self.cluster.options.create:
             needed = sum(record.size for record in batch.records) + RECORD_ROOM_BYTES
             with suppress(Refused):

@@ -1,4 +1,4 @@
-"""Reading a topic without a group: its first and last offsets, its records in order, and the last record of each key."""
+"""Reads a Kafka topic without a consumer group: its first and last offsets, its records, or the last record of each key."""
 
 from collections.abc import Callable, Iterator
 from typing import Generic, TypeVar
@@ -21,14 +21,14 @@ from tinykraft_celery.link import Link
 from tinykraft_celery.topics import Topic
 
 EARLIEST, LATEST = -2, -1
-# A larger batch comes all the same, alone.
+# A broker still returns a larger batch, on its own.
 FETCH_BYTES = 256 << 10
 LOOKUP_BYTES = 16 << 10
 T = TypeVar("T")
 
 
 def offset_of(cluster: Cluster, placement: Placement, which: int, partition: int = 0) -> int:
-    """`which` is EARLIEST or LATEST."""
+    """Return a partition's log start offset if `which` is EARLIEST, or its end offset if it is LATEST."""
     asked = ListOffsetsTopic(name=placement.name, partitions=[ListOffsetsPartition(partition_index=partition, timestamp=which)])
     request = ListOffsetsRequest(replica_id=-1, topics=[asked])
     found = cluster.ask(placement.leader(partition), request, ListOffsetsResponse).topics[0].partitions[0]
@@ -42,7 +42,7 @@ def batches_in(records: Records | None) -> Iterator[tuple[BatchHeader, memoryvie
 
 
 class Reader:
-    """Partition 0 of a topic, from its beginning, for one thread. It has a connection of its own only if it waits."""
+    """Reads partition 0 of a topic from its start. It is not thread-safe. Long polls use a connection outside the pool."""
 
     def __init__(self, cluster: Cluster, topic: Topic) -> None:
         self._cluster = cluster
@@ -63,7 +63,7 @@ class Reader:
         self._topic_id = None
 
     def read(self, wait_s: float = 0) -> list[Record]:
-        """The next records."""
+        """Return the next records, waiting up to `wait_s` seconds for them."""
         self.at_end = False
         placement = self._cluster.place(self.topic)
         found = self._fetch(placement, self.position, FETCH_BYTES, wait_s) if placement.id == self._topic_id else None
@@ -84,10 +84,10 @@ class Reader:
         return records
 
     def begin_again(self) -> None:
-        """The topic is new, or the position was not in it."""
+        """A hook that is called when the position is reset, because the topic is new or the offset was out of range."""
 
     def look_up(self, offsets: list[int], partition: int = 0) -> Iterator[Record]:
-        """The records at these offsets, in the order of the log, without those that it no longer has."""
+        """Yield the records at these offsets in the order of the log, skipping those that have been deleted."""
         placement = self._cluster.place(self.topic)
         wanted, reached = set(offsets), 0
         for offset in sorted(wanted):
@@ -119,7 +119,7 @@ class Reader:
         return response.responses[0].partitions[0]
 
     def interrupt(self) -> None:
-        """From another thread: end the waiting, for good."""
+        """Abort the current long poll and all later ones. Any thread may call this."""
         self._interrupted = True
         if link := self._link:
             link.interrupt()
@@ -130,7 +130,7 @@ class Reader:
 
 
 class Table(Reader, Generic[T]):
-    """A compacted topic as a dictionary. It keeps what `summarize` makes of a record; `look_up` gets the rest."""
+    """A compacted topic as a dictionary `rows`, which maps each key to the result of `summarize` for its last record."""
 
     def __init__(self, cluster: Cluster, topic: Topic, summarize: Callable[[Record], T]) -> None:
         super().__init__(cluster, topic)

@@ -40,9 +40,10 @@ from tinykraft_celery.kafka.reader import FETCH_BYTES, batches_in
 from tinykraft_celery.loop import NEVER, Loop, log
 from tinykraft_celery.options import Address
 
-# It also bounds the healing on Apache Kafka, which notices a closed connection only when it has answered the waiting fetch.
+# The longest wait of a fetch while records are held. It also bounds the redelivery after a crash on Apache Kafka, which notices a
+# closed connection only when it has answered the waiting fetch.
 HOLDING_WAIT_S = 0.25
-# After a fetch that emptied the queue, the worker's own thread gets the interpreter before the next fetch does.
+# A pause after a fetch that emptied the queue, so that the worker's own thread gets the GIL before the next fetch.
 HEAD_START_S = 0.002
 _NOT_HELD = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
 
@@ -56,19 +57,19 @@ class Acquired(NamedTuple):
 
 
 class Credit(NamedTuple):
-    """What a session may fetch. Without records, `wait_s` says when it is to ask again."""
+    """How many records a session may fetch, and how long it may wait. With 0 records, `wait_s` says when to ask again."""
 
     records: int
     wait_s: float = NEVER
 
 
 class Holder(Protocol):
-    """Who takes the records. It is called with the mutex held."""
+    """The consumer of the fetched records, which also controls the flow. Its methods are called with the mutex held."""
 
     def credit(self, session: "Session") -> Credit: ...
 
     def fetched(self, session: "Session", records: list[Acquired]) -> None:
-        """Some request of the session has ended, well or not."""
+        """Called after each request of the session, even a failed one, with the newly acquired records."""
 
 
 @dataclass(frozen=True)
@@ -96,11 +97,11 @@ class Session:
         self._locks, self._mutex = membership.locks, membership.mutex
         self._link = membership.cluster.link(broker)
         self._epoch = INITIAL_EPOCH
-        # The fetch that is on its way, and when the last one began.
+        # The credit of the fetch in flight, and when the last fetch began.
         self.fetching: Credit | None = None
         self.fetched_at = 0.0
-        # Whether records may be waiting. The holder sets it, too, when it keeps the session from looking.
-        self.promising = True
+        # False after an empty fetch. The holder sets it again when it keeps the session from fetching.
+        self.may_have_records = True
         self.loop = Loop(f"{membership.group} (session)", membership.cluster, self._step, finish=self._link.close)
 
     def stop(self) -> None:
@@ -128,19 +129,19 @@ class Session:
             return HEAD_START_S if 0 < self._fetch(self.fetching, acks, now) < asked else 0
         except Exception:
             with self._mutex:
-                self.fetching, self.promising = None, False
+                self.fetching, self.may_have_records = None, False
                 self.membership.holder.fetched(self, [])
             self._on_failure()
             raise
 
     def _wait_s(self, credit: Credit, acks: list[Ack], now: float) -> float:
-        """A record that has just come may be done at once; one that has taken long will not mind waiting a little."""
+        """Return how long a fetch may wait. It delays acknowledgements, which matters most for records that have just arrived."""
         if self._locks.held:
             return min(credit.wait_s, HOLDING_WAIT_S, max(LINGER_S, now - self._locks.acquired_at))
         return min(credit.wait_s, HOLDING_WAIT_S) if acks else credit.wait_s
 
     def _fetch(self, credit: Credit, acks: list[Ack], sent_at: float) -> int:
-        """How many records came."""
+        """Send a ShareFetch request with these acknowledgements, and return the number of new records."""
         epoch, self._epoch = self._epoch, INITIAL_EPOCH  # until it is known that the broker has counted this request
         response = self._link.ask(self._fetch_request(epoch, credit, acks), ShareFetchResponse, wait_s=credit.wait_s)
         self._check(response.error_code, response.error_message)
@@ -148,9 +149,10 @@ class Session:
         partitions = [partition for topic in response.responses for partition in topic.partitions]
         with self._mutex:
             self._locks.lock_s = response.acquisition_lock_timeout_ms / 1000 or self._locks.lock_s
-            self._on_response(acks, {one.partition_index: one.acknowledge_error_code for one in partitions}, sent_at)
+            codes = {partition.partition_index: partition.acknowledge_error_code for partition in partitions}
+            self._on_response(acks, codes, sent_at)
             records = [record for partition in partitions for record in self._acquired(partition)]
-            self.fetching, self.promising = None, bool(records) or epoch == INITIAL_EPOCH
+            self.fetching, self.may_have_records = None, bool(records) or epoch == INITIAL_EPOCH
             self.membership.holder.fetched(self, records)
         for partition in partitions:
             self._check(partition.error_code, partition.error_message)
@@ -161,7 +163,7 @@ class Session:
     def _fetch_request(self, epoch: int, credit: Credit, acks: list[Ack]) -> ShareFetchRequest:
         batches = _batches(acks)
         partitions = [
-            FetchPartition(partition_index=one, acknowledgement_batches=batches.get(one, [])) for one in self._partitions
+            FetchPartition(partition_index=index, acknowledgement_batches=batches.get(index, [])) for index in self._partitions
         ]
         return ShareFetchRequest(
             group_id=self.membership.group,
@@ -179,9 +181,9 @@ class Session:
     def _acquired(self, partition: PartitionData) -> Iterator[Acquired]:
         now = time.monotonic()
         counts = {
-            offset: some.delivery_count
-            for some in partition.acquired_records
-            for offset in range(some.first_offset, some.last_offset + 1)
+            offset: acquired.delivery_count
+            for acquired in partition.acquired_records
+            for offset in range(acquired.first_offset, acquired.last_offset + 1)
         }
         found: dict[int, Record] = {}
         for header, batch in batches_in(partition.records if counts else None):
@@ -199,20 +201,23 @@ class Session:
 
     def _acknowledge(self, acks: list[Ack], sent_at: float) -> None:
         epoch, self._epoch = self._epoch, INITIAL_EPOCH
-        asked = [AcknowledgePartition(partition_index=one, acknowledgement_batches=its) for one, its in _batches(acks).items()]
+        ack_partitions = [
+            AcknowledgePartition(partition_index=index, acknowledgement_batches=batches)
+            for index, batches in _batches(acks).items()
+        ]
         request = ShareAcknowledgeRequest(
             group_id=self.membership.group,
             member_id=self.membership.member_id,
             share_session_epoch=epoch,
             is_renew_ack=any(ack.kind == AcknowledgeType.RENEW for ack in acks),
-            topics=[AcknowledgeTopic(topic_id=self._topic_id, partitions=asked)],
+            topics=[AcknowledgeTopic(topic_id=self._topic_id, partitions=ack_partitions)],
         )
         response = self._link.ask(request, ShareAcknowledgeResponse)
         self._check(response.error_code, response.error_message)
         self._epoch = next_epoch(epoch)
         partitions = [partition for topic in response.responses for partition in topic.partitions]
         with self._mutex:
-            self._on_response(acks, {one.partition_index: one.error_code for one in partitions}, sent_at)
+            self._on_response(acks, {partition.partition_index: partition.error_code for partition in partitions}, sent_at)
             self.membership.holder.fetched(self, [])
         for partition in partitions:
             if partition.error_code not in _NOT_HELD:
@@ -220,13 +225,15 @@ class Session:
 
     def _on_response(self, acks: list[Ack], codes: dict[int, int], sent_at: float) -> None:
         for partition in {ack.position.partition for ack in acks}:
-            its = [ack for ack in acks if ack.position.partition == partition]
+            partition_acks = [ack for ack in acks if ack.position.partition == partition]
             code = codes.get(partition, ErrorCode.NONE)
             if not code:
-                self._locks.stored(its, sent_at)
-            elif code in _NOT_HELD and self._locks.refused(its):
+                self._locks.stored(partition_acks, sent_at)
+            elif code in _NOT_HELD and self._locks.refused(partition_acks):
                 log.info(
-                    "Lost the lock of offset %d of %s; its task may run twice", its[0].position.offset, self.membership.group
+                    "Lost the lock of offset %d of %s; its task may run twice",
+                    partition_acks[0].position.offset,
+                    self.membership.group,
                 )
 
     def _check(self, code: int, detail: str | None) -> None:
@@ -234,7 +241,7 @@ class Session:
 
 
 def _batches(acks: list[Ack]) -> dict[int, list[AcknowledgementBatch]]:
-    """By partition and in order, with neighbours of one kind as one range."""
+    """Group acknowledgements by partition, merging consecutive offsets of the same kind into ranges."""
     found: dict[int, list[AcknowledgementBatch]] = {}
     for ack in sorted(acks, key=lambda ack: ack.position.offset):
         offset, kinds = ack.position.offset, [int(ack.kind)]

@@ -1,11 +1,12 @@
-"""The tasks that a worker has taken and not finished, and every way in which one leaves: done, given back, dead or parked.
+"""Tracks the tasks that a worker has fetched and not finished, and acknowledges, requeues or dead-letters them.
 
-Invariant: a task is accepted at its old place only after it is stored at the new one.
+Invariant: a task that moves to another topic is acknowledged in its queue only after the copy is stored.
 
-Parking: a partition gives out no record further than its window beyond the oldest unfinished one. So one long task would stop
-the queue, and all workers together could hold no more tasks than the window. Before either happens, the oldest held tasks are
-copied to the delayed topic and accepted. The worker's note in that topic is their lease: it is renewed while they are held, and
-a copy is deleted at the end of its task. If the worker dies, the note expires and the copies come due.
+Offloading: a share group delivers only records within a window after the oldest unacknowledged one (Kafka's
+`share.partition.max.record.locks`). So one long task would block the queue, and all workers together could hold no more tasks
+than the window. Before either happens, the worker offloads its oldest tasks: it copies them to the queue's delayed topic,
+acknowledges the originals, and keeps running them. (Record keys and log messages call this "parked".) It deletes a copy when its
+task ends. Meanwhile it renews a lease record in that topic; if it dies, the lease expires and the copies are delivered again.
 """
 
 import threading
@@ -27,21 +28,21 @@ from tinykraft_celery.tasks import records
 from tinykraft_celery.tasks.references import as_reference
 from tinykraft_celery.topics import DUE, QueueTopics, Topic
 
-# Tasks that end sooner are neither parked nor reported.
+# Tasks that end sooner are neither offloaded nor counted in the lease record.
 LONG_S = 1.0
-PARKED_LEASE_S = 15.0
-NOTE_TTL_S = 10.0
+OFFLOAD_LEASE_TTL_S = 15.0
+LEASE_TTL_S = 10.0
 RENEW_EVERY_S = 4.0
 WRITE_TIMEOUT_S = 3.0
-# A large task gets more time than that.
+# The timeout of a write grows with its size at this rate.
 WRITE_BYTES_PER_S = 4 << 20
-# A window counts as full from this part on, since notes leave out the tasks that were taken in the last second.
+# A window counts as full from this fraction on, since the counts in the leases omit the tasks of the last second.
 FULL = 0.9
 
 
 @dataclass(eq=False)
-class Lane:
-    """One level of priority of one queue."""
+class Subscription:
+    """A worker's share group membership for one priority level of one queue. Each level has its own topic."""
 
     queue: str
     level: int
@@ -50,42 +51,44 @@ class Lane:
 
     @property
     def priority(self) -> int:
-        """With which a task of this lane is sent again."""
+        """The priority with which a task from this topic is sent again."""
         return 0 if self.level == DUE else self.level
 
 
 @dataclass(eq=False, slots=True)
 class Delivery:
-    """A task in this worker."""
+    """A task that this worker has fetched."""
 
-    lane: Lane
+    subscription: Subscription
     position: Position
     value: bytes
-    # Deliveries of earlier records of this task, and of all with this one.
+    # How often the task was delivered before this record was written, and how often in all, including this delivery.
     before: int
     count: int
     since: float = field(default_factory=time.monotonic)
-    # Its key in the delayed topic, from the moment when a copy may be there.
-    parked: bytes | None = None
+    # The key of its offloaded copy in the delayed topic. It is set before the copy is written.
+    offload_key: bytes | None = None
     # Unused; it is kept for callers that pass it.
     renew_at: float = 0
 
 
 @dataclass(eq=False)
 class _Move:
+    """A pending write of a task to the topic `target`, after which the original record is acknowledged."""
+
     delivery: Delivery
-    # None when only a parked copy is to be deleted.
+    # None if the write only deletes an offloaded copy.
     target: Topic | None
     record: Outgoing
     # Called when the record is stored.
     then: Callable[[], None] = lambda: None
 
 
-def _one_batch(moves: list[_Move]) -> list[_Move]:
-    """The first move, and as many of the same kind as fit in one record batch, which a broker stores whole or not at all."""
+def _next_batch(moves: list[_Move]) -> list[_Move]:
+    """Return the first move and others with the same source and target, up to one record batch, which is stored atomically."""
     first, batch, size = moves[0], list[_Move](), 0
     for move in moves:
-        if move.target is first.target and move.delivery.lane is first.delivery.lane:
+        if move.target is first.target and move.delivery.subscription is first.delivery.subscription:
             size += move.record.size
             if batch and size > BATCH_BYTES:
                 break
@@ -93,21 +96,21 @@ def _one_batch(moves: list[_Move]) -> list[_Move]:
     return batch
 
 
-class Custody:
-    """Its public methods need the mutex, and do not wait: a thread of its own does the writing.
+class InFlightTasks:
+    """The unfinished tasks of one channel. Call its methods with the mutex held; a background thread does all I/O.
 
-    `held_by_all` says how many tasks of a queue all workers have noted as held.
+    `held_by_all` returns how many tasks of a queue all workers hold, according to their lease records.
     """
 
     def __init__(self, producer: Producer, mutex: threading.Condition, held_by_all: Callable[[str], int] = lambda _: 0) -> None:
         self._producer, self._cluster, self._mutex, self._held_by_all = producer, producer.cluster, mutex, held_by_all
         self.deliveries: dict[Delivery, None] = {}
         self.moves: list[_Move] = []
-        self._look_at = self._note_at = self._warn_at = 0.0
-        self._note_key = records.new_key(records.HELD)
-        # By delayed topic: what was last noted there, and when.
-        self._notes: dict[Topic, tuple[int, float]] = {}
-        self.loop = Loop("tinykraft-celery (custody)", self._cluster, self._move, self._park, self._note)
+        self._offload_at = self._renew_at = self._warn_at = 0.0
+        self._lease_key = records.new_key(records.HELD)
+        # Maps a delayed topic to the count in this worker's lease record there, and the time when that was written.
+        self._leases: dict[Topic, tuple[int, float]] = {}
+        self.loop = Loop("tinykraft-celery (custody)", self._cluster, self._write_next_batch, self._offload, self._renew_leases)
 
     def take(self, delivery: Delivery) -> None:
         self.deliveries[delivery] = None
@@ -115,81 +118,80 @@ class Custody:
 
     def finish(self, delivery: Delivery) -> None:
         self._settle(delivery, AcknowledgeType.ACCEPT)
-        if delivery.parked:
-            self._plan(_Move(delivery, None, Outgoing(delivery.parked)))
+        if delivery.offload_key:
+            self._enqueue(_Move(delivery, None, Outgoing(delivery.offload_key)))
 
     def requeue(self, delivery: Delivery) -> None:
-        """This delivery counts."""
-        if delivery.parked:
+        """Requeue the task. This attempt counts towards the delivery limit."""
+        if delivery.offload_key:
             self.write_again(delivery, delivery.count)
         else:
             self._settle(delivery, AcknowledgeType.RELEASE)
 
     def give_back(self, delivery: Delivery) -> None:
-        """Through no fault of the task. Releasing keeps its place but costs a delivery, so that is done only once."""
-        if delivery.count == 1 and not delivery.parked:
+        """Requeue a task without blaming it. A release keeps its position but counts as a delivery, so it is used only once."""
+        if delivery.count == 1 and not delivery.offload_key:
             self._settle(delivery, AcknowledgeType.RELEASE)
         else:
             self.write_again(delivery, delivery.count - 1)
 
     def write_again(self, delivery: Delivery, deliveries: int) -> None:
-        """At the end of its queue, with this count."""
+        """Append the task to its queue as a new record with this delivery count."""
         record = Outgoing(None, delivery.value, records.headers(deliveries=deliveries))
-        self._plan(_Move(delivery, delivery.lane.member.topic, record))
+        self._enqueue(_Move(delivery, delivery.subscription.member.topic, record))
 
     def put_off(self, delivery: Delivery, seconds: float) -> None:
-        """Give it back through the delayed topic, so that it does not come again at once."""
+        """Requeue the task through the delayed topic, so that it is delivered again only after `seconds`."""
         due_ms = int((time.time() + seconds) * 1000)
-        headers = records.headers(due=due_ms, level=delivery.lane.priority, deliveries=delivery.count - 1)
-        self._plan(
-            _Move(delivery, delivery.lane.topics.delayed, Outgoing(records.new_key(records.TASK), delivery.value, headers))
-        )
+        headers = records.headers(due=due_ms, level=delivery.subscription.priority, deliveries=delivery.count - 1)
+        record = Outgoing(records.new_key(records.TASK), delivery.value, headers)
+        self._enqueue(_Move(delivery, delivery.subscription.topics.delayed, record))
 
-    def bury(self, delivery: Delivery, reason: str, then: Callable[[], None] = lambda: None) -> None:
+    def dead_letter(self, delivery: Delivery, reason: str, then: Callable[[], None] = lambda: None) -> None:
         task_id, task = records.identify(delivery.value)
-        topic = delivery.lane.topics.dead
+        topic = delivery.subscription.topics.dead
         log.error("Task %s[%s] goes to the dead-letter topic %s: %s", task, task_id, topic.name, reason)
-        headers = records.headers(id=task_id, task=task, reason=reason, level=delivery.lane.priority)
-        self._plan(_Move(delivery, topic, Outgoing(records.new_key(), delivery.value, headers), then))
+        headers = records.headers(id=task_id, task=task, reason=reason, level=delivery.subscription.priority)
+        self._enqueue(_Move(delivery, topic, Outgoing(records.new_key(), delivery.value, headers), then))
 
     def _settle(self, delivery: Delivery, kind: AcknowledgeType) -> None:
         self.deliveries.pop(delivery, None)
-        delivery.lane.member.settle(delivery.position, kind)
+        delivery.subscription.member.settle(delivery.position, kind)
 
-    def _plan(self, move: _Move) -> None:
+    def _enqueue(self, move: _Move) -> None:
         self.deliveries.pop(move.delivery, None)
-        if move.delivery.parked:
-            # A copy that is written after its deletion would come due.
+        if move.delivery.offload_key:
+            # Cancel a pending copy: if it were written after its tombstone, the task would run again.
             self._drop(earlier for earlier in self.moves if earlier.delivery is move.delivery)
         self.moves.append(move)
         self.loop.wake()
 
-    # The thread's steps.
+    # The methods below run in the background thread.
 
-    def _write(self, topic: Topic, *some: Outgoing) -> None:
-        self._producer.send(topic, some, WRITE_TIMEOUT_S + sum(record.size for record in some) / WRITE_BYTES_PER_S)
+    def _write(self, topic: Topic, *outgoing: Outgoing) -> None:
+        self._producer.send(topic, outgoing, WRITE_TIMEOUT_S + sum(record.size for record in outgoing) / WRITE_BYTES_PER_S)
 
-    def _move(self) -> float:
+    def _write_next_batch(self) -> float:
         with self._mutex:
             if not self.moves:
                 return NEVER
-            batch = _one_batch(self.moves)
-            # To the end, so that a topic that cannot be written holds up no other.
+            batch = _next_batch(self.moves)
+            # Move the batch to the end, so that a topic that rejects writes does not block the others.
             self._drop(batch)
             self.moves += batch
         try:
-            self._write(batch[0].target or batch[0].delivery.lane.topics.delayed, *(move.record for move in batch))
+            self._write(batch[0].target or batch[0].delivery.subscription.topics.delayed, *(move.record for move in batch))
         except TaskTooLarge as error:
             if not any(move.record.value for move in batch):
                 raise
             with self._mutex:
                 for move in batch:
-                    self._make_smaller(move, error)
+                    self._handle_too_large(move, error)
             return 0
         with self._mutex:
             self._drop(batch)
             for move in batch:
-                self._moved(move)
+                self._on_stored(move)
             self._mutex.notify_all()
         return 0
 
@@ -197,98 +199,103 @@ class Custody:
         dropped = set(moves)
         self.moves = [move for move in self.moves if move not in dropped]
 
-    def _make_smaller(self, move: _Move, error: TaskTooLarge) -> None:
-        delivery, lane = move.delivery, move.delivery.lane
-        if move.target is lane.member.topic:
+    def _handle_too_large(self, move: _Move, error: TaskTooLarge) -> None:
+        delivery, subscription = move.delivery, move.delivery.subscription
+        if move.target is subscription.member.topic:
             self._drop([move])
-            self.bury(delivery, f"it cannot be written to its queue again: {error}")
+            self.dead_letter(delivery, f"it cannot be written to its queue again: {error}")
         elif move.record.value:
-            log.warning("Storing a reference in place of a task of queue %s: %s", lane.queue, error)
-            move.record = as_reference(move.record, lane.level, delivery.position)
+            log.warning("Storing a reference in place of a task of queue %s: %s", subscription.queue, error)
+            move.record = as_reference(move.record, subscription.level, delivery.position)
 
-    def _moved(self, move: _Move) -> None:
+    def _on_stored(self, move: _Move) -> None:
         delivery = move.delivery
         if move.target is not None:
-            delivery.lane.member.settle(delivery.position, AcknowledgeType.ACCEPT)
-            # After any move but parking itself, the parked copy is not needed any more.
-            if delivery.parked and move.record.key != delivery.parked:
-                self.moves.append(_Move(delivery, None, Outgoing(delivery.parked)))
+            delivery.subscription.member.settle(delivery.position, AcknowledgeType.ACCEPT)
+            # Unless this move wrote the offloaded copy, that copy is now obsolete.
+            if delivery.offload_key and move.record.key != delivery.offload_key:
+                self.moves.append(_Move(delivery, None, Outgoing(delivery.offload_key)))
         move.then()
 
-    def _held_long(self) -> list[Delivery]:
+    def _long_running(self) -> list[Delivery]:
         with self._mutex:
             before = time.monotonic() - LONG_S
-            return [delivery for delivery in self.deliveries if delivery.since <= before and not delivery.parked]
+            return [delivery for delivery in self.deliveries if delivery.since <= before and not delivery.offload_key]
 
-    def _park(self) -> float:
-        if time.monotonic() < self._look_at:
-            return self._look_at - time.monotonic()
+    def _offload(self) -> float:
+        if time.monotonic() < self._offload_at:
+            return self._offload_at - time.monotonic()
         if not self.deliveries:
             return NEVER
-        self._look_at = time.monotonic() + LONG_S
-        held = self._held_long()
-        for lane in {delivery.lane for delivery in held}:
-            threats = self._threats(lane, [delivery for delivery in held if delivery.lane is lane])
+        self._offload_at = time.monotonic() + LONG_S
+        held = self._long_running()
+        for subscription in {delivery.subscription for delivery in held}:
+            blocking = self._blocking_tasks(
+                subscription, [delivery for delivery in held if delivery.subscription is subscription]
+            )
             with self._mutex:
-                for delivery in threats:
+                for delivery in blocking:
                     if delivery in self.deliveries:
-                        delivery.parked = records.parked_key(self._note_key)
-                        until_ms = int((time.time() + PARKED_LEASE_S) * 1000)
-                        headers = records.headers(until=until_ms, level=lane.priority, deliveries=delivery.count)
-                        self.moves.append(
-                            _Move(delivery, lane.topics.delayed, Outgoing(delivery.parked, delivery.value, headers))
-                        )
+                        delivery.offload_key = records.offload_key(self._lease_key)
+                        until_ms = int((time.time() + OFFLOAD_LEASE_TTL_S) * 1000)
+                        headers = records.headers(until=until_ms, level=subscription.priority, deliveries=delivery.count)
+                        copy = Outgoing(delivery.offload_key, delivery.value, headers)
+                        self.moves.append(_Move(delivery, subscription.topics.delayed, copy))
                         self.loop.wake()
         return LONG_S
 
-    def _threats(self, lane: Lane, held: list[Delivery]) -> list[Delivery]:
-        """Those in the older half of a window that is half finished, or is full while further tasks wait."""
-        placement, window = self._cluster.place(lane.member.topic), lane.member.limits.window
+    def _blocking_tasks(self, subscription: Subscription, held: list[Delivery]) -> list[Delivery]:
+        """Return the tasks in the older half of a window that is half acknowledged, or that is full while more tasks wait."""
+        placement, window = self._cluster.place(subscription.member.topic), subscription.member.limits.window
         held = [delivery for delivery in held if delivery.position.topic_id == placement.id]
-        ends = {one: offset_of(self._cluster, placement, LATEST, one) for one in {each.position.partition for each in held}}
+        partitions = {delivery.position.partition for delivery in held}
+        ends = {partition: offset_of(self._cluster, placement, LATEST, partition) for partition in partitions}
         held = [delivery for delivery in held if ends[delivery.position.partition] - delivery.position.offset > window // 2]
-        threats = []
+        blocking = []
         for partition, (start, end, unfinished) in enumerate(progress_of(self._cluster, placement) if held else []):
             finished = end - start - unfinished
-            here = [one for one in held if one.position.partition == partition]
-            older = [one for one in here if one.position.offset < start + window // 2]
+            in_partition = [delivery for delivery in held if delivery.position.partition == partition]
+            older = [delivery for delivery in in_partition if delivery.position.offset < start + window // 2]
             # The start that Apache Kafka reports can lie before records that are finished, though its window has moved on.
-            next_older = [one for one in here if one.position.offset < start + finished + window // 2]
+            next_older = [delivery for delivery in in_partition if delivery.position.offset < start + finished + window // 2]
             if older and finished >= window // 2:
-                threats += older
-            elif next_older and end - start > window and finished + self._held_by_all(lane.queue) >= FULL * window:
-                self._warn_of_full_window(lane)
-                threats += next_older
-        return threats
+                blocking += older
+            elif next_older and end - start > window and finished + self._held_by_all(subscription.queue) >= FULL * window:
+                self._warn_of_full_window(subscription)
+                blocking += next_older
+        return blocking
 
-    def _warn_of_full_window(self, lane: Lane) -> None:
+    def _warn_of_full_window(self, subscription: Subscription) -> None:
         if time.monotonic() >= self._warn_at:
             self._warn_at = time.monotonic() + LOG_EVERY_S
             log.warning(
                 "The workers of queue %s have reached share.partition.max.record.locks=%d of group %s. Held tasks are parked so "
                 "that more can be taken, which is slower. Lower worker_prefetch_multiplier, raise that setting or add partitions",
-                *(lane.queue, lane.member.limits.window, lane.member.topic.name),
+                *(subscription.queue, subscription.member.limits.window, subscription.member.topic.name),
             )
 
-    def _note(self) -> float:
+    def _renew_leases(self) -> float:
+        """Write a lease record with the number of held tasks to each delayed topic, or delete it when there are none."""
         now = time.monotonic()
-        if now < self._note_at:
-            return self._note_at - now
-        if not self.deliveries and not self._notes:
+        if now < self._renew_at:
+            return self._renew_at - now
+        if not self.deliveries and not self._leases:
             return NEVER
-        self._note_at = now + LONG_S
-        held = Counter(delivery.lane.topics.delayed for delivery in self._held_long())
+        self._renew_at = now + LONG_S
+        held = Counter(delivery.subscription.topics.delayed for delivery in self._long_running())
         with self._mutex:
             leased = {
-                one.lane.topics.delayed for one in (*self.deliveries, *(move.delivery for move in self.moves)) if one.parked
+                delivery.subscription.topics.delayed
+                for delivery in (*self.deliveries, *(move.delivery for move in self.moves))
+                if delivery.offload_key
             }
-        for topic in {*held, *leased, *self._notes}:
-            count, (noted, noted_at) = held[topic], self._notes.get(topic, (-1, 0))
+        for topic in {*held, *leased, *self._leases}:
+            count, (written_count, written_at) = held[topic], self._leases.get(topic, (-1, 0))
             if not count and topic not in leased:
-                self._write(topic, Outgoing(self._note_key))
-                del self._notes[topic]
-            elif count != noted or now >= noted_at + RENEW_EVERY_S:
-                due_ms = int((time.time() + (PARKED_LEASE_S if topic in leased else NOTE_TTL_S)) * 1000)
-                self._write(topic, Outgoing(self._note_key, b"", records.headers(due=due_ms, held=count)))
-                self._notes[topic] = count, now
+                self._write(topic, Outgoing(self._lease_key))
+                del self._leases[topic]
+            elif count != written_count or now >= written_at + RENEW_EVERY_S:
+                due_ms = int((time.time() + (OFFLOAD_LEASE_TTL_S if topic in leased else LEASE_TTL_S)) * 1000)
+                self._write(topic, Outgoing(self._lease_key, b"", records.headers(due=due_ms, held=count)))
+                self._leases[topic] = count, now
         return LONG_S

@@ -1,9 +1,12 @@
-"""Takes tasks from the queues of one channel: as many as its prefetch count allows, the most urgent first.
+"""Prefetches tasks from the queues of one channel, up to its prefetch count and in order of priority.
 
-A task that kills its worker costs its neighbours a delivery, too, and a broker cannot tell them apart. So a task that was
-delivered three times is written again as a suspect, and only the deliveries of a suspect lead to the dead-letter topic. For a
-suspect's first seconds the worker takes nothing else. After that it does, since a long task may only have outlived three
-deployments; but a suspect's last delivery never shares a worker with another suspect.
+Flow control: each share session (one per topic and broker) asks for credit, the number of records that it may fetch.
+
+Poison messages: a task that kills its worker also raises the delivery count of the other tasks there, and the broker cannot tell
+which one is to blame. So a task that was delivered three times is written to its queue again as a suspect, and only the
+deliveries of a suspect lead to the dead-letter topic. During a suspect's first seconds the worker takes no other task. After that
+it does, since a long task may only have been interrupted by three deployments. But a suspect's last delivery never shares a
+worker with another suspect.
 """
 
 import time
@@ -19,12 +22,12 @@ from tinykraft_celery.kafka.session import HOLDING_WAIT_S, Acquired, Credit, Ses
 from tinykraft_celery.link import time_left, within
 from tinykraft_celery.loop import NEVER, log
 from tinykraft_celery.tasks import records
-from tinykraft_celery.tasks.in_flight import Custody, Delivery, Lane
+from tinykraft_celery.tasks.in_flight import Delivery, InFlightTasks, Subscription
 from tinykraft_celery.tasks.scheduler import Scheduler
 from tinykraft_celery.threads import new_mutex
 from tinykraft_celery.topics import DUE, LEVELS, QueueTopics
 
-# In place of a prefetch count of 0, which means no limit.
+# The limit that replaces a prefetch count of 0, which means unlimited.
 UNLIMITED = 1000
 ORDINARY_DELIVERIES = 3
 ISOLATION_S = 3.0
@@ -34,42 +37,42 @@ PUT_OFF_S = 10.0
 JOIN_TIMEOUT_S = 60.0
 CLOSE_TIMEOUT_S = 5.0
 # How long a fetch waits when other sessions wait for its credit.
-GLANCE_S = 0.01
-# A worker with plenty to do lets credit accumulate for this long, and then fetches many tasks at once.
+SHORT_FETCH_S = 0.01
+# A worker whose prefetch buffer is half full lets credit accumulate for this long, and then fetches many tasks at once.
 LINGER_S = 0.02
 # How long a task that came beyond the prefetch count waits for room, before it is given back.
 SURPLUS_S = 1.0
 
 
 class Intake:
-    """For any thread. `on_ready` is called, in any thread, when `next` may have something."""
+    """The task consumer of one channel. It is thread-safe, and calls `on_ready` from any thread when `next` may have a task."""
 
     def __init__(self, producer: Producer, on_ready: Callable[[], None]) -> None:
         self._producer, self._cluster, self._on_ready = producer, producer.cluster, on_ready
         self._mutex = new_mutex()
-        self._custody = Custody(producer, self._mutex, lambda queue: self._schedulers[queue].held_by_all())
-        self._custody.loop.start()
-        # By group.
-        self._lanes: dict[str, Lane] = {}
+        self._in_flight = InFlightTasks(producer, self._mutex, lambda queue: self._schedulers[queue].held_by_all())
+        self._in_flight.loop.start()
+        # The key is the name of the share group.
+        self._subscriptions: dict[str, Subscription] = {}
         self._schedulers: dict[str, Scheduler] = {}
         self._consumed: set[str] = set()
-        self._inbox: dict[int, deque[Delivery]] = {level: deque() for level in (DUE, *reversed(LEVELS))}
+        self._prefetched: dict[int, deque[Delivery]] = {level: deque() for level in (DUE, *reversed(LEVELS))}
         self._limit = UNLIMITED
         self._suspect: Delivery | None = None
         self._isolated_until = NEVER
-        # Tasks that have died of their deliveries, with the reason. The channel takes them and tells the result backend.
+        # Tasks that exceeded the delivery limit, with the reason. The channel reports them to the result backend.
         self.dead: deque[tuple[Delivery, str]] = deque()
-        # Suspects come in a row, and all but one of a fetch would have to be given back.
+        # After a suspect, fetch single records: more suspects tend to follow, and all but one would have to be given back.
         self._one_by_one = False
         self._closing = False
 
-    # What the channel calls.
+    # The channel calls these methods.
 
     def consume(self, queue: str) -> None:
         if queue not in self._schedulers:
             topics = QueueTopics.of(self._cluster.options, queue)
             self._cluster.persist(lambda: self._prepare(queue, topics), JOIN_TIMEOUT_S)
-            on_level = partial(self._add_lane, queue, topics=topics)
+            on_level = partial(self._subscribe, queue, topics=topics)
             self._schedulers[queue] = Scheduler(self._producer, topics, on_level, partial(self._has_backlog, queue))
             self._schedulers[queue].loop.start()
         with self._mutex:
@@ -82,47 +85,50 @@ class Intake:
             self._cluster.place(topic)
         for level, topic in topics.waiting.items():
             if level == 0 or (level != DUE and self._cluster.find(topic) is not None):
-                self._add_lane(queue, level, topics)
+                self._subscribe(queue, level, topics)
 
-    def _add_lane(self, queue: str, level: int, topics: QueueTopics) -> None:
+    def _subscribe(self, queue: str, level: int, topics: QueueTopics) -> None:
         # The group has the name that the topic really has, which may be its fallback name.
         topic = replace(topics.waiting[level], name=self._cluster.place(topics.waiting[level]).name, fallback_name="")
-        if topic.name not in self._lanes:
+        if topic.name not in self._subscriptions:
             member = Member(self._cluster, topic, self, self._mutex)
             member.join()
             with self._mutex:
                 if not self._closing:
-                    self._lanes[topic.name] = Lane(queue, level, topics, member)
+                    self._subscriptions[topic.name] = Subscription(queue, level, topics, member)
                     member.start()
 
     def _has_backlog(self, queue: str) -> bool:
-        """Whether tasks may be waiting: this worker has not just seen the queue empty."""
+        """Return whether tasks may be waiting, that is, unless the last fetches from the queue were empty."""
         with self._mutex:
-            return any(self._may_have_tasks(lane) for lane in self._lanes.values() if lane.queue == queue)
+            return any(
+                self._may_have_tasks(subscription) for subscription in self._subscriptions.values() if subscription.queue == queue
+            )
 
-    def _may_have_tasks(self, lane: Lane) -> bool:
-        return lane.member.is_starting or any(session.promising for session in lane.member.sessions.values())
+    def _may_have_tasks(self, subscription: Subscription) -> bool:
+        return subscription.member.is_starting or any(
+            session.may_have_records for session in subscription.member.sessions.values()
+        )
 
     def cancel(self, queue: str) -> None:
-        """Take no more from it. What `next` has given out can still be settled."""
+        """Stop consuming a queue and give back its prefetched tasks. Tasks that `next` has returned can still be acknowledged."""
         with self._mutex:
             self._consumed.discard(queue)
-            for delivery in [
-                delivery for waiting in self._inbox.values() for delivery in waiting if delivery.lane.queue == queue
-            ]:
-                self._inbox[delivery.lane.level].remove(delivery)
-                self._custody.give_back(delivery)
+            prefetched = [delivery for waiting in self._prefetched.values() for delivery in waiting]
+            for delivery in [delivery for delivery in prefetched if delivery.subscription.queue == queue]:
+                self._prefetched[delivery.subscription.level].remove(delivery)
+                self._in_flight.give_back(delivery)
             self._wake_sessions()
 
     def limit_to(self, prefetch_count: int) -> None:
         with self._mutex:
             self._limit = prefetch_count or UNLIMITED
-            self._made_room()
+            self._on_capacity_freed()
 
     def next(self) -> Delivery | None:
         with self._mutex:
-            if len(self._custody.deliveries) - sum(map(len, self._inbox.values())) < self._limit:
-                for waiting in self._inbox.values():
+            if len(self._in_flight.deliveries) - sum(map(len, self._prefetched.values())) < self._limit:
+                for waiting in self._prefetched.values():
                     if waiting and not self._is_held_back(waiting[0]):
                         if waiting[0] is self._suspect:
                             self._isolated_until = time.monotonic() + ISOLATION_S
@@ -130,30 +136,31 @@ class Intake:
             return None
 
     def _is_held_back(self, delivery: Delivery) -> bool:
-        """A suspect waits until the tasks that came with it are safely given back."""
+        """Return whether this is a suspect that must wait until the tasks fetched with it are safely given back."""
         return delivery is self._suspect and not self._is_settled() and time.monotonic() < delivery.since + CLOSE_TIMEOUT_S
 
     def finish(self, delivery: Delivery) -> None:
-        self._settle(delivery, self._custody.finish)
+        self._settle(delivery, self._in_flight.finish)
 
     def requeue(self, delivery: Delivery) -> None:
-        self._settle(delivery, self._custody.requeue)
+        self._settle(delivery, self._in_flight.requeue)
 
-    def bury(self, delivery: Delivery, reason: str) -> None:
-        self._settle(delivery, lambda dead: self._custody.bury(dead, reason))
+    def dead_letter(self, delivery: Delivery, reason: str) -> None:
+        self._settle(delivery, lambda dead: self._in_flight.dead_letter(dead, reason))
 
     def _settle(self, delivery: Delivery, how: Callable[[Delivery], None]) -> None:
         with self._mutex:
-            if delivery in self._custody.deliveries:
+            if delivery in self._in_flight.deliveries:
                 how(delivery)
-                self._made_room()
+                self._on_capacity_freed()
 
-    def _made_room(self) -> None:
-        # The topic of due tasks is mostly empty, so a busy worker looks there only a few times a second.
-        for session in (one for lane in self._lanes.values() if lane.level == DUE for one in lane.member.sessions.values()):
-            session.promising |= not session.fetching and time.monotonic() > session.fetched_at + HOLDING_WAIT_S
-        self._wake_sessions(LINGER_S if self._has_plenty() else 0)
-        if any(self._inbox.values()):
+    def _on_capacity_freed(self) -> None:
+        # The topic of due tasks is mostly empty, so a busy worker polls it only a few times a second.
+        for subscription in self._subscriptions.values():
+            for session in subscription.member.sessions.values() if subscription.level == DUE else ():
+                session.may_have_records |= not session.fetching and time.monotonic() > session.fetched_at + HOLDING_WAIT_S
+        self._wake_sessions(LINGER_S if self._is_half_full() else 0)
+        if any(self._prefetched.values()):
             self._on_ready()
 
     def close(self) -> None:
@@ -166,119 +173,131 @@ class Intake:
                 self._consumed.clear()
                 # A fetch of ours that still waits would acquire what we release.
                 self._mutex.wait_for(lambda: not any(map(_ends_soon, self._sessions())), time_left())
-                for waiting in self._inbox.values():
+                for waiting in self._prefetched.values():
                     waiting.clear()
-                for delivery in list(self._custody.deliveries):
-                    self._custody.give_back(delivery)
+                for delivery in list(self._in_flight.deliveries):
+                    self._in_flight.give_back(delivery)
                 if not self._mutex.wait_for(self._is_settled, time_left()):
                     log.warning("Stopping before the brokers have confirmed every task; some may run twice")
-            self._custody.loop.stop()
-            for lane in self._lanes.values():
-                lane.member.close()
-            for loop in (self._custody.loop, *(scheduler.loop for scheduler in self._schedulers.values())):
+            self._in_flight.loop.stop()
+            for subscription in self._subscriptions.values():
+                subscription.member.close()
+            for loop in (self._in_flight.loop, *(scheduler.loop for scheduler in self._schedulers.values())):
                 loop.join(time_left())
 
     def _is_settled(self) -> bool:
-        return not self._custody.moves and not any(lane.member.locks.settled for lane in self._lanes.values())
-
-    # What sessions call, with the mutex held.
-
-    def credit(self, session: Session) -> Credit:
-        lane = self._lanes[session.membership.group]
-        pause_s = self._give_back_surplus()
-        if self._suspect is not None and self._suspect in self._inbox[self._suspect.lane.level]:
-            self._on_ready()
-            pause_s = min(pause_s, LINGER_S if self._is_held_back(self._suspect) else HOLDING_WAIT_S)
-        free = self._limit - len(self._custody.deliveries)
-        if is_isolating := self._is_isolating():
-            pause_s = min(pause_s, HOLDING_WAIT_S)
-        if lane.queue not in self._consumed or free <= 0 or is_isolating:
-            session.promising |= lane.level != DUE
-            return Credit(0, pause_s)
-        if self._has_plenty() and (linger_s := session.fetched_at + LINGER_S - time.monotonic()) > 0:
-            return Credit(0, linger_s)
-        if len(lane.member.sessions) == len(self._lanes) == 1:
-            return Credit(1 if self._one_by_one else free, self._cluster.options.idle_wait)
-        return self._share_of(session, lane, free)
-
-    def _share_of(self, session: Session, lane: Lane, free: int) -> Credit:
-        """Sessions that have something take turns, unless one goes before the other."""
-        sessions = list(self._sessions())
-        if self._is_outranked(lane):
-            session.promising = True
-            return Credit(0, HOLDING_WAIT_S)
-        if not session.promising:
-            # Every empty queue is watched at once, so this may bring one task each beyond the limit.
-            return Credit(1, self._cluster.options.idle_wait)
-        free -= sum(other.fetching.records for other in sessions if other.fetching and other.promising)
-        if free <= 0 or any(other.fetched_at < session.fetched_at and self._wants_to_fetch(other) for other in sessions):
-            return Credit(0, HOLDING_WAIT_S)
-        return Credit(1 if self._one_by_one else free, GLANCE_S)
-
-    def _has_plenty(self) -> bool:
-        return len(self._custody.deliveries) > self._limit / 2
-
-    def _is_outranked(self, lane: Lane) -> bool:
-        return any(
-            other.queue in self._consumed and self._goes_before(other, lane) and self._may_have_tasks(other)
-            for other in self._lanes.values()
+        return not self._in_flight.moves and not any(
+            subscription.member.locks.settled for subscription in self._subscriptions.values()
         )
 
-    def _goes_before(self, one: Lane, other: Lane) -> bool:
-        """Due tasks go first. Priorities count within a queue, and across queues if those have an order."""
+    # Share sessions call these methods, with the mutex held.
+
+    def credit(self, session: Session) -> Credit:
+        subscription = self._subscriptions[session.membership.group]
+        pause_s = self._give_back_surplus()
+        if self._suspect is not None and self._suspect in self._prefetched[self._suspect.subscription.level]:
+            self._on_ready()
+            pause_s = min(pause_s, LINGER_S if self._is_held_back(self._suspect) else HOLDING_WAIT_S)
+        free = self._limit - len(self._in_flight.deliveries)
+        if is_isolating := self._is_isolating():
+            pause_s = min(pause_s, HOLDING_WAIT_S)
+        if subscription.queue not in self._consumed or free <= 0 or is_isolating:
+            session.may_have_records |= subscription.level != DUE
+            return Credit(0, pause_s)
+        if self._is_half_full() and (linger_s := session.fetched_at + LINGER_S - time.monotonic()) > 0:
+            return Credit(0, linger_s)
+        if len(subscription.member.sessions) == len(self._subscriptions) == 1:
+            return Credit(1 if self._one_by_one else free, self._cluster.options.idle_wait)
+        return self._shared_credit(session, subscription, free)
+
+    def _shared_credit(self, session: Session, subscription: Subscription, free: int) -> Credit:
+        """Divide the free capacity among several sessions: by priority, and round robin among equals that have records."""
+        sessions = list(self._sessions())
+        if self._has_higher_priority_work(subscription):
+            session.may_have_records = True
+            return Credit(0, HOLDING_WAIT_S)
+        if not session.may_have_records:
+            # Every empty queue is watched at once, so this may bring one task each beyond the limit.
+            return Credit(1, self._cluster.options.idle_wait)
+        free -= sum(other.fetching.records for other in sessions if other.fetching and other.may_have_records)
+        if free <= 0 or any(other.fetched_at < session.fetched_at and self._wants_to_fetch(other) for other in sessions):
+            return Credit(0, HOLDING_WAIT_S)
+        return Credit(1 if self._one_by_one else free, SHORT_FETCH_S)
+
+    def _is_half_full(self) -> bool:
+        return len(self._in_flight.deliveries) > self._limit / 2
+
+    def _has_higher_priority_work(self, subscription: Subscription) -> bool:
+        return any(
+            other.queue in self._consumed and self._goes_before(other, subscription) and self._may_have_tasks(other)
+            for other in self._subscriptions.values()
+        )
+
+    def _goes_before(self, first: Subscription, second: Subscription) -> bool:
+        """Compare priorities. Due tasks go first. Levels count within a queue, and across queues if the queues are ordered."""
         strategy = self._cluster.options.queue_order_strategy
-        if one.level != other.level:
-            return one.level > other.level and (one.queue == other.queue or one.level == DUE or strategy != "round_robin")
+        if first.level != second.level:
+            return first.level > second.level and (first.queue == second.queue or first.level == DUE or strategy != "round_robin")
         if strategy == "priority":
-            order = [lane.queue for lane in self._lanes.values()]
-            return order.index(one.queue) < order.index(other.queue)
-        return strategy == "sorted" and one.queue < other.queue
+            order = [subscription.queue for subscription in self._subscriptions.values()]
+            return order.index(first.queue) < order.index(second.queue)
+        return strategy == "sorted" and first.queue < second.queue
 
     def _wants_to_fetch(self, session: Session) -> bool:
-        lane = self._lanes[session.membership.group]
-        return session.promising and not session.fetching and lane.queue in self._consumed and not self._is_outranked(lane)
+        subscription = self._subscriptions[session.membership.group]
+        return (
+            session.may_have_records
+            and not session.fetching
+            and subscription.queue in self._consumed
+            and not self._has_higher_priority_work(subscription)
+        )
 
     def _give_back_surplus(self) -> float:
-        """Another worker may be idle. The seconds until this is to be done again."""
-        for waiting in reversed(self._inbox.values()):
-            while waiting and len(self._custody.deliveries) > self._limit:
+        """Give back tasks beyond the prefetch count, since another worker may be idle. Return when to check again."""
+        for waiting in reversed(self._prefetched.values()):
+            while waiting and len(self._in_flight.deliveries) > self._limit:
                 if (pause_s := waiting[-1].since + SURPLUS_S - time.monotonic()) > 0:
                     return pause_s
-                self._custody.give_back(waiting.pop())
+                self._in_flight.give_back(waiting.pop())
         return NEVER
 
     def fetched(self, session: Session, acquired: list[Acquired]) -> None:
-        lane = self._lanes[session.membership.group]
-        fit = [delivery for one in acquired if (delivery := self._examine(lane, one))]
-        if fit and not self._is_isolating():
-            self._suspect = next((one for one in fit if self._is_suspect(one) and not self._must_keep_apart(one)), None)
+        subscription = self._subscriptions[session.membership.group]
+        runnable = [delivery for record in acquired if (delivery := self._to_delivery(subscription, record))]
+        if runnable and not self._is_isolating():
+            self._suspect = next(
+                (delivery for delivery in runnable if self._is_suspect(delivery) and not self._conflicts_with_suspect(delivery)),
+                None,
+            )
             self._one_by_one, self._isolated_until = self._suspect is not None, NEVER
-        for delivery in fit:
-            if self._must_keep_apart(delivery):
-                self._custody.put_off(delivery, PUT_OFF_S)
-            elif lane.queue in self._consumed and self._suspect in (None, delivery):
-                self._custody.take(delivery)
-                self._inbox[lane.level].append(delivery)
+        for delivery in runnable:
+            if self._conflicts_with_suspect(delivery):
+                self._in_flight.put_off(delivery, PUT_OFF_S)
+            elif subscription.queue in self._consumed and self._suspect in (None, delivery):
+                self._in_flight.take(delivery)
+                self._prefetched[subscription.level].append(delivery)
             else:
-                self._custody.give_back(delivery)
-        if fit:
+                self._in_flight.give_back(delivery)
+        if runnable:
             self._on_ready()
         for other in self._sessions():
-            if other is not session and other.promising:
+            if other is not session and other.may_have_records:
                 other.loop.wake()
         self._mutex.notify_all()
 
-    def _examine(self, lane: Lane, acquired: Acquired) -> Delivery | None:
-        """None for a task that was delivered too often to be run as it is."""
+    def _to_delivery(self, subscription: Subscription, acquired: Acquired) -> Delivery | None:
+        """Return the record's Delivery, or None if it was delivered so often that it becomes a suspect or a dead letter."""
         before = records.number(acquired.record, "deliveries")
-        delivery = Delivery(lane, acquired.position, acquired.record.value or b"", before, before + acquired.delivery_count)
+        delivery = Delivery(
+            subscription, acquired.position, acquired.record.value or b"", before, before + acquired.delivery_count
+        )
         # After this delivery the broker would drop the record.
-        is_last = acquired.delivery_count >= lane.member.limits.deliveries
+        is_last = acquired.delivery_count >= subscription.member.limits.deliveries
         if not self._is_suspect(delivery) and (is_last or delivery.count > self._ordinary_deliveries):
-            self._custody.write_again(delivery, self._ordinary_deliveries)
+            self._in_flight.write_again(delivery, self._ordinary_deliveries)
         elif is_last or delivery.count > self._cluster.options.max_deliveries:
             reason = f"it was delivered {delivery.count - 1} times and never finished"
-            self._custody.bury(delivery, reason, then=partial(self._report_dead, delivery, reason))
+            self._in_flight.dead_letter(delivery, reason, then=partial(self._report_dead, delivery, reason))
         else:
             return delivery
         return None
@@ -288,13 +307,13 @@ class Intake:
         self._on_ready()
 
     def _is_isolating(self) -> bool:
-        return self._suspect in self._custody.deliveries and time.monotonic() < self._isolated_until
+        return self._suspect in self._in_flight.deliveries and time.monotonic() < self._isolated_until
 
-    def _must_keep_apart(self, delivery: Delivery) -> bool:
-        """Whether one suspect could cause the death of another."""
+    def _conflicts_with_suspect(self, delivery: Delivery) -> bool:
+        """Return whether this suspect and one in flight could push each other over the delivery limit by killing the worker."""
         if not self._is_suspect(delivery):
             return False
-        counts = [other.count for other in self._custody.deliveries if self._is_suspect(other)]
+        counts = [other.count for other in self._in_flight.deliveries if self._is_suspect(other)]
         return bool(counts) and max(delivery.count, *counts) >= self._cluster.options.max_deliveries
 
     @property
@@ -305,7 +324,7 @@ class Intake:
         return delivery.before >= self._ordinary_deliveries
 
     def _sessions(self) -> Iterator[Session]:
-        return (session for lane in self._lanes.values() for session in lane.member.sessions.values())
+        return (session for subscription in self._subscriptions.values() for session in subscription.member.sessions.values())
 
     def _wake_sessions(self, within_s: float = 0) -> None:
         for session in self._sessions():
@@ -313,5 +332,5 @@ class Intake:
 
 
 def _ends_soon(session: Session) -> bool:
-    """A longer fetch belongs to a session that holds nothing, and is cut off."""
+    """Return whether a short fetch is in flight. A longer one belongs to a session without tasks, and can be interrupted."""
     return session.fetching is not None and session.fetching.wait_s <= 2 * HOLDING_WAIT_S

@@ -1,18 +1,16 @@
-"""What the transport stores. A task's record has kombu's JSON envelope as its value, and needs neither key nor headers.
+"""The format of the transport's Kafka records. A task's value is kombu's JSON envelope. All headers are optional text:
 
-Headers, all optional and all text:
-    deliveries   how often the task was delivered before it was written again
-    due          in the delayed topic: when it is to be sent, or when a note expires, in ms since 1970
-    until        of a parked task: its `due`, unless its worker's note lasts longer. It has a name of its own so
-                 that a worker which knows no such leases leaves the task alone
-    stored_at    of a reference: where the task is (`references`)
-    level        its level of priority
+    deliveries   how often the task was delivered before this record was written
+    due          in the delayed topic: when a task is to be sent or a lease expires, in ms since 1970
+    until        replaces `due` for an offloaded task, so that older workers, which know no leases, ignore the task
+    stored_at    where the task is, if it was too large to be copied into this record (`references.py`)
+    level        the task's priority level
     retries      in the delayed topic: Celery's count of retries
-    held         in a note of kind HELD: the number
-    seen         in a claim: how far the claimant had read
+    held         in a lease: the number of tasks that the worker holds
+    seen         in a scheduler's claim: the offset up to which it had read the delayed topic
     id, task, reason   in the dead-letter topic
 
-Keys of the delayed topic begin with their kind.
+Each queue has a compacted "delayed" topic. The prefix of a key there is the kind of the record.
 """
 
 import json
@@ -22,15 +20,15 @@ from typing import NamedTuple
 
 from tinykraft_wire.record.records import Header, Record
 
-# A task that waits for its time.
+# A task with a countdown or an ETA.
 TASK = b"task:"
-# A task that a worker holds. The key of the worker's note follows. It is due only when that note has expired.
-PARKED = b"parked:"
-# A worker's note of how many tasks it holds, since brokers do not tell. It is also the lease of the tasks that it has parked.
+# A backup copy of a task in flight (`in_flight.py`). The key includes that of its worker's lease, and is due when that expires.
+OFFLOADED = b"parked:"
+# A worker's lease on its offloaded tasks. It also has the number of tasks that the worker holds, which brokers do not report.
 HELD = b"held:"
-# A sender's note that a level of priority is in use, so that workers need not poll for its topic.
+# Announces that a priority level is in use, so that workers need not poll for its topic.
 LEVEL = b"level:"
-# A worker's claim to send what is due.
+# A worker's claim to be the one that sends the due tasks (`scheduler.py`).
 OWNER = b"owner"
 HEADER_CHARACTERS_MAX = 500
 
@@ -51,13 +49,13 @@ class Entry(NamedTuple):
 
 
 def due_time(rows: Mapping[bytes, Entry], key: bytes) -> float:
-    """When an entry of the delayed topic is due. The note of its worker extends the time of a parked task."""
-    note = rows.get(key[len(PARKED) :].partition(b"/")[0]) if key.startswith(PARKED) else None
-    return max(rows[key].due, note.due if note else 0)
+    """Return when an entry of the delayed topic is due. For an offloaded task, its worker's lease extends that time."""
+    lease = rows.get(key[len(OFFLOADED) :].partition(b"/")[0]) if key.startswith(OFFLOADED) else None
+    return max(rows[key].due, lease.due if lease else 0)
 
 
-def parked_key(note_key: bytes) -> bytes:
-    return new_key(PARKED + note_key + b"/")
+def offload_key(lease_key: bytes) -> bytes:
+    return new_key(OFFLOADED + lease_key + b"/")
 
 
 def new_key(kind: bytes = b"") -> bytes:
@@ -69,7 +67,7 @@ def level_key(level: int) -> bytes:
 
 
 def headers(**values: object) -> list[Header]:
-    """Zero and empty values are left out."""
+    """Encode record headers, leaving out zero and empty values."""
     return [(name, str(value)[:HEADER_CHARACTERS_MAX].encode(errors="replace")) for name, value in values.items() if value]
 
 
@@ -78,13 +76,13 @@ def text(record: Record, name: str) -> str:
 
 
 def number(record: Record, name: str) -> int:
-    """0 unless the header is a number that a record of ours could have."""
+    """Return a header as an integer, or 0 if it is missing or not a valid number."""
     found = text(record, name) if record.headers else ""
     return int(found) if found.isascii() and found.isdigit() and len(found) < 19 else 0
 
 
 def identify(value: bytes) -> tuple[str, str]:
-    """The id and the name of the task in an envelope, as far as they can be read."""
+    """Return the id and the name of the task in an envelope, or empty strings if it cannot be parsed."""
     try:
         found = json.loads(value)["headers"]
         return str(found.get("id") or ""), str(found.get("task") or "")

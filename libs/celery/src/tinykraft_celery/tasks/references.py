@@ -24,7 +24,7 @@ def as_reference(record: Outgoing, level: int, position: Position) -> Outgoing:
 
 
 def task_in(record: Record, cluster: Cluster, topics: QueueTopics) -> bytes | None:
-    """The value of the record, or the task that it refers to. None if that has been deleted."""
+    """Return the record's value, or the task that it refers to. Return None if that task has been deleted."""
     place = None if record.value else _PLACE.fullmatch(records.text(record, "stored_at"))
     if place is None:
         return record.value or b""

@@ -1,11 +1,12 @@
-"""Sends the tasks of a queue's delayed topic when they are due. Every worker reads the topic; one at a time sends.
+"""Moves tasks from a queue's delayed topic to the queue when they are due. Every worker reads the topic; one at a time sends.
 
-The log elects that one. A claim says how far its writer had read, and counts only if no other claim or release lies between
-there and itself. The owner sends a round of tasks, then deletes them and releases its claim. If it dies in between, the others
-wait for LEASE_S, and those tasks are sent twice. Nothing is written while nothing is due.
+The sender is elected through the topic itself. A worker writes a claim with the offset up to which it has read. The claim wins
+only if no other claim or release lies between that offset and the claim. The winner sends a round of tasks, deletes them, and
+releases its claim. If it dies in between, the others wait for LEASE_S, and those tasks are sent twice. Nothing is written while
+nothing is due.
 
-A due task must not wait behind a backlog. So from the first time that there is one, due tasks go to a topic of their own, which
-workers take from first.
+A due task must not wait behind a backlog. So once a queue has had a backlog, due tasks go to a separate topic (the priority level
+DUE), which workers consume first.
 """
 
 import heapq
@@ -26,23 +27,23 @@ from tinykraft_celery.tasks.references import task_in
 from tinykraft_celery.topics import DUE, QueueTopics
 
 LEASE_S = 5.0
-# By the claimant's clock, which may differ from ours by much less.
+# Older claims are ignored. The age depends on the claimant's clock, so this is far above any clock skew.
 CLAIM_AGE_MAX_S = 60
 ROUND_TASKS_MAX = 200
 ROUND_BYTES_MAX = 4 << 20
-# A leader that has fallen silent is noticed after this time and the timeout of a request.
+# How long a fetch waits. An unresponsive leader is detected after this time plus the request timeout.
 WAIT_MAX_S = 8.0
-# Between two reads, so that a busy topic does not keep every worker busy.
+# The pause between two reads, so that a busy topic does not keep every worker busy.
 PAUSE_S = 0.1
 # Workers claim at different moments, so that most see another's claim and write none.
 JITTER_S = 0.05
-# What the cluster has refused is tried again after this time.
+# A write that the cluster has rejected is retried after this time.
 REFUSED_RETRY_S = 60.0
-_TASKS = (records.TASK, records.PARKED)
+_TASKS = (records.TASK, records.OFFLOADED)
 
 
 class Election:
-    """Who may send, as every reader of the topic works it out. No I/O and no clock."""
+    """Derives the current sender from the claims in the topic. Every reader comes to the same result. It does no I/O."""
 
     def __init__(self) -> None:
         self._last_offset = -1
@@ -50,7 +51,7 @@ class Election:
         self.until = 0.0
 
     def take(self, record: Record, now: float, wall_time: float) -> None:
-        """A record with the key OWNER."""
+        """Apply a record with the key OWNER: a claim, or a tombstone that releases it."""
         if record.value is None:
             self.owner, self.until = None, 0
         elif records.number(record, "seen") > self._last_offset and record.timestamp / 1000 > wall_time - CLAIM_AGE_MAX_S:
@@ -59,14 +60,14 @@ class Election:
 
 
 class _Entries(Table[Entry]):
-    """The delayed topic, with its keys in the order of their times."""
+    """The contents of the delayed topic, with a heap that orders its keys by due time."""
 
     def __init__(self, producer: Producer, topics: QueueTopics) -> None:
         super().__init__(producer.cluster, topics.delayed, Entry.of)
         self.election = Election()
         self._heap: list[tuple[float, int, bytes]] = []
-        # The workers' notes. Other threads read them.
-        self.notes: dict[bytes, Entry] = {}
+        # The workers' lease records. Other threads read this dictionary, so it is replaced and never changed.
+        self.leases: dict[bytes, Entry] = {}
 
     def read(self, wait_s: float = 0) -> list[Record]:
         found = super().read(wait_s)
@@ -77,7 +78,7 @@ class _Entries(Table[Entry]):
             elif (entry := self.rows.get(key)) and entry.offset == record.offset and entry.due:
                 heapq.heappush(self._heap, (entry.due, entry.offset, key))
             if key.startswith(records.HELD):
-                self.notes = {one: self.rows[one] for one in (*self.notes, key) if one in self.rows}
+                self.leases = {lease_key: self.rows[lease_key] for lease_key in (*self.leases, key) if lease_key in self.rows}
         if len(self._heap) > 2 * len(self.rows) + ROUND_TASKS_MAX:
             self._heap = sorted(filter(self._is_current, self._heap))
         return found
@@ -102,11 +103,11 @@ class _Entries(Table[Entry]):
         return WAIT_MAX_S
 
     def postpone(self, key: bytes, seconds: float) -> None:
-        """Only in this worker's memory."""
+        """Delay an entry in this worker's memory, without writing to the topic."""
         self.rows[key] = self.rows[key]._replace(due=time.time() + seconds)
 
     def due(self) -> dict[int, bytes]:
-        """The keys of one round, by offset."""
+        """Return the keys of up to one round of due entries, by offset."""
         items: list[tuple[float, int, bytes]] = []
         while len(items) < ROUND_TASKS_MAX and self.seconds_to_next() <= 0:
             items.append(heapq.heappop(self._heap))
@@ -116,10 +117,7 @@ class _Entries(Table[Entry]):
 
 
 class Scheduler:
-    """Sends the tasks in a queue's delayed topic when they are due.
-
-    `on_level` is called, in its thread, with each level of priority that is in use.
-    """
+    """Sends the due tasks of one queue in a background thread, where it calls `on_level` for each priority level in use."""
 
     def __init__(
         self,
@@ -134,25 +132,27 @@ class Scheduler:
         self._levels = {0}
         # Sent, but not deleted yet.
         self._sent: list[bytes] = []
-        self.loop = Loop(topics.delayed.name, producer.cluster, self._step, self._look_for_levels, finish=self._entries.close)
+        self.loop = Loop(
+            topics.delayed.name, producer.cluster, self._step, self._subscribe_to_new_levels, finish=self._entries.close
+        )
 
     def stop(self) -> None:
-        """A round that has begun is finished."""
+        """Ask the thread to stop after the current round."""
         self.loop.stop()
         self._entries.interrupt()
 
     def held_by_all(self) -> int:
-        """How many tasks all workers hold without having parked them. For any thread."""
-        return sum(note.held for note in self._entries.notes.values() if note.due > time.time())
+        """Return how many tasks all workers hold, not counting offloaded ones. Any thread may call this."""
+        return sum(lease.held for lease in self._entries.leases.values() if lease.due > time.time())
 
-    def _look_for_levels(self) -> float:
+    def _subscribe_to_new_levels(self) -> float:
         for level in self._new_levels():
             self._on_level(level)
             self._levels.add(level)
         return WAIT_MAX_S
 
     def _new_levels(self) -> list[int]:
-        """In rising order, so that a worker that may not use the topic of due tasks still joins every priority."""
+        """Return newly announced levels in ascending order, so that a worker without access to DUE still joins the others."""
         unknown = sorted(self._topics.waiting.keys() - self._levels)
         return [level for level in unknown if records.level_key(level) in self._entries.rows]
 
@@ -173,7 +173,7 @@ class Scheduler:
         return 0
 
     def _open_due_level(self) -> None:
-        """Only when it is needed, since it costs every worker two more threads. This worker joins before it tells the others."""
+        """Start using the topic for due tasks, but only once there is a backlog: it costs every worker two threads."""
         if DUE in self._levels or DUE not in self._topics.waiting or time.monotonic() < self._open_due_level_at:
             return
         if self._has_backlog() and any(key.startswith(_TASKS) for key in self._entries.due().values()):
@@ -200,7 +200,7 @@ class Scheduler:
     def _send_round(self) -> None:
         due = self._entries.due()
         by_level: dict[int, list[Record]] = {}
-        size, is_whole = 0, True
+        size, is_complete = 0, True
         for record in self._entries.look_up(list(due)):
             key = due.pop(record.offset)
             value = task_in(record, self._producer.cluster, self._topics) if key.startswith(_TASKS) else None
@@ -214,10 +214,10 @@ class Scheduler:
                 self._sent.append(key)
             size += len(value or b"")
             if size > ROUND_BYTES_MAX or time_left() < LEASE_S * 0.8:
-                is_whole = False
+                is_complete = False
                 break
-        if is_whole and due:
-            self._entries.rewind()  # the log is not what was read of it
+        if is_complete and due:
+            self._entries.rewind()  # the cached entries no longer match the log
         for level, tasks in sorted(by_level.items(), reverse=True):
             tasks.sort(key=lambda task: records.number(task, "due"))
             # A large task goes alone, so that it holds up no other if the topic refuses it.
@@ -244,5 +244,5 @@ class Scheduler:
         self._write([*map(Outgoing, self._sent), *more])
         self._sent = []
 
-    def _write(self, some: list[Outgoing]) -> None:
-        self._producer.send(self._topics.delayed, some)
+    def _write(self, outgoing: list[Outgoing]) -> None:
+        self._producer.send(self._topics.delayed, outgoing)

@@ -1,4 +1,4 @@
-"""Puts a task where it belongs: in its queue, at its level of priority, or in the delayed topic if its time has not come."""
+"""Sends a task to the topic of its queue and priority level, or to the queue's delayed topic if it is not due yet."""
 
 import time
 from collections.abc import Mapping
@@ -16,7 +16,7 @@ DELAY_MIN_S = 1.0
 
 
 class Sender:
-    """For any number of threads."""
+    """Chooses the topic of each task and writes it there. It is thread-safe."""
 
     def __init__(self, producer: Producer) -> None:
         self._producer, self._options = producer, producer.cluster.options
@@ -24,7 +24,7 @@ class Sender:
         self._announced: set[tuple[str, int]] = set()
 
     def send(self, queue: str, value: bytes, headers: Mapping[str, Any], priority: int) -> None:
-        """`headers` are Celery's, which are also in the envelope `value`."""
+        """Send a task. `value` is kombu's envelope, and `headers` are Celery's headers from that envelope."""
         topics = self._topics.get(queue) or self._topics.setdefault(queue, QueueTopics.of(self._options, queue))
         level = topics.level_of(priority)
         if level and (queue, level) not in self._announced:
@@ -33,10 +33,10 @@ class Sender:
             self._announced.add((queue, level))
         due = _time_of(headers.get("eta"))
         if due - time.time() > DELAY_MIN_S:
-            noted = records.headers(due=int(due * 1000), level=level, retries=headers.get("retries"))
+            record_headers = records.headers(due=int(due * 1000), level=level, retries=headers.get("retries"))
             # A task that is too large for the delayed topic waits for its time in a worker, as it does on Redis.
             with suppress(TaskTooLarge):
-                self._producer.send(topics.delayed, [Outgoing(records.new_key(records.TASK), value, noted)])
+                self._producer.send(topics.delayed, [Outgoing(records.new_key(records.TASK), value, record_headers)])
                 return
         self._producer.send(topics.waiting[level], [Outgoing(None, value)])
 
@@ -51,7 +51,7 @@ class Sender:
 
 
 def _time_of(eta: object) -> float:
-    """0 for none. A time without a zone is UTC: so Celery's worker reads it, whatever its settings."""
+    """Return an ETA as Unix time, or 0 if there is none. A naive time is UTC, as for Celery's worker, whatever its settings."""
     try:
         moment = eta if isinstance(eta, datetime) else datetime.fromisoformat(str(eta)) if eta else None
         return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp() if moment else 0
