@@ -104,8 +104,8 @@ class GroupStage:
 
     def _take_trace(self) -> list[str]:
         self._check_timers()
-        said, self._trace = self._trace, []
-        return said
+        trace, self._trace = self._trace, []
+        return trace
 
     def _check_timers(self) -> None:
         """The timers that run are exactly those that a present group, phase or member has, so none is left behind."""
@@ -356,9 +356,9 @@ class GroupStage:
     def do_tick(self, command: Command) -> list[str]:
         self._since_ms = self.clock.now_ms
         self.clock.run_until(self.clock.now_ms + command.milliseconds(0))
-        said = self._take_trace()
+        trace = self._take_trace()
         self._since_ms = self.clock.now_ms
-        return said
+        return trace
 
     def do_crash(self, command: Command) -> None:
         """The process dies and is started again: what is not in the log is gone."""

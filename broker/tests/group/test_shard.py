@@ -1,4 +1,4 @@
-"""One partition of `__consumer_offsets`: what the log says is what is in memory."""
+"""Tests of `Shard`, the in-memory state of one partition of `__consumer_offsets`: replaying its log, and writing to it."""
 
 import logging
 
@@ -41,7 +41,7 @@ def shard_on(log: MemoryLog) -> Shard:
     return loaded_coordinator(log).shard
 
 
-def test_the_last_record_of_a_key_counts() -> None:
+def test_last_record_of_a_key_wins() -> None:
     shard = loaded(
         generation("g", 1, "a", "b"),
         offset("g", 5),
@@ -55,7 +55,7 @@ def test_the_last_record_of_a_key_counts() -> None:
     assert {key: value.offset for key, value in shard.offsets["g"].items()} == {("t", 0): 7}
 
 
-def test_a_load_decodes_only_that_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_load_decodes_only_the_last_record_of_each_key(monkeypatch: pytest.MonkeyPatch) -> None:
     """Decoding is two thirds of a load, and Apache Kafka leaves up to 100 MB of replaced records."""
     decoded = []
     monkeypatch.setattr(shard_module, "decode", lambda *record: decoded.append(record) or decode(*record))
@@ -76,7 +76,7 @@ def test_records_before_and_within_a_transaction_keep_their_order(committed: boo
     assert [known["t", index].offset if ("t", index) in known else None for index in range(3)] == expected
 
 
-def test_tombstones_leave_nothing() -> None:
+def test_tombstones_remove_groups_and_offsets() -> None:
     shard = loaded(
         generation("g", 1, "a"),
         offset("g", 5),
@@ -90,12 +90,12 @@ def test_tombstones_leave_nothing() -> None:
     assert (shard.groups, shard.offsets) == ({}, {})
 
 
-def test_offsets_without_a_group_make_a_simple_one() -> None:
+def test_offsets_without_a_group_record_create_a_simple_group() -> None:
     shard = loaded(offset("simple", 1))
     assert (shard.groups["simple"].state, shard.groups["simple"].protocol_type) == (GroupState.EMPTY, None)
 
 
-def test_records_that_cannot_be_read_are_passed_over(caplog: pytest.LogCaptureFixture) -> None:
+def test_unreadable_records_are_skipped_with_a_warning(caplog: pytest.LogCaptureFixture) -> None:
     key, value = generation("g", 1, "a")
     assert value is not None
     with caplog.at_level(logging.WARNING, "tinykraft.coordinator"):
@@ -104,7 +104,7 @@ def test_records_that_cannot_be_read_are_passed_over(caplog: pytest.LogCaptureFi
     assert "skipped record 0 of __consumer_offsets-0" in caplog.text
 
 
-def test_what_is_written_holds_when_it_is_committed() -> None:
+def test_written_offset_is_visible_only_after_its_commit() -> None:
     log = MemoryLog(hold=True)
     shard = shard_on(log)
     codes: list[ErrorCode] = []
@@ -130,7 +130,7 @@ def test_a_read_sees_none_of_several_changes_that_are_not_committed() -> None:
 
 
 @pytest.mark.parametrize("code", [*APPEND_ERRORS, ErrorCode.INVALID_RECORD], ids=lambda code: code.name)
-def test_what_could_not_be_written_changes_nothing(code: ErrorCode) -> None:
+def test_failed_write_changes_nothing(code: ErrorCode) -> None:
     shard = shard_on(MemoryLog(refuse=code))
     codes: list[ErrorCode] = []
     shard.journal.write([offset("g", 5)], codes.append)
@@ -138,7 +138,7 @@ def test_what_could_not_be_written_changes_nothing(code: ErrorCode) -> None:
     assert shard.offsets == {}
 
 
-def test_nothing_is_written_for_nothing() -> None:
+def test_empty_write_succeeds_without_appending() -> None:
     log = MemoryLog()
     codes: list[ErrorCode] = []
     shard_on(log).journal.write([], codes.append)
@@ -155,7 +155,7 @@ def test_a_group_is_dead_when_its_tombstone_is_committed() -> None:
     assert shard.group("g") is None
 
 
-def test_much_that_is_cleared_up_goes_in_parts() -> None:
+def test_large_cleanup_is_split_into_several_batches() -> None:
     log = MemoryLog()
     shard = shard_on(log)
     records = [offset("g" * 200, 1, topic="t" * 249, partition=number) for number in range(3000)]
@@ -166,7 +166,7 @@ def test_much_that_is_cleared_up_goes_in_parts() -> None:
     assert max(sizes) < PART_BYTES + 1000
 
 
-def test_clearing_up_ends_at_the_first_error(caplog: pytest.LogCaptureFixture) -> None:
+def test_cleanup_stops_at_the_first_error(caplog: pytest.LogCaptureFixture) -> None:
     log = MemoryLog(refuse=ErrorCode.KAFKA_STORAGE_ERROR)
     shard = shard_on(log)
     with caplog.at_level(logging.WARNING, "tinykraft.group"):

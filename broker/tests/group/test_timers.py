@@ -1,4 +1,4 @@
-"""The timers of groups on a virtual clock."""
+"""Tests of the session, join and sync timers of classic groups, on a simulated clock."""
 
 import pytest
 from tinykraft.clock.simulated import SimulatedClock
@@ -13,6 +13,7 @@ def clock() -> SimulatedClock:
 
 @pytest.fixture
 def silent() -> list[str]:
+    """Collects the ids of the members whose sessions have expired."""
     return []
 
 
@@ -27,7 +28,7 @@ def joined(group: ClassicGroup, name: str, session_ms: int = 6000) -> Member:
     return member
 
 
-def test_a_session_ends_when_nothing_is_heard(clock: SimulatedClock, silent: list[str], timers: GroupTimers) -> None:
+def test_session_expires_without_heartbeats(clock: SimulatedClock, silent: list[str], timers: GroupTimers) -> None:
     group = ClassicGroup("g")
     member = joined(group, "a")
     timers.restart_session(group, member)
@@ -41,7 +42,9 @@ def test_a_session_ends_when_nothing_is_heard(clock: SimulatedClock, silent: lis
     assert silent == ["a"]
 
 
-def test_nobody_is_silent_on_the_coordinators_turn(clock: SimulatedClock, silent: list[str], timers: GroupTimers) -> None:
+def test_session_does_not_expire_while_the_member_waits_for_a_response(
+    clock: SimulatedClock, silent: list[str], timers: GroupTimers
+) -> None:
     group = ClassicGroup("g")
     member = joined(group, "a")
     member.join_reply = print
@@ -54,7 +57,9 @@ def test_nobody_is_silent_on_the_coordinators_turn(clock: SimulatedClock, silent
     assert silent == ["a"]
 
 
-def test_a_new_member_has_five_minutes(clock: SimulatedClock, silent: list[str], timers: GroupTimers) -> None:
+def test_new_member_times_out_after_five_minutes_even_while_waiting(
+    clock: SimulatedClock, silent: list[str], timers: GroupTimers
+) -> None:
     group = ClassicGroup("g")
     member = joined(group, "a")
     member.is_new, member.join_reply = True, print
@@ -65,7 +70,7 @@ def test_a_new_member_has_five_minutes(clock: SimulatedClock, silent: list[str],
     assert silent == ["a"]
 
 
-def test_who_is_gone_is_not_silent(clock: SimulatedClock, silent: list[str], timers: GroupTimers) -> None:
+def test_removed_member_or_stopped_session_does_not_expire(clock: SimulatedClock, silent: list[str], timers: GroupTimers) -> None:
     group = ClassicGroup("g")
     timers.restart_session(group, joined(group, "a"))
     timers.restart_session(group, joined(group, "b"))
@@ -76,7 +81,7 @@ def test_who_is_gone_is_not_silent(clock: SimulatedClock, silent: list[str], tim
     assert silent == []
 
 
-def test_the_join_and_sync_timers_are_one_each(clock: SimulatedClock, timers: GroupTimers) -> None:
+def test_setting_a_join_or_sync_timer_replaces_the_previous_one(clock: SimulatedClock, timers: GroupTimers) -> None:
     group = ClassicGroup("g")
     fired: list[str] = []
     timers.set_join(group, 1000, lambda: fired.append("first join"))
@@ -91,7 +96,7 @@ def test_the_join_and_sync_timers_are_one_each(clock: SimulatedClock, timers: Gr
     assert group.sync_timer is None
 
 
-def test_nothing_fires_for_a_group_that_was_given_up(clock: SimulatedClock, silent: list[str], timers: GroupTimers) -> None:
+def test_stop_all_cancels_every_timer_of_a_group(clock: SimulatedClock, silent: list[str], timers: GroupTimers) -> None:
     group = ClassicGroup("g")
     fired: list[str] = []
     timers.restart_session(group, joined(group, "a"))

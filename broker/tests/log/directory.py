@@ -1,4 +1,4 @@
-"""What the tests of a whole log directory share: a node's disk, and the manager of its directory in each of the node's lives."""
+"""Test helpers for a whole log directory: a node's simulated disk, on which a `LogManager` can be started and crashed."""
 
 import random
 import uuid
@@ -18,7 +18,7 @@ META = MetaProperties("4L6g3nShT-eMCtK--X86sw", 1, uuid.UUID(int=9))
 
 
 class Node:
-    """A disk, and the manager of its directory in each of the node's lives."""
+    """A simulated disk; each `start` opens a new `LogManager` on it."""
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
@@ -45,6 +45,7 @@ class Node:
         return [name for name in self.names() if "-0" in name or "-1" in name]
 
     def crash(self, seed: int | None = None) -> None:
+        """Kill the process or, with a seed, cut the power, which loses a random part of what was not fsynced."""
         self.storage.crash(random.Random(seed), "process" if seed is None else "torn")
 
 

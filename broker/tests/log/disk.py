@@ -1,4 +1,4 @@
-"""What the tests of the log share: a simulated disk with one partition's directory, logs opened on it, and batches."""
+"""Test helpers for one partition's log: a simulated disk to open it on, and functions that build, append and read batches."""
 
 import random
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ DIRECTORY = "/data/t-0"
 
 @dataclass
 class Config:
-    """The settings of a log, small, so that everything happens soon."""
+    """The settings of a log, with small sizes so that segments roll after a few batches."""
 
     segment_bytes: int = 1500
     segment_ms: int = 2**63 - 1
@@ -46,7 +46,7 @@ class Config:
 
 @dataclass
 class Disk:
-    """A node's disk, and what became of it."""
+    """A simulated disk with one partition directory. `failures` collects the fatal errors that logs report."""
 
     clock: SimulatedClock = field(default_factory=SimulatedClock)
     failures: list[LogDirFailure] = field(default_factory=list)
@@ -74,12 +74,12 @@ class Disk:
         )
 
     def crash(self, seed: int = 0, mode: CrashMode = "process") -> None:
-        """The node dies: its open files are dead, new ones take over."""
+        """Simulate a crash, which invalidates the open files. The mode "torn" is a power cut."""
         self.storage.crash(random.Random(seed), mode)
         self.files = OpenFiles(self.storage)
 
     def settle(self) -> None:
-        """Let everything happen that is under way."""
+        """Run the clock until pending fsyncs and other background work have finished."""
         self.clock.run_until(self.clock.now_ms + 1000)
 
     def names(self) -> list[str]:
@@ -106,7 +106,7 @@ def append(log: PartitionLog, count: int = 1, *, epoch: int = 0, **settings: Any
 
 
 def headers(log: PartitionLog, offset: int | None = None, max_bytes: int = 1 << 20) -> Iterator[BatchHeader]:
-    """All batches that a reader sees who goes on where the last response ended."""
+    """Yield the headers of all batches from `offset` on, reading as a consumer does."""
     position = log.log_start_offset if offset is None else offset
     while position < log.log_end_offset:
         buffers = log.read(position, max_bytes, log.log_end_offset)

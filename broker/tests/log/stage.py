@@ -1,8 +1,8 @@
-"""The stage of the log's scenarios: one partition's log on a simulated disk, told in commands.
+"""Implements the commands of the log's scenario files (`testdata/*.txt`) on one partition with a simulated disk.
 
 Commands: `append 5 epoch=1 time=10s producer=7 sequence=0 value=100`, `epoch 3`, `roll`, `flush`, `tick 10s`, `read 0 bytes=200`,
 `find time=10s`, `newest`, `ends epoch=2`, `retain`, `set retention.ms=10s`, `crash`, `power-cut seed=1`, `stop`, `open`,
-`damage 0.index`, `full bytes=10`, `room`, `files`, `log`. Times count from the start of the story.
+`damage 0.index`, `full bytes=10`, `room`, `files`, `log`. Times count from the start of the scenario.
 """
 
 import errno
@@ -110,7 +110,7 @@ class LogStage:
         epoch, end = self.log.end_offset_for_epoch(command.number("epoch"))
         return f"epoch {epoch} ends at {end}"
 
-    # Ends and beginnings.
+    # Stops, crashes and restarts.
 
     def do_crash(self, command: Command) -> None:
         """The process dies."""
@@ -131,7 +131,7 @@ class LogStage:
         return None
 
     def _keep(self, *, clean: bool = False) -> None:
-        """What the checkpoints of the directory say."""
+        """Remember what the directory's checkpoint files would hold, for the next `open`."""
         self.clean, self.recovery_point, self.start = clean, self.log.recovery_point, self.log.log_start_offset
 
     def do_open(self, command: Command) -> Iterator[str]:
@@ -140,11 +140,11 @@ class LogStage:
             yield f"open: {self.log.cut_bytes} bytes cut off"
         yield from self.do_log(command)
 
-    # What befalls the disk.
+    # Disk faults.
 
     def do_damage(self, command: Command) -> None:
         """`0.log cut=10`: bytes off the end; `at=5`: a bit flips; `zeros=9`: appended; neither: the file is gone."""
-        name = next(one for one in self.disk.names() if short(one) == command.word(0))
+        name = next(file_name for file_name in self.disk.names() if short(file_name) == command.word(0))
         data = bytearray(self.disk.read(name))
         if "cut" in command.options:
             del data[-command.number("cut") :]

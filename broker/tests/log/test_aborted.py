@@ -1,4 +1,4 @@
-"""The index of aborted transactions: its bytes, what a read is told, and that no crash, damage or compaction falsifies it."""
+"""Tests of the index of aborted transactions (`.txnindex`): its format, lookups, and correctness after crashes and compaction."""
 
 import logging
 import uuid
@@ -17,7 +17,7 @@ DAY_MS = 86_400_000
 
 
 def filled(count: int = 12, config: Config | None = None) -> Node:
-    """Transactions of one record; those with odd numbers are aborted."""
+    """Return a node with `count` transactions of one record each; the odd-numbered ones are aborted."""
     node = Node(config)
     for number in range(count):
         node.write(7, b"%d" % number, key=b"%d" % number)
@@ -33,14 +33,14 @@ def indexes(node: Node) -> dict[str, bytes]:
     return {path: node.storage.read(path) for path in node.files(".txnindex")}
 
 
-def test_an_entry_is_as_kafka_writes_it() -> None:
+def test_index_entry_has_kafkas_format() -> None:
     node = filled(2)
     node.stop()
     numbers = b"".join(number.to_bytes(8, "big") for number in (7, 2, 3, 4))
     assert list(indexes(node).values()) == [b"\0\0" + numbers]
 
 
-def test_a_log_without_transactions_has_no_files_for_them() -> None:
+def test_log_without_transactions_has_no_transaction_index() -> None:
     node = Node()
     for _ in range(20):
         node.write(-1)
@@ -56,15 +56,15 @@ def test_a_follower_writes_the_same_index() -> None:
     assert indexes(follower) == indexes(leader) != {}
 
 
-def test_a_read_is_told_of_its_own_range_alone() -> None:
+def test_lookup_returns_only_transactions_that_overlap_the_range() -> None:
     count = 2 * WINDOW_ENTRIES + 100
     log = filled(count, Config(segment_bytes=1 << 20)).log
     for start, end in ((0, 2), (3, 4), (4, 7), (1000, 1021), (0, 2 * count), (2 * count - 9, 2 * count)):
         expected = [first for first in range(2, 2 * count, 4) if start <= first + 1 and first < end]
-        assert [one.first_offset for one in log.aborted_among(range(start, end))] == expected
+        assert [aborted.first_offset for aborted in log.aborted_among(range(start, end))] == expected
 
 
-def test_the_marker_may_be_segments_later() -> None:
+def test_aborted_records_are_hidden_when_the_marker_is_in_a_later_segment() -> None:
     node = Node()
     node.write(8, b"aborted")
     for number in range(12):
@@ -98,7 +98,7 @@ def test_the_recovery_point_waits_for_an_index_that_a_full_disk_refuses() -> Non
 
 @pytest.mark.parametrize("harm", ["missing", "torn", "short", "flipped", "unreadable"])
 @pytest.mark.parametrize("stop", ["clean", "killed"])
-def test_an_index_that_came_to_harm_is_built_again(harm: str, stop: str) -> None:
+def test_damaged_or_missing_index_is_rebuilt(harm: str, stop: str) -> None:
     node = filled()
     node.flush()
     node.stop() if stop == "clean" else node.die()
@@ -148,7 +148,7 @@ def test_a_directory_of_an_earlier_release_is_indexed_once(producers_expired: bo
     assert caplog.text.count("indexing the aborted transactions") == 1
 
 
-def test_an_ordinary_start_indexes_nothing(caplog: pytest.LogCaptureFixture) -> None:
+def test_ordinary_start_does_not_rebuild_the_index(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     node = filled(config=Config(segment_bytes=600, cleanup_policy="compact"))
     for stop in (node.stop, node.die, node.stop):
@@ -173,11 +173,11 @@ def test_compaction_removes_aborted_records_and_they_replace_nothing() -> None:
     assert values(node.log) == [*even(), b"last"]
     assert sum(header.records_count for header, _ in batches(node.log) if not header.is_control) == 7
     # The producer's last batch stays without its record, and with it its entry.
-    assert [one.first_offset for one in node.log.aborted_among(range(99))] == [24]
+    assert [aborted.first_offset for aborted in node.log.aborted_among(range(99))] == [24]
 
 
 @pytest.mark.parametrize(("is_under_replicated", "expected"), [(False, 7), (True, 13)])
-def test_markers_go_after_their_records_unless_a_replica_is_away(is_under_replicated: bool, expected: int) -> None:
+def test_markers_are_removed_after_their_records_unless_under_replicated(is_under_replicated: bool, expected: int) -> None:
     node = compacted_node()
     node.is_under_replicated = is_under_replicated
     node.settle(DAY_MS)
@@ -202,8 +202,8 @@ def test_compaction_stops_at_an_open_transaction() -> None:
     assert values(node.log) == [b"old", *[b"v"] * 20]
 
 
-def test_no_snapshot_opens_a_transaction_again_whose_marker_is_gone() -> None:
-    """That of a clean stop lies in the middle of a segment. It counts again when a power cut has torn the newer ones."""
+def test_old_snapshot_does_not_reopen_a_transaction_whose_marker_was_compacted() -> None:
+    """The snapshot of a clean stop is in the middle of a segment, and is used again if a power cut tears the newer ones."""
     node = Node(Config(segment_bytes=600, cleanup_policy="compact", min_cleanable_dirty_ratio=0))
     node.write(7)
     node.stop()
@@ -223,7 +223,7 @@ def test_no_snapshot_opens_a_transaction_again_whose_marker_is_gone() -> None:
 
 @pytest.mark.parametrize("lost", [ABORTED_CHECKPOINT, ".txnindex"])
 @pytest.mark.parametrize("stop", ["clean", "power cut"])
-def test_a_full_disk_does_not_keep_a_log_closed_that_is_indexed_anew(lost: str, stop: str) -> None:
+def test_log_opens_on_a_full_disk_even_if_its_index_must_be_rebuilt(lost: str, stop: str) -> None:
     node = filled()
     node.stop()
     before = indexes(node)

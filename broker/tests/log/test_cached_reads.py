@@ -1,4 +1,7 @@
-"""Reads that never wait for the disk: what is not in memory is read by a worker, and the look begins again."""
+"""Tests of `CachedReads`, which keeps disk reads off the event loop.
+
+Data in the page cache is returned at once. Other data is read by a worker thread, and the operation then runs again.
+"""
 
 import errno
 
@@ -14,7 +17,7 @@ from .disk import DIRECTORY, Disk, append
 SEGMENT = f"{DIRECTORY}/{0:020d}.log"
 
 
-def test_what_is_in_memory_is_found_at_once() -> None:
+def test_cached_data_is_read_without_waiting() -> None:
     disk = Disk()
     log = disk.open()
     append(log, 3)
@@ -24,7 +27,7 @@ def test_what_is_in_memory_is_found_at_once() -> None:
     assert not reads.waited
 
 
-def test_what_is_not_is_read_first() -> None:
+def test_uncached_data_is_read_by_a_worker_first() -> None:
     disk = Disk()
     log = disk.open()
     for _ in range(20):
@@ -40,7 +43,7 @@ def test_what_is_not_is_read_first() -> None:
     assert disk.files.cached_reads is None
 
 
-def test_a_read_that_fails_is_an_error_of_the_look() -> None:
+def test_failed_worker_read_raises_a_storage_error_in_the_operation() -> None:
     disk = Disk()
     log = disk.open()
     for _ in range(20):
@@ -60,7 +63,7 @@ def test_a_read_that_fails_is_an_error_of_the_look() -> None:
     assert codes == [ErrorCode.KAFKA_STORAGE_ERROR]
 
 
-def test_what_a_worker_has_read_is_not_waited_for_twice(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_data_read_by_a_worker_is_reused_even_if_it_is_not_cached(monkeypatch: pytest.MonkeyPatch) -> None:
     """Some file systems keep nothing in the page cache."""
     disk = Disk()
     log = disk.open()
@@ -74,7 +77,7 @@ def test_what_a_worker_has_read_is_not_waited_for_twice(monkeypatch: pytest.Monk
     assert disk.storage.occurred["read from the disk"] < 10
 
 
-def test_without_a_descriptor_for_the_worker_it_is_read_here(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_read_is_done_directly_when_the_worker_has_no_descriptor(monkeypatch: pytest.MonkeyPatch) -> None:
     disk = Disk()
     log = disk.open()
     append(log, 5)
@@ -90,7 +93,7 @@ def test_without_a_descriptor_for_the_worker_it_is_read_here(monkeypatch: pytest
     assert len(found) == 1
 
 
-def test_the_disk_is_asked_again_in_the_next_look() -> None:
+def test_read_error_is_not_remembered_for_the_next_operation() -> None:
     """A bad sector may have been mended since."""
     disk = Disk()
     file = disk.storage.open(f"{DIRECTORY}/f")

@@ -1,4 +1,4 @@
-"""Checkpoint files: Kafka's text, broken ones that count as absent, and replacing them off the hot path."""
+"""Tests of checkpoint files: Kafka's text format, damaged files that count as absent, and replacing them in the background."""
 
 import errno
 import random
@@ -16,19 +16,19 @@ def writer(disk: Disk) -> tuple[CheckpointWriter, list[tuple[str, int | None]]]:
     return CheckpointWriter(disk.storage, lambda path, error: failures.append((path, error.errno))), failures
 
 
-def test_the_text_is_kafkas() -> None:
+def test_checkpoint_has_kafkas_text_format() -> None:
     assert encode_offsets({("b", 1): 5, ("a", 0): 7}) == b"0\n2\na 0 7\nb 1 5\n"
     assert encode_lines([]) == b"0\n0\n"
 
 
-def test_what_is_written_is_read() -> None:
+def test_offsets_survive_a_round_trip() -> None:
     disk = Disk()
     offsets = {("topic.with-all_signs", 12): 2**40, ("a", 0): 0}
     disk.storage.open(PATH).append([encode_offsets(offsets)])
     assert read_offsets(disk.storage, PATH) == offsets
 
 
-def test_an_absent_file() -> None:
+def test_missing_file_has_no_offsets() -> None:
     disk = Disk()
     assert read_lines(disk.storage, PATH) is None
     assert read_offsets(disk.storage, PATH) == {}
@@ -55,7 +55,7 @@ def test_a_broken_file_counts_as_absent(data: bytes) -> None:
     assert read_offsets(disk.storage, PATH) == {}
 
 
-def test_every_cut_of_a_file_is_all_or_nothing() -> None:
+def test_truncated_file_is_never_read_in_part() -> None:
     disk = Disk()
     offsets = {("a", 0): 17, ("b", 1): 23}
     whole = encode_offsets(offsets)
@@ -65,7 +65,7 @@ def test_every_cut_of_a_file_is_all_or_nothing() -> None:
             assert read_offsets(disk.storage, PATH) == {}, whole[:end] + tail
 
 
-def test_now_is_durable_when_it_returns() -> None:
+def test_write_now_is_durable_when_it_returns() -> None:
     disk = Disk()
     checkpoints, failures = writer(disk)
     checkpoints.write_now(PATH, b"one")
@@ -73,7 +73,7 @@ def test_now_is_durable_when_it_returns() -> None:
     assert (disk.storage.read(PATH), failures) == (b"one", [])
 
 
-def test_soon_is_durable_after_the_fsync() -> None:
+def test_write_soon_replaces_the_file_after_the_fsync() -> None:
     disk = Disk()
     checkpoints, _ = writer(disk)
     checkpoints.write_soon(PATH, b"one")
@@ -96,7 +96,7 @@ def test_a_later_write_overtakes_an_earlier_one() -> None:
     assert disk.storage.read(PATH) == b"five"
 
 
-def test_a_slow_disk_gets_no_queue_of_them() -> None:
+def test_pending_writes_are_coalesced_on_a_slow_disk() -> None:
     disk = Disk()
     disk.storage.fsync_delay_ms = 1000
     checkpoints, _ = writer(disk)
@@ -109,7 +109,7 @@ def test_a_slow_disk_gets_no_queue_of_them() -> None:
     assert not disk.clock.step()
 
 
-def test_a_full_disk_leaves_the_old_one() -> None:
+def test_full_disk_keeps_the_old_checkpoint() -> None:
     disk = Disk()
     checkpoints, failures = writer(disk)
     checkpoints.write_now(PATH, b"old")
@@ -123,7 +123,7 @@ def test_a_full_disk_leaves_the_old_one() -> None:
     assert disk.storage.read(PATH) == b"newer"
 
 
-def test_other_errors_are_told() -> None:
+def test_io_errors_are_reported_as_failures() -> None:
     disk = Disk()
     checkpoints, failures = writer(disk)
     disk.storage.fail_writes = True

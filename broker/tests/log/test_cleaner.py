@@ -1,4 +1,4 @@
-"""Compaction of whole logs on a simulated disk: what a reader finds afterwards, and after a crash at any moment."""
+"""Tests of `LogCleaner`, which compacts logs, on a simulated disk: what readers find afterwards, also after a crash."""
 
 import contextlib
 import errno
@@ -71,7 +71,7 @@ class Node:
 
 
 def state(log: PartitionLog) -> dict[bytes, bytes]:
-    """What somebody knows who has read the log from its start to its end."""
+    """Return the latest value of each key, as a consumer that reads the whole log would have it."""
     found: dict[bytes, bytes] = {}
     for record in records(log):
         assert record.key is not None
@@ -87,7 +87,7 @@ def changes(count: int, keys: int, seed: int = 1) -> list[Change]:
     return [(b"k%d" % rng.randrange(keys), b"v%d" % number if rng.random() < 0.9 else None) for number in range(count)]
 
 
-def test_the_newest_value_of_each_key_stays_where_it_was() -> None:
+def test_newest_value_of_each_key_keeps_its_offset() -> None:
     node = Node()
     node.write(changes(300, 10))
     before, end = records(node.log), node.log.log_end_offset
@@ -114,7 +114,7 @@ def test_each_round_cleans_what_is_new() -> None:
         assert len(closed) == len({record.key for record in closed}) <= 20
 
 
-def test_a_tombstone_stays_for_its_time_and_goes_then() -> None:
+def test_tombstone_is_removed_after_delete_retention_ms() -> None:
     node = Node()
     node.write([(b"gone", b"v"), (b"gone", None), *changes(50, 3)])
     node.clean()
@@ -142,7 +142,7 @@ def test_a_tombstone_stays_until_every_replica_is_back() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(60))
-def test_a_crash_at_any_moment_costs_nothing(seed: int) -> None:
+def test_crash_at_any_step_of_compaction_loses_nothing(seed: int) -> None:
     node = Node()
     node.write(changes(120, 10, seed))
     node.clean()
@@ -169,7 +169,7 @@ def test_a_crash_at_any_moment_costs_nothing(seed: int) -> None:
     assert (state(node.log), node.log.log_end_offset, node.failures) == (known, end, [])
 
 
-def test_a_producer_continues_after_its_records_are_gone() -> None:
+def test_producer_sequence_survives_compaction_of_its_records() -> None:
     node = Node()
     node.write([(b"a", b"1")], producer_id=7, producer_epoch=0, base_sequence=0)
     node.write([(b"a", b"2")], producer_id=7, producer_epoch=0, base_sequence=1)
@@ -186,7 +186,7 @@ def test_a_producer_continues_after_its_records_are_gone() -> None:
     node.write([(b"a", b"4")], producer_id=7, producer_epoch=0, base_sequence=2)
 
 
-def test_a_reader_in_the_middle_of_an_old_segment_reads_on() -> None:
+def test_slice_of_a_replaced_segment_is_readable_until_the_file_is_deleted() -> None:
     node = Node()
     node.write(changes(100, 3))
     sent = node.log.slice(10, 300, node.log.log_end_offset)
@@ -199,7 +199,7 @@ def test_a_reader_in_the_middle_of_an_old_segment_reads_on() -> None:
         sent.read()
 
 
-def test_a_log_that_changes_meanwhile_is_left_alone() -> None:
+def test_compaction_is_abandoned_if_the_log_is_truncated_meanwhile() -> None:
     node = Node()
     node.write(changes(100, 3))
     node.logs.flush_soon()
@@ -219,7 +219,7 @@ def part_of(node: Node, high_watermark: int | None = None) -> DirtyPart | None:
     return dirty_part(node.log, end, node.clock.wall_ms())
 
 
-def test_what_is_dirty() -> None:
+def test_dirty_part_is_durable_committed_and_above_the_minimum_ratio() -> None:
     node = Node()
     node.write(changes(100, 3))
     assert part_of(node) is None, "nothing is durable"
@@ -238,7 +238,7 @@ def test_what_is_dirty() -> None:
     assert part_of(node) is not None
 
 
-def test_records_that_are_too_young_wait_and_old_ones_do_not() -> None:
+def test_min_and_max_compaction_lag_delay_and_force_compaction() -> None:
     node = Node(Config(cleanup_policy="compact", segment_bytes=400, min_compaction_lag_ms=60_000))
     node.write(changes(100, 3))
     node.logs.flush_soon()
@@ -254,7 +254,7 @@ def test_records_that_are_too_young_wait_and_old_ones_do_not() -> None:
     assert part.is_overdue
 
 
-def test_how_far_a_log_is_compacted_is_noted_as_kafka_does() -> None:
+def test_cleaner_checkpoint_has_kafkas_format_and_survives_a_restart() -> None:
     node = Node()
     node.write(changes(100, 3))
     node.clean()
@@ -278,7 +278,7 @@ def test_a_damaged_log_is_left_alone_for_a_while(caplog: pytest.LogCaptureFixtur
     assert {name for name in node.storage.list_directory("/data/t-0") if ".log" in name} == names
 
 
-def test_a_file_that_cannot_be_read_concerns_its_log_alone() -> None:
+def test_unreadable_segment_does_not_fail_the_directory() -> None:
     node = Node(Config(cleanup_policy="compact", segment_bytes=400, max_compaction_lag_ms=3_600_000))
     node.write(changes(100, 3))
     node.logs.flush_soon()
@@ -290,7 +290,7 @@ def test_a_file_that_cannot_be_read_concerns_its_log_alone() -> None:
     assert node.failures == []
 
 
-def test_tombstones_can_stay_for_ever() -> None:
+def test_largest_delete_retention_keeps_tombstones_forever() -> None:
     node = Node(Config(cleanup_policy="compact", segment_bytes=400, delete_retention_ms=2**63 - 1))
     node.write([(b"gone", b"v"), (b"gone", None), *changes(50, 3)])
     node.clean()
@@ -298,7 +298,7 @@ def test_tombstones_can_stay_for_ever() -> None:
     assert node.log.first_dirty_offset == node.log.active.base_offset
 
 
-def test_a_log_that_is_compacted_no_longer_keeps_its_records() -> None:
+def test_compaction_is_abandoned_if_the_cleanup_policy_changes() -> None:
     node = Node()
     node.write(changes(400, 5))
     node.logs.flush_soon()
@@ -310,7 +310,7 @@ def test_a_log_that_is_compacted_no_longer_keeps_its_records() -> None:
     assert records(node.log) == before
 
 
-def test_a_slow_reader_gets_the_bytes_that_it_was_promised() -> None:
+def test_slice_keeps_its_bytes_across_repeated_compactions() -> None:
     """However often the segment was replaced meanwhile."""
     node = Node(Config(cleanup_policy="compact", segment_bytes=4000, min_cleanable_dirty_ratio=0.01))
     repeated = [(b"a%d" % (number % 3), b"z" * 50) for number in range(60)]
@@ -325,7 +325,7 @@ def test_a_slow_reader_gets_the_bytes_that_it_was_promised() -> None:
 
 
 def follow(node: Node, batch: bytes) -> None:
-    """Append it as a follower does: its leader is an Apache Kafka that knows transactions."""
+    """Append a batch as a follower does, without the validation of a leader."""
     node.log.append_as_follower(b"".join(map(bytes, patch(batch, node.log.log_end_offset, 0))))
 
 
@@ -346,7 +346,7 @@ def test_a_tombstone_of_a_transaction_counts_when_its_marker_is_in_a_later_segme
     assert not [record for record in records(node.log) if record.key == b"secret"]
 
 
-def test_leader_epochs_begin_where_they_began_after_a_crash() -> None:
+def test_leader_epochs_keep_their_start_offsets_after_compaction_and_a_crash() -> None:
     """Also when compaction has removed their first records, and the recovery point on disk is older than that."""
     node = Node(Config(cleanup_policy="compact", segment_bytes=1000, min_cleanable_dirty_ratio=0.01))
     now = node.clock.wall_ms()
@@ -391,7 +391,7 @@ def test_a_round_that_finds_the_disk_full_keeps_the_records_and_removes_its_file
     assert (len(records(node.log)), node.storage.list_directory("/data/t-0"), node.failures) == (10, before, [])
 
 
-def test_a_swap_that_fails_half_way_has_the_log_reopened_with_its_newest_values() -> None:
+def test_log_is_reopened_with_its_newest_values_after_a_failed_segment_swap() -> None:
     node, torn = with_old_values(), []
     node.logs.on_torn = torn.append
     node.log.remove_later = Mock(side_effect=OSError(errno.EMFILE, "Too many open files"))

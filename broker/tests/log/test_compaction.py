@@ -1,4 +1,7 @@
-"""What remains of each batch: pure functions, driven to their end at once."""
+"""Tests of compacting single batches, without a disk: which records, tombstones and transaction markers remain.
+
+A delete horizon is the time, stored in a batch's header, after which its tombstones or its marker may be removed.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 
@@ -35,12 +38,12 @@ def found(batches: Iterable[Buffer | None]) -> Iterator[Record]:
             yield from iter_records(batch)
 
 
-def test_a_batch_of_which_all_stays_is_not_touched() -> None:
+def test_batch_that_loses_no_record_is_unchanged() -> None:
     batches = [build_batch([(b"a", b"1"), (b"b", b"2")], 5), build_batch([(b"c", b"3")], 5, base_offset=2)]
     assert compacted(batches) == batches
 
 
-def test_what_remains_keeps_its_offsets_times_and_sequence_numbers() -> None:
+def test_remaining_records_keep_their_offsets_times_and_sequence_numbers() -> None:
     records = [
         Record(0, 10 + number, key, b"v%d" % number, (("h", b"x"),)) for number, key in enumerate([b"a", b"b", b"a", b"c"])
     ]
@@ -57,7 +60,7 @@ def test_what_remains_keeps_its_offsets_times_and_sequence_numbers() -> None:
     assert (after.max_timestamp, after.records_count) == (12, 2)
 
 
-def test_a_tombstone_gets_its_horizon_and_goes_when_that_is_over() -> None:
+def test_tombstone_gets_a_delete_horizon_and_is_removed_after_it() -> None:
     batches = [build_batch([(b"a", b"1"), (b"b", b"2")], 5), build_batch([(b"a", None)], 6, base_offset=2)]
     first, second = compacted(batches)
     assert second is not None
@@ -81,13 +84,13 @@ def test_a_tombstone_with_the_horizon_of_another_replica_gets_a_new_one() -> Non
     assert read_header(second).delete_horizon_ms == later + RETENTION_MS
 
 
-def test_the_time_of_the_broker_stays_with_a_horizon() -> None:
+def test_log_append_time_is_kept_when_a_delete_horizon_is_set() -> None:
     batch = build_batch([(b"a", None)], 6, timestamp_type=TimestampType.LOG_APPEND_TIME)
     (marked,) = compacted([batch])
     assert [record.timestamp for record in found([marked])] == [6]
 
 
-def test_records_without_a_key_go() -> None:
+def test_records_without_a_key_are_removed() -> None:
     assert [record.value for record in found(compacted([build_batch([(None, b"1"), (b"a", b"2")])]))] == [b"2"]
 
 
@@ -107,12 +110,12 @@ def test_the_last_batch_of_a_producer_stays_without_records() -> None:
     assert compacted([bytes(second)], newest_of(batches)) == [None], "it goes when its producer is forgotten"
 
 
-def test_long_keys_are_told_apart() -> None:
+def test_long_keys_with_a_common_prefix_are_distinguished() -> None:
     batches = [build_batch([(b"x" * 100 + b"%d" % number, b"v") for number in range(3)], base_offset=offset) for offset in (0, 3)]
     assert [record.offset for record in found(compacted(batches))] == [3, 4, 5]
 
 
-def test_what_there_is_no_room_for_waits_for_the_next_round() -> None:
+def test_keys_beyond_the_map_capacity_are_compacted_in_later_rounds() -> None:
     keys = [b"%d" % number for number in range(3 * RECORDS_PER_STEP)]
     batches = [build_batch([(key, b"v") for key in keys], base_offset=offset) for offset in (0, len(keys))]
     newest = newest_of(batches, keys_max=RECORDS_PER_STEP)
@@ -140,12 +143,12 @@ def test_only_a_committed_transaction_replaces_records() -> None:
     assert compacted(committed) == [None, *committed[1:]]
     aborted = [before, transactional(b"2", 1), marker(ControlType.ABORT, 2)]
     compaction = Compaction(newest_of(aborted, aborted=range(1, 3)), {}, now_ms=NOW_MS, delete_retention_ms=RETENTION_MS)
-    remains = [finish(compaction.compact(read_header(one), one, is_aborted=one is not before)) for one in aborted]
+    remains = [finish(compaction.compact(read_header(batch), batch, is_aborted=batch is not before)) for batch in aborted]
     assert remains[:2] == [before, None]
     assert read_header(remains[2] or b"").delete_horizon_ms == NOW_MS + RETENTION_MS
 
 
-def test_a_marker_goes_some_time_after_the_records_of_its_transaction() -> None:
+def test_marker_is_removed_a_retention_period_after_its_transactions_records() -> None:
     newest = newest_of([transactional(b"1", 0), marker(ControlType.COMMIT, 1), build_batch([(b"a", b"2")], base_offset=2)])
     (marked,) = compacted([marker(ControlType.COMMIT, 1)], newest)
     assert marked is not None
@@ -163,7 +166,7 @@ def test_a_marker_goes_some_time_after_the_records_of_its_transaction() -> None:
     assert needed is not None and read_header(needed).records_count == 1
 
 
-def test_of_the_markers_of_a_producer_only_that_of_its_epoch_stays() -> None:
+def test_only_the_marker_of_a_producers_current_epoch_is_kept() -> None:
     """In transaction version 2 every marker begins an epoch, so the producer's state has no batch between transactions."""
     (marked,) = compacted([marker(ControlType.COMMIT, 1)])
     assert marked is not None

@@ -1,4 +1,4 @@
-"""Rare disk errors of a log directory: each leaves the logs whole, and is reported as far as it reaches."""
+"""Tests of rare disk errors: the logs stay intact, and each error fails only the operation, partition or directory affected."""
 
 import errno
 from unittest.mock import Mock
@@ -24,7 +24,7 @@ def node() -> Node:
 
 
 @pytest.mark.parametrize("content", [b"", b"{}", b"[]", b'{"brokerEpoch": "x"}'])
-def test_a_damaged_marker_of_a_clean_stop_vouches_for_no_broker_epoch(node: Node, content: bytes) -> None:
+def test_damaged_clean_shutdown_marker_gives_no_previous_broker_epoch(node: Node, content: bytes) -> None:
     node.start().close(clean=True, broker_epoch=7)
     node.storage.write_atomically(f"{ROOT}/{CLEAN_SHUTDOWN}", content)
     assert node.start().previous_broker_epoch == -1
@@ -129,7 +129,7 @@ def test_a_flush_of_a_closed_log_calls_back_once_without_an_fsync(node: Node) ->
     assert (outcomes, log.persisted_end_offset) == ([None], 0)
 
 
-def test_refusals_of_writes_and_reads_say_what_still_works(node: Node, caplog: pytest.LogCaptureFixture) -> None:
+def test_failed_writes_and_reads_log_what_still_works(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     log = create(node.start())
     append(log)
     node.storage.capacity_bytes = node.storage.used_bytes
@@ -157,7 +157,7 @@ def test_a_full_disk_is_logged_when_it_begins_and_when_it_ends(node: Node, caplo
 
 
 @pytest.mark.parametrize(("reserve_bytes", "is_written"), [(MIN_BYTES, True), (ESSENTIAL_BYTES, False)])
-def test_checkpoints_leave_the_last_of_the_reserve_to_the_metadata(node: Node, reserve_bytes: int, is_written: bool) -> None:
+def test_checkpoints_do_not_use_the_disk_reserve_kept_for_metadata(node: Node, reserve_bytes: int, is_written: bool) -> None:
     logs = node.start()
     logs.reserve.start()
     create(logs)
@@ -169,7 +169,7 @@ def test_checkpoints_leave_the_last_of_the_reserve_to_the_metadata(node: Node, r
     assert (RECOVERY_POINTS in node.names(), node.failures) == (is_written, [])
 
 
-def test_logs_that_were_loaded_in_advance_and_never_opened_do_not_spoil_a_clean_stop(node: Node) -> None:
+def test_preloaded_but_unopened_logs_do_not_prevent_a_clean_stop(node: Node) -> None:
     logs = node.start()
     append(create(logs))
     logs.close(clean=True)

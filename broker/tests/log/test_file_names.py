@@ -1,4 +1,4 @@
-"""The names of files and directories, as Kafka spells them."""
+"""Tests that the names of a log's files and directories are built and parsed as in Apache Kafka."""
 
 import pytest
 from tinykraft.log.file_names import (
@@ -29,11 +29,11 @@ def test_offsets_have_twenty_digits() -> None:
         ("leader-epoch-checkpoint", None),
     ],
 )
-def test_the_offset_in_a_name(name: str, offset: int | None) -> None:
+def test_offset_is_parsed_only_from_a_valid_segment_name(name: str, offset: int | None) -> None:
     assert offset_in_name(name, LOG) == offset
 
 
-def test_indexes_are_told_apart() -> None:
+def test_time_index_name_does_not_match_other_index_suffixes() -> None:
     assert [offset_in_name("00000000000000000007.timeindex", suffix) for suffix in INDEX_SUFFIXES] == [None, 7, None]
 
 
@@ -48,11 +48,11 @@ def test_indexes_are_told_apart() -> None:
         ("7", None),
     ],
 )
-def test_the_partition_in_a_name(name: str, partition: tuple[str, int] | None) -> None:
+def test_topic_and_partition_are_parsed_from_a_directory_name(name: str, partition: tuple[str, int] | None) -> None:
     assert partition_in_name(name) == partition
 
 
-def test_a_long_topic_is_cut_to_what_a_file_system_takes() -> None:
+def test_name_of_a_deleted_directory_is_cut_to_the_file_system_limit() -> None:
     """Source: `logDirNameWithSuffixCappedLength`."""
     unique = "0" * 32
     assert set_aside_name("t", 3, unique, DELETE_DIRECTORY) == f"t-3.{unique}-delete"

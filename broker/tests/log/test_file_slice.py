@@ -1,4 +1,7 @@
-"""A slice has the bytes that its file had when it was made, or none."""
+"""Tests of `FileSlice`, a byte range of a segment that is sent to a client without copying.
+
+Reading a slice returns the bytes that the file had when the slice was made, or raises `StaleSlice`.
+"""
 
 from collections.abc import Callable
 
@@ -20,7 +23,7 @@ def sliced(log: PartitionLog, offset: int = 0) -> FileSlice:
     return found
 
 
-def test_it_becomes_shorter_as_it_is_sent() -> None:
+def test_slice_shrinks_as_it_is_sent() -> None:
     log = Disk().open()
     append(log, 5)
     found = sliced(log)
@@ -30,7 +33,7 @@ def test_it_becomes_shorter_as_it_is_sent() -> None:
     assert len(found) == len(whole) - 100
 
 
-def test_appends_do_not_change_it() -> None:
+def test_appends_do_not_change_a_slice() -> None:
     log = Disk().open()
     append(log, 5)
     found = sliced(log)
@@ -40,8 +43,8 @@ def test_appends_do_not_change_it() -> None:
 
 
 @pytest.mark.parametrize("end", [lambda log: log.truncate_to(3), lambda log: log.truncate_fully(9), PartitionLog.close])
-def test_it_ends_with_its_bytes(end: Callable[..., object]) -> None:
-    """Others may stand in their place by now."""
+def test_slice_becomes_stale_when_the_log_is_truncated_or_closed(end: Callable[..., object]) -> None:
+    """Other batches may have been written at its position since."""
     log = Disk().open()
     for _ in range(30):
         append(log)
@@ -58,7 +61,7 @@ def test_it_ends_with_its_bytes(end: Callable[..., object]) -> None:
         lambda log: log.advance_start(log.log_end_offset),
     ],
 )
-def test_old_segments_leave_it_the_time_until_their_files_are_removed(drop: Callable[[PartitionLog], object]) -> None:
+def test_slice_of_a_dropped_segment_is_readable_until_the_file_is_deleted(drop: Callable[[PartitionLog], object]) -> None:
     disk = Disk()
     log = disk.open(Config(retention_bytes=0, file_delete_delay_ms=1000))
     for _ in range(30):
@@ -73,8 +76,8 @@ def test_old_segments_leave_it_the_time_until_their_files_are_removed(drop: Call
     assert SEGMENT + ".deleted" not in disk.storage.files(), "nothing has made the file again"
 
 
-def test_a_place_that_the_disk_failed_to_read_is_read_batch_by_batch() -> None:
-    """So only whoever needs that batch hears of it; what is before it and behind it is served."""
+def test_range_with_a_read_error_is_read_batch_by_batch() -> None:
+    """Only a reader of the damaged batch then gets an error; the batches before and after it are served."""
     disk = Disk()
     log = disk.open(Config(segment_bytes=10**6))
     for _ in range(10):

@@ -1,4 +1,4 @@
-"""What a follower does to a log: appending the leader's batches, truncating, beginning anew, moving the start."""
+"""Tests of a follower's operations on a log: appending the leader's batches, truncating, and advancing the start offset."""
 
 from dataclasses import dataclass
 
@@ -101,7 +101,7 @@ def many(first: int, count: int, epoch: int = 1) -> bytes:
     return b"".join(batch(offset, epoch=epoch) for offset in range(first, first + count))
 
 
-def test_a_follower_takes_batches_as_they_are() -> None:
+def test_follower_keeps_the_offsets_and_epochs_of_batches() -> None:
     node = Node()
     info = node.log.append_as_follower(batch(0, 3, epoch=2) + batch(3, 2, epoch=5))
     assert (info.first_offset, info.last_offset) == (0, 4)
@@ -109,7 +109,7 @@ def test_a_follower_takes_batches_as_they_are() -> None:
     assert node.offsets() == [0, 1, 2, 3, 4]
 
 
-def test_many_batches_roll_segments_on_the_way() -> None:
+def test_large_append_rolls_several_segments() -> None:
     node = Node()
     node.log.append_as_follower(many(0, 20))
     assert node.log.log_end_offset == 20
@@ -129,7 +129,7 @@ def test_a_torn_last_batch_is_left_out() -> None:
     [batch(1), batch(0)[:-1] + b"!", many(0, 2) + batch(3), batch(0)[:30]],
     ids=["gap", "checksum", "gap inside", "no batch"],
 )
-def test_what_does_not_fit_is_refused_whole(wrong: bytes) -> None:
+def test_invalid_append_is_rejected_entirely(wrong: bytes) -> None:
     node = Node()
     with pytest.raises(KafkaError):
         node.log.append_as_follower(wrong, contiguous=True)
@@ -138,7 +138,7 @@ def test_what_does_not_fit_is_refused_whole(wrong: bytes) -> None:
 
 
 @pytest.mark.parametrize("wrong", [batch(0)[:-1] + b"!", batch(5) + batch(4), batch(0)[:30]])
-def test_what_does_not_fit_where_gaps_are_allowed(wrong: bytes) -> None:
+def test_invalid_append_is_also_rejected_where_gaps_are_allowed(wrong: bytes) -> None:
     node = Node()
     with pytest.raises(KafkaError):
         node.log.append_as_follower(wrong)
@@ -146,7 +146,7 @@ def test_what_does_not_fit_where_gaps_are_allowed(wrong: bytes) -> None:
 
 
 @pytest.mark.parametrize("how", ["closed cleanly", "killed"])
-def test_a_compacted_log_has_gaps(how: str) -> None:
+def test_follower_of_a_compacted_log_accepts_offset_gaps(how: str) -> None:
     """At its start, between batches and segments, and larger than the indexes of one segment can span."""
     far = 3 * 2**31
     bases = [3, 4, 9, *range(20, 60, 2), far, far + 7]
@@ -164,7 +164,7 @@ def test_a_compacted_log_has_gaps(how: str) -> None:
     assert node.offsets() == bases[:-2]
 
 
-def test_a_gap_into_an_empty_log_that_no_index_can_span() -> None:
+def test_empty_log_accepts_a_gap_too_large_for_its_index() -> None:
     node = Node()
     node.settings.cleanup_policy = "compact"
     node.log.append_as_follower(many(2**33, 20))
@@ -180,7 +180,7 @@ def test_a_batch_that_was_there_already_is_refused() -> None:
     assert caught.value.code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-def test_a_follower_knows_the_producers_and_forgets_what_is_cut() -> None:
+def test_follower_tracks_producers_and_truncation_rolls_them_back() -> None:
     node = Node()
     for number in range(8):
         node.log.append_as_follower(batch(number, producer=7, sequence=number))
@@ -192,7 +192,7 @@ def test_a_follower_knows_the_producers_and_forgets_what_is_cut() -> None:
 
 
 @pytest.mark.parametrize("end", range(20))
-def test_truncation_leaves_the_log_as_if_the_rest_had_never_come(end: int) -> None:
+def test_truncated_log_equals_one_that_never_had_the_later_batches(end: int) -> None:
     node, other = Node(), Node()
     node.log.append_as_follower(many(0, 7, epoch=1) + many(7, 6, epoch=3) + many(13, 7, epoch=4))
     assert node.log.truncate_to(end)
@@ -219,8 +219,8 @@ def test_truncation_in_the_middle_of_a_batch_cuts_all_of_it() -> None:
     assert not node.log.truncate_to(3)
 
 
-def test_an_epoch_without_records_goes_even_when_nothing_is_cut() -> None:
-    """Else its node, which led for a moment, asks by it for ever and is told the same for ever."""
+def test_truncation_drops_an_empty_epoch_even_when_no_record_is_cut() -> None:
+    """Otherwise a node that led briefly would keep fetching with that epoch, and keep being told to truncate."""
     node = Node()
     node.log.append_as_follower(batch(0, 3))
     epoch = node.log.epochs.latest
@@ -230,7 +230,7 @@ def test_an_epoch_without_records_goes_even_when_nothing_is_cut() -> None:
     assert node.storage.files()[f"{DIRECTORY}/{LEADER_EPOCHS}"] == node.log.epochs.render()
 
 
-def test_an_fsync_in_flight_does_not_vouch_for_what_is_cut_meanwhile() -> None:
+def test_fsync_started_before_a_truncation_does_not_cover_later_records() -> None:
     node = Node()
     node.log.append_as_follower(many(0, 3))
     node.log.flush_soon(lambda error: None)
@@ -243,7 +243,7 @@ def test_an_fsync_in_flight_does_not_vouch_for_what_is_cut_meanwhile() -> None:
     assert node.log.persisted_end_offset == 3
 
 
-def test_truncating_everything_begins_anew_at_an_offset() -> None:
+def test_full_truncation_restarts_the_log_at_an_offset() -> None:
     node = Node()
     node.log.append_as_follower(many(0, 12))
     node.log.truncate_fully(100, 4)
@@ -257,7 +257,7 @@ def test_truncating_everything_begins_anew_at_an_offset() -> None:
     assert node.offsets() == [100, 101, 102]
 
 
-def test_the_start_moves_and_segments_before_it_go() -> None:
+def test_advancing_the_start_deletes_earlier_segments() -> None:
     node = Node()
     node.log.append_as_follower(many(0, 6, epoch=1) + many(6, 14, epoch=2))
     second = node.log.segments[2].base_offset
@@ -270,7 +270,7 @@ def test_the_start_moves_and_segments_before_it_go() -> None:
     assert node.log.log_start_offset == 20
 
 
-def test_after_a_crash_epochs_are_what_the_batches_say() -> None:
+def test_leader_epochs_are_rebuilt_from_the_batches_after_a_crash() -> None:
     node = Node()
     node.log.append_as_follower(many(0, 6, epoch=1) + many(6, 6, epoch=2))
     path = f"{DIRECTORY}/leader-epoch-checkpoint"

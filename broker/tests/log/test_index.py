@@ -1,4 +1,4 @@
-"""The two indexes: what their entries say, looking up, cutting, and telling a file that cannot be one."""
+"""Tests of a segment's offset index and time index: file format, lookups, truncation, and detecting damaged files."""
 
 import struct
 
@@ -38,7 +38,7 @@ def test_a_time_entry_is_twelve_bytes_of_timestamp_and_relative_offset() -> None
     assert disk.storage.read(PATH) == struct.pack(">qi", 1_700_000_000_000, 7)
 
 
-def test_times_grow_strictly() -> None:
+def test_time_index_accepts_only_increasing_timestamps() -> None:
     index = time_index(Disk().files)
     assert index.maybe_append(10, 101)
     assert not index.maybe_append(10, 102)
@@ -56,7 +56,7 @@ def test_an_empty_index_points_at_the_beginning() -> None:
     assert time_index(disk.files).lookup(5) == 100
 
 
-def test_looking_up_offsets() -> None:
+def test_offset_lookup_returns_the_last_entry_at_or_before_the_offset() -> None:
     index = offset_index(Disk().files)
     for last_offset, position in ((110, 1000), (120, 2000), (130, 3000)):
         index.append(last_offset, position)
@@ -64,7 +64,7 @@ def test_looking_up_offsets() -> None:
     assert found == [(-1, 0), (-1, 0), (110, 1000), (110, 1000), (120, 2000), (120, 2000), (130, 3000), (130, 3000)]
 
 
-def test_looking_up_times() -> None:
+def test_time_lookup_returns_the_last_entry_at_or_before_the_timestamp() -> None:
     index = time_index(Disk().files)
     for timestamp, offset in ((10, 110), (20, 120), (30, 130)):
         index.maybe_append(timestamp, offset)
@@ -73,8 +73,8 @@ def test_looking_up_times() -> None:
 
 @pytest.mark.full
 @given(st.lists(st.integers(1, 50), max_size=200), st.integers(0, 200), st.data())
-def test_entries_in_memory_and_on_disk_are_one_list(steps: list[int], flushed: int, data: st.DataObject) -> None:
-    """Flushed in between, looked up, cut: like a list that is searched from its start."""
+def test_flushed_and_pending_entries_behave_like_one_list(steps: list[int], flushed: int, data: st.DataObject) -> None:
+    """Lookups and truncation are compared with a linear search of a plain list."""
     index = offset_index(Disk().files)
     model: list[tuple[int, int]] = []
     for number, step in enumerate(steps):
@@ -93,7 +93,7 @@ def test_entries_in_memory_and_on_disk_are_one_list(steps: list[int], flushed: i
     assert index.last_entry == (wanted + 1000, 10**6)
 
 
-def test_many_entries_are_written_without_being_asked() -> None:
+def test_pending_entries_are_flushed_automatically_at_the_limit() -> None:
     disk = Disk()
     index = offset_index(disk.files)
     for number in range(PENDING_ENTRIES_MAX):
@@ -101,7 +101,7 @@ def test_many_entries_are_written_without_being_asked() -> None:
     assert disk.storage.size(PATH) == PENDING_ENTRIES_MAX * 8
 
 
-def test_a_full_disk_leaves_entries_waiting() -> None:
+def test_entries_stay_in_memory_while_the_disk_is_full() -> None:
     disk = Disk()
     index = offset_index(disk.files)
     disk.storage.capacity_bytes = disk.storage.used_bytes + 100
@@ -116,7 +116,7 @@ def test_a_full_disk_leaves_entries_waiting() -> None:
     assert disk.storage.size(PATH) == (PENDING_ENTRIES_MAX + 3) * 8
 
 
-def test_the_entries_are_there_again() -> None:
+def test_entries_are_loaded_when_the_index_is_reopened() -> None:
     disk = Disk()
     index = time_index(disk.files)
     index.maybe_append(10, 110)
@@ -141,7 +141,7 @@ def test_the_entries_are_there_again() -> None:
     ],
     ids=["empty", "fits", "no whole entry", "beyond the log", "a tail of zeros", "below the base"],
 )
-def test_what_can_be_an_offset_index(data: bytes, log_size: int, sound: bool) -> None:
+def test_is_sound_detects_a_damaged_offset_index(data: bytes, log_size: int, sound: bool) -> None:
     disk = Disk()
     disk.storage.open(PATH).append([data])
     assert offset_index(disk.files, exists=True).is_sound(log_size) is sound
@@ -158,7 +158,7 @@ def test_what_can_be_an_offset_index(data: bytes, log_size: int, sound: bool) ->
     ],
     ids=["empty", "fits", "no whole entry", "a tail of zeros", "below the base"],
 )
-def test_what_can_be_a_time_index(data: bytes, sound: bool) -> None:
+def test_is_sound_detects_a_damaged_time_index(data: bytes, sound: bool) -> None:
     disk = Disk()
     disk.storage.open(PATH).append([data])
     assert time_index(disk.files, exists=True).is_sound() is sound

@@ -1,4 +1,4 @@
-"""Where leader epochs begin: assigning, asking where one ended, cutting at both ends, and the checkpoint's text."""
+"""Tests of `LeaderEpochs`, the start offset of each leader epoch in a log: lookups, truncation and the checkpoint format."""
 
 import pytest
 from hypothesis import given
@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from tinykraft.log.leader_epochs import LeaderEpochs
 
 
-def test_assigning() -> None:
+def test_each_epoch_is_assigned_a_start_offset_once() -> None:
     epochs = LeaderEpochs()
     assert epochs.latest == -1
     assert epochs.assign(0, 0)
@@ -16,19 +16,19 @@ def test_assigning() -> None:
     assert (epochs.entries, epochs.latest) == ([(0, 0), (3, 10)], 3)
 
 
-def test_an_epoch_without_records_gives_way_to_the_next() -> None:
+def test_epoch_without_records_is_replaced_by_the_next() -> None:
     epochs = LeaderEpochs([(0, 0), (1, 10)])
     assert epochs.assign(2, 10)
     assert epochs.entries == [(0, 0), (2, 10)]
 
 
-def test_what_contradicts_an_entry_drops_it() -> None:
+def test_assigning_an_epoch_drops_conflicting_later_entries() -> None:
     epochs = LeaderEpochs([(0, 0), (2, 10), (4, 20)])
     assert epochs.assign(3, 15)
     assert epochs.entries == [(0, 0), (2, 10), (3, 15)]
 
 
-def test_where_an_epoch_ends() -> None:
+def test_end_offset_of_an_epoch_is_the_start_of_the_next() -> None:
     """The largest known epoch that is not newer, and where the next one begins. Source: `endOffsetFor`."""
     epochs = LeaderEpochs([(2, 5), (4, 10), (7, 20)])
     found = {epoch: epochs.end_offset(epoch, 30) for epoch in (-1, 0, 2, 3, 4, 6, 7, 8)}
@@ -45,12 +45,12 @@ def test_where_an_epoch_ends() -> None:
     assert LeaderEpochs().end_offset(0, 30) == (-1, -1)
 
 
-def test_the_epoch_of_an_offset() -> None:
+def test_epoch_at_returns_the_epoch_that_covers_an_offset() -> None:
     epochs = LeaderEpochs([(2, 5), (4, 10)])
     assert [epochs.epoch_at(offset) for offset in (0, 4, 5, 9, 10, 99)] == [-1, -1, 2, 2, 4, 4]
 
 
-def test_cutting_the_end() -> None:
+def test_truncating_the_end_drops_later_epochs() -> None:
     epochs = LeaderEpochs([(0, 0), (1, 10), (2, 20)])
     epochs.truncate_from_end(10)
     assert epochs.entries == [(0, 0)]
@@ -68,7 +68,7 @@ def test_cutting_the_start_keeps_the_epoch_that_covers_it() -> None:
     assert (epochs.entries, epochs.dirty) == ([(2, 20)], False)
 
 
-def test_the_checkpoint_is_kafkas_text() -> None:
+def test_checkpoint_has_kafkas_text_format() -> None:
     epochs = LeaderEpochs([(0, 0), (3, 17)])
     assert epochs.render() == b"0\n2\n0 0\n3 17\n"
     parsed = LeaderEpochs.parse(["0 0", "3 17"])
@@ -78,12 +78,14 @@ def test_the_checkpoint_is_kafkas_text() -> None:
 
 
 @pytest.mark.parametrize("lines", [["0"], ["0 0 0"], ["a 0"], ["1 0", "1 5"], ["2 0", "1 5"], ["1 5", "2 4"]])
-def test_broken_lines(lines: list[str]) -> None:
+def test_malformed_checkpoint_lines_are_rejected(lines: list[str]) -> None:
     assert LeaderEpochs.parse(lines) is None
 
 
 @given(st.lists(st.tuples(st.integers(0, 8), st.integers(0, 40)), max_size=20), st.integers(0, 45), st.booleans())
-def test_entries_stay_in_order_whatever_happens(assigned: list[tuple[int, int]], at: int, from_start: bool) -> None:
+def test_entries_stay_sorted_after_any_assignments_and_truncation(
+    assigned: list[tuple[int, int]], at: int, from_start: bool
+) -> None:
     epochs = LeaderEpochs()
     for epoch, start in assigned:
         epochs.assign(epoch, start)

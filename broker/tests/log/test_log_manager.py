@@ -1,4 +1,8 @@
-"""The log directory: identity, lock, partitions made, deleted and made again, strays, checkpoints, the clean marker."""
+"""Tests of `LogManager`, which owns a log directory: its lock, partitions, checkpoints and clean-shutdown marker.
+
+A stray is a partition directory that the cluster does not know; it is renamed ("set aside"), not deleted. `node.crash(seed)`
+simulates a power cut, and `node.crash()` a killed process.
+"""
 
 import errno
 import json
@@ -17,7 +21,7 @@ from .directory import META, ONE, ROOT, TWO, Node, create
 from .disk import Config, append, records
 
 
-def test_one_node_at_a_time() -> None:
+def test_directory_is_locked_against_a_second_node() -> None:
     node = Node()
     first = node.start()
     with pytest.raises(DirectoryError, match=rf"log\.dirs={ROOT} is used by another process"):
@@ -26,7 +30,7 @@ def test_one_node_at_a_time() -> None:
     node.start()
 
 
-def test_whose_directory_it_is() -> None:
+def test_meta_properties_survive_a_restart() -> None:
     node = Node()
     node.start()
     node.crash()
@@ -42,7 +46,7 @@ def test_a_partition_is_a_directory_with_its_topic_id() -> None:
     assert content == b"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"
 
 
-def test_a_clean_stop_is_remembered_once() -> None:
+def test_clean_shutdown_marker_is_consumed_by_the_next_start() -> None:
     node = Node()
     logs = node.start()
     append(create(logs), 3)
@@ -66,8 +70,8 @@ def test_a_power_cut_does_not_bring_the_marker_back(seed: int) -> None:
     assert not node.start().clean
 
 
-def test_a_clean_stop_leaves_nothing_to_a_power_cut() -> None:
-    """Not even the topic id of a partition that was never flushed: with a torn one it would be a stray."""
+def test_clean_stop_makes_every_file_durable() -> None:
+    """This includes the topic id of a partition that was never flushed, without which it would become a stray."""
     node = Node()
     logs = node.start()
     append(create(logs), producer_id=5, producer_epoch=0, base_sequence=0)
@@ -86,7 +90,7 @@ def test_an_unclean_stop_leaves_no_marker() -> None:
     assert len(records(create(node.start()))) == 1
 
 
-def test_a_clean_stop_on_a_full_disk_is_none(caplog: pytest.LogCaptureFixture) -> None:
+def test_stop_on_a_full_disk_is_not_clean_but_keeps_the_records(caplog: pytest.LogCaptureFixture) -> None:
     node = Node()
     logs = node.start()
     append(create(logs), 3)
@@ -101,7 +105,7 @@ def test_a_clean_stop_on_a_full_disk_is_none(caplog: pytest.LogCaptureFixture) -
     assert [len(records(create(again, topic))) for topic in ("t", "u")] == [3, 3]
 
 
-def test_everything_is_flushed_and_noted() -> None:
+def test_flush_persists_all_logs_and_their_recovery_points() -> None:
     node = Node()
     logs = node.start()
     for topic in ("a", "b"):
@@ -115,7 +119,7 @@ def test_everything_is_flushed_and_noted() -> None:
         assert [len(records(create(logs, topic))) for topic in ("a", "b")] == [2, 2], f"seed {seed}"
 
 
-def test_what_is_made_after_a_clean_stop_is_durable_with_its_first_records() -> None:
+def test_partition_created_after_a_clean_stop_is_durable_after_its_first_flush() -> None:
     """Also its directory and its topic id, which were not there when the node stopped."""
     for seed in range(60):
         node = Node()
@@ -144,7 +148,7 @@ def test_a_log_that_was_empty_at_a_clean_stop_is_durable_with_its_first_records(
         assert len(records(create(node.start()))) == 4, f"seed {seed}"
 
 
-def test_what_was_fsynced_once_survives_a_power_cut() -> None:
+def test_flushed_records_survive_a_power_cut() -> None:
     """Also the very first records of a partition: its directory, its topic id and its files are durable with them."""
     for seed in range(60):
         node = Node()
@@ -176,8 +180,8 @@ TORN_IDS = pytest.mark.parametrize("content", [b"", b"version: 0\ntopic_id: AAAA
 
 
 @TORN_IDS
-def test_records_behind_a_torn_topic_id_are_nobodys(content: bytes | None) -> None:
-    """They may be those of a topic of this name that was deleted since; nothing was promised of them, for nothing was fsynced."""
+def test_partition_with_records_and_a_torn_topic_id_is_set_aside(content: bytes | None) -> None:
+    """The records may belong to a deleted topic of the same name. They were never fsynced, so nothing durable is lost."""
     node = Node()
     logs = node.start()
     append(create(logs), 3)
@@ -199,7 +203,7 @@ def test_an_empty_log_with_a_torn_topic_id_is_made_again(content: bytes | None) 
     assert node.storage.read(f"{ROOT}/t-0/partition.metadata").endswith(b"topic_id: AAAAAAAAAAAAAAAAAAAAAQ")
 
 
-def test_the_metadata_log_stays_with_the_votes_beside_it() -> None:
+def test_metadata_log_is_kept_despite_a_torn_topic_id() -> None:
     node = Node()
     logs = node.start()
     append(create(logs, METADATA_TOPIC), 3)
@@ -231,7 +235,7 @@ def test_deleting_renames_at_once_and_removes_later() -> None:
     assert node.partitions() == []
 
 
-def test_deleting_the_longest_name() -> None:
+def test_topic_with_the_longest_name_can_be_deleted() -> None:
     node = Node()
     logs = node.start()
     create(logs, "x" * 249)
@@ -240,7 +244,7 @@ def test_deleting_the_longest_name() -> None:
     assert not node.storage.exists(f"{ROOT}/{'x' * 249}-0")
 
 
-def test_what_waits_for_its_removal_is_removed_by_the_next_start() -> None:
+def test_pending_deletion_is_completed_by_the_next_start() -> None:
     node = Node()
     logs = node.start()
     create(logs)
@@ -251,7 +255,7 @@ def test_what_waits_for_its_removal_is_removed_by_the_next_start() -> None:
     node.settle(100_000)
 
 
-def test_a_topic_made_again_is_empty() -> None:
+def test_recreated_topic_is_empty() -> None:
     node = Node()
     logs = node.start()
     append(create(logs), 5)
@@ -263,7 +267,7 @@ def test_a_topic_made_again_is_empty() -> None:
     assert len(records(create(node.start(), topic_id=TWO))) == 2
 
 
-def test_a_topic_made_again_does_not_inherit_checkpoints() -> None:
+def test_recreated_topic_does_not_inherit_checkpoints() -> None:
     """Old offsets under the same name would hide its records, or keep its segments from being checked."""
     node = Node()
     logs = node.start()
@@ -294,7 +298,7 @@ def test_checkpoints_of_a_directory_that_is_not_there_are_forgotten() -> None:
     assert node.start().high_watermarks == {}
 
 
-def test_checkpoints_keep_what_they_say_of_partitions_that_are_not_open() -> None:
+def test_checkpoints_keep_entries_of_partitions_that_are_not_open() -> None:
     """A node that waits for its quorum has opened the metadata alone."""
     node = Node()
     logs = node.start()
@@ -323,7 +327,7 @@ def test_checkpoints_forget_partitions_that_the_cluster_does_not_know() -> None:
     assert node.storage.read(f"{ROOT}/{RECOVERY_POINTS}") == encode_offsets({("known", 0): 1})
 
 
-def test_a_log_begins_where_the_checkpoint_says() -> None:
+def test_log_start_offset_comes_from_the_checkpoint() -> None:
     """Apache Kafka's DeleteRecords leaves this behind."""
     node = Node()
     logs = node.start()
@@ -375,7 +379,7 @@ def test_partitions_that_are_known_and_not_open_are_left_alone() -> None:
     assert node.partitions() == ["full-0", f"unknown-0.{ONE.hex}-stray"]
 
 
-def test_two_strays_of_one_name() -> None:
+def test_two_strays_of_the_same_partition_get_different_names() -> None:
     node = Node()
     for _ in range(2):
         logs = node.start()
@@ -386,12 +390,12 @@ def test_two_strays_of_one_name() -> None:
     assert node.partitions() == [f"t-0.{ONE.hex}-stray", f"t-0.{TWO.hex}-stray"]
 
 
-def test_the_first_failure_is_told_once() -> None:
+def test_only_the_first_directory_failure_is_reported() -> None:
     node = Node()
     logs = node.start()
-    one, two = create(logs, "a"), create(logs, "b")
-    append(one)
-    append(two)
+    first, second = create(logs, "a"), create(logs, "b")
+    append(first)
+    append(second)
     node.storage.fail_fsync = True
     logs.flush_soon()
     node.settle()
@@ -421,7 +425,7 @@ def test_idle_producers_are_forgotten() -> None:
     assert len(log.producers) == 0
 
 
-def test_high_watermarks_come_back() -> None:
+def test_high_watermarks_survive_a_restart() -> None:
     node = Node()
     logs = node.start()
     create(logs)
@@ -447,7 +451,7 @@ def test_a_thousand_partitions_need_few_files() -> None:
     assert sum(len(records(create(again, "many", number))) for number in range(1000)) == 1000
 
 
-def test_a_full_disk_is_no_failure() -> None:
+def test_full_disk_does_not_fail_the_directory() -> None:
     node = Node()
     logs = node.start()
     log = create(logs)
@@ -465,14 +469,14 @@ def test_a_full_disk_is_no_failure() -> None:
     assert node.failures == []
 
 
-def test_a_full_disk_is_told_of_now_and_then(caplog: pytest.LogCaptureFixture) -> None:
+def test_full_disk_warning_is_rate_limited(caplog: pytest.LogCaptureFixture) -> None:
     node = Node()
     partition = create(node.start())
     append(partition)
     node.storage.capacity_bytes = node.storage.used_bytes
 
     def refused() -> int:
-        """How often it was said by now, after ten more writes."""
+        """Attempt ten more writes, and return how often the warning has been logged so far."""
         for _ in range(10):
             with pytest.raises(KafkaError):
                 append(partition)
@@ -494,7 +498,7 @@ def test_topics_may_differ_only_in_case() -> None:
     assert node.partitions() == ["T-0", "t-0"]
 
 
-def test_where_file_names_ignore_case_a_topic_leaves_its_namesake_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_on_a_case_insensitive_disk_a_colliding_topic_does_not_touch_the_other(monkeypatch: pytest.MonkeyPatch) -> None:
     split = simulated._split
     monkeypatch.setattr(simulated, "_split", lambda path: split(path.lower()))
     node = Node()

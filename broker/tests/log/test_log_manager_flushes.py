@@ -1,4 +1,4 @@
-"""Flushing all logs of a directory: few descriptors, none at all, and a queue at the disk."""
+"""Tests of flushing all logs of a directory when file descriptors are scarce or the disk is slow."""
 
 import contextlib
 
@@ -9,13 +9,13 @@ from tinykraft.log.open_files import FLUSHES_AT_ONCE
 from .directory import Node, create
 from .disk import append
 
-# Log, checkpoint of the epochs, topic id and two directories, for each log whose turn it is; and one that is opened for a moment.
+# Five for each running flush (segment, epoch checkpoint, topic id, two directories), plus one that is open briefly.
 DESCRIPTORS_OF_FLUSHES = 5 * FLUSHES_AT_ONCE + 1
 
 
 @pytest.mark.full
 def test_a_thousand_logs_that_have_grown_need_few_descriptors_to_be_flushed() -> None:
-    """As many as the process has room for, whether they are opened or duplicated."""
+    """Both opened and duplicated descriptors count against the process's limit."""
     node = Node()
     node.storage.open_files_max = 16
     logs = node.start()
@@ -29,7 +29,7 @@ def test_a_thousand_logs_that_have_grown_need_few_descriptors_to_be_flushed() ->
     assert all(log.recovery_point == 1 for log in made)
 
 
-def test_without_a_descriptor_the_directory_has_not_failed() -> None:
+def test_lack_of_descriptors_does_not_fail_the_directory() -> None:
     node = Node()
     logs = node.start()
     log = create(logs)
@@ -47,7 +47,7 @@ def test_without_a_descriptor_the_directory_has_not_failed() -> None:
     assert (node.failures, log.recovery_point) == ([], 1)
 
 
-def test_the_metadata_waits_for_no_partition() -> None:
+def test_metadata_flush_does_not_wait_for_other_partitions() -> None:
     node = Node()
     logs = node.start()
     metadata, partition = create(logs, METADATA_TOPIC), create(logs)

@@ -1,4 +1,7 @@
-"""Work on many producers and batches takes many turns of the event loop, and nobody sees a state that is half done."""
+"""Tests that long work on a log (rebuilding producer state, snapshots, expiry, retention) is done in small steps.
+
+The steps are spread over iterations (turns) of the event loop, and no caller may see a half-finished state.
+"""
 
 import errno
 import random
@@ -63,9 +66,10 @@ def elect(node):
 
 
 def facts(state):
+    """Return the producer state in a form that can be compared."""
     entries = {
-        producer_id: (one.epoch, list(one.batches), one.coordinator_epoch, one.txn_first_offset)
-        for producer_id, one in state.items()
+        producer_id: (entry.epoch, list(entry.batches), entry.coordinator_epoch, entry.txn_first_offset)
+        for producer_id, entry in state.items()
     }
     return entries, state.transactions.open
 
@@ -111,18 +115,18 @@ def test_a_leader_refuses_clients_until_its_producers_are_rebuilt():
     assert (partition.last_stable_offset, partition.log.is_rebuilding_producers) == (0, True)
     assert partition.leading(for_follower=True) is partition.leader
     node.turn()
-    assert [node.replicas.append(partition, one, 1).duplicate for one in (kept, cut)] == [True, False]
+    assert [node.replicas.append(partition, batch, 1).duplicate for batch in (kept, cut)] == [True, False]
     assert partition.last_stable_offset == BATCHES
 
 
-def test_a_caller_that_does_not_wait_gets_the_whole_state():
+def test_reading_producers_during_a_rebuild_completes_it_first():
     _, partition = filled()
     partition.truncate_to(BATCHES - 3)
     assert partition.log.is_rebuilding_producers
     assert facts(partition.log.producers) == facts(filled(BATCHES - 3)[1].log.producers)
 
 
-def test_an_append_that_does_not_wait_is_not_replayed_as_well():
+def test_append_during_a_rebuild_is_not_replayed_a_second_time():
     """The rebuild has not reached the active segment yet. If it met the marker, the abort would never be indexed."""
     _, partition = filled()
     log = partition.log
@@ -134,7 +138,7 @@ def test_an_append_that_does_not_wait_is_not_replayed_as_well():
     assert log.is_rebuilding_producers
     marker = TxnMarker(PRODUCERS, 0, 0, committed=False).batch(WALL_START_MS)
     log.append_as_follower(b"".join(patch(marker, BATCHES + 1, 0)))
-    assert [one.first_offset for one in log.aborted_among(range(BATCHES + 2))] == [BATCHES]
+    assert [aborted.first_offset for aborted in log.aborted_among(range(BATCHES + 2))] == [BATCHES]
 
 
 def test_a_clean_stop_does_not_wait_for_the_rebuild_and_leaves_no_wrong_snapshot(replayed):
@@ -162,7 +166,7 @@ def test_a_read_error_during_the_rebuild_takes_the_partition_offline(monkeypatch
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_after_any_truncations_the_state_is_what_it_was_at_that_offset(monkeypatch, seed):
+def test_producer_state_after_random_truncations_equals_the_state_at_that_offset(monkeypatch, seed):
     monkeypatch.setattr(producer_state, "CHECKPOINT_OFFSETS", 7)
     rng = random.Random(seed)
     node, partition = filled(0)

@@ -1,7 +1,7 @@
-"""A log against a list: any order of appends, rolls, fsyncs, retention, clean stops, kills and power cuts.
+"""Model-based test: a `PartitionLog` is compared with a plain list under random appends, rolls, fsyncs, retention and crashes.
 
-After a kill the log is what it was; after a power cut it is a prefix of it that holds all that was fsynced; reading, finding
-by time, epochs and producers agree with the list at every step.
+After a kill the log must be unchanged. After a power cut it must be a prefix that includes everything fsynced. Reads, timestamp
+lookups, leader epochs and producer state must agree with the list at every step.
 """
 
 from dataclasses import dataclass, field
@@ -114,7 +114,7 @@ class Model:
             assert error.code is ErrorCode.KAFKA_STORAGE_ERROR  # noqa: PT017 - it may or may not happen
         self.disk.storage.capacity_bytes = None
 
-    # Its ends.
+    # Stops and crashes.
 
     def do_stop(self) -> None:
         self.log.close(clean=True)
@@ -133,7 +133,7 @@ class Model:
         # A removal whose name never reached the disk comes back.
         self.start = self.log.log_start_offset
         del self.records[self.log.log_end_offset :]
-        self.produced = [one for one in self.produced if one[1] < self.end]
+        self.produced = [sent for sent in self.produced if sent[1] < self.end]
 
     def do_flush_and_crash(self, milliseconds: int, seed: int) -> None:
         self.log.flush_soon(lambda error: None)
@@ -150,18 +150,18 @@ class Model:
         log = self.log
         assert (log.log_start_offset, log.log_end_offset) == (self.start, self.end)
         there = self.records[self.start :]
-        assert [(one.offset, one.timestamp) for one in records(log)] == [one[:2] for one in there]
+        assert [(record.offset, record.timestamp) for record in records(log)] == [record[:2] for record in there]
         for header in headers(log):
             assert header.partition_leader_epoch == self.records[header.base_offset][2] == log.epochs.epoch_at(header.base_offset)
         for offset in range(self.start, self.end, 3):
             assert next(headers(log, offset, 200)).last_offset >= offset
         for wanted in range(WALL_START_MS - 1, WALL_START_MS + 3010, 331):
-            expected = next((one for one in there if one[1] >= wanted), None)
+            expected = next((record for record in there if record[1] >= wanted), None)
             found = finish(log.offset_for_timestamp(wanted, self.end))
             assert (found and (found.offset, found.timestamp, found.leader_epoch)) == (
                 expected and (expected[0], expected[1], expected[2])
             )
-        newest = max((one[1] for one in there), default=-1)
+        newest = max((record[1] for record in there), default=-1)
         latest = finish(log.max_timestamp_offset(log.log_end_offset))
         assert (latest.timestamp if latest else -1) == newest
         assert self.disk.failures == []
@@ -170,7 +170,7 @@ class Model:
 @pytest.mark.full
 @settings(max_examples=150)
 @given(st.lists(STEPS, max_size=25))
-def test_a_log_is_a_list(steps: list[Step]) -> None:
+def test_log_matches_the_model_after_any_sequence_of_steps(steps: list[Step]) -> None:
     model = Model()
     for step in steps:
         model.step(step)
@@ -180,7 +180,7 @@ def test_a_log_is_a_list(steps: list[Step]) -> None:
 
 
 @pytest.mark.parametrize("ends", [["kill"] * 3, ["stop"] * 3, ["stop", "kill", "stop", "kill"]], ids=" ".join)
-def test_ends_one_after_the_other(ends: list[str]) -> None:
+def test_log_matches_the_model_after_repeated_stops_and_kills(ends: list[str]) -> None:
     model = Model()
     for end in ends:
         for step in (("produce", 3), ("append", 4, 2000), ("epoch",), ("produce", 2), ("roll",), ("append", 1, 5), (end,)):
@@ -190,7 +190,7 @@ def test_ends_one_after_the_other(ends: list[str]) -> None:
         model.check()
 
 
-def test_what_a_recovery_removed_does_not_come_back() -> None:
+def test_data_removed_by_a_recovery_does_not_return_after_a_power_cut() -> None:
     model = Model()
     for step in (("flush",), ("append", 1, 0), ("roll",), ("power cut", 0), ("power cut", 2)):
         model.step(step)
@@ -198,8 +198,8 @@ def test_what_a_recovery_removed_does_not_come_back() -> None:
 
 
 @pytest.mark.full
-def test_a_snapshot_of_another_history_is_not_believed() -> None:
-    """Its offset is reached again by other batches."""
+def test_producer_snapshot_of_lost_batches_is_not_used() -> None:
+    """After a power cut, different batches reach the snapshot's offset again."""
     for seed in range(300):
         model = Model()
         for step in (("produce", 3), ("flush",), ("produce", 3), ("roll",), ("power cut", seed)):

@@ -1,4 +1,4 @@
-"""Files that are open at a time: a bound, a second chance for what is used, and nothing lost by closing."""
+"""Tests of `OpenFiles`, a bounded cache of file descriptors that reopens files on demand, and of `FlushQueue`."""
 
 import errno
 import os
@@ -18,7 +18,7 @@ def make(limit: int, count: int) -> tuple[Disk, OpenFiles, list[LogFile]]:
     return disk, files, [LogFile(files, f"{DIRECTORY}/{number}", exists=False) for number in range(count)]
 
 
-def test_a_thousand_files_and_few_descriptors() -> None:
+def test_thousand_files_work_with_sixteen_descriptors() -> None:
     _, files, made = make(16, 1000)
     for round_ in range(2):
         for number, file in enumerate(made):
@@ -29,7 +29,7 @@ def test_a_thousand_files_and_few_descriptors() -> None:
     assert len(files) <= 16
 
 
-def test_what_is_used_meanwhile_stays_open() -> None:
+def test_recently_used_file_stays_open() -> None:
     _, files, made = make(3, 10)
     busy = made[0]
     busy.append([b"x"])
@@ -59,7 +59,7 @@ def test_a_closed_file_opens_again_by_itself() -> None:
     assert (file.size, disk.storage.size(file.path)) == (1, 1)
 
 
-def test_the_size_of_an_existing_file_is_known_unopened() -> None:
+def test_size_of_an_existing_file_is_known_without_opening_it() -> None:
     disk, files, (file,) = make(5, 1)
     file.append([b"abc"])
     again = LogFile(files, file.path, exists=True)
@@ -74,7 +74,7 @@ def refuse(*arguments: object) -> None:
 
 
 def fail_to_append(file: LogFile, path: Path) -> None:
-    """An append that is written in part, cannot be cut off again, and is followed by the end of the descriptor."""
+    """Make an append fail halfway so that the partial write cannot be truncated, and then close the file."""
 
     def partly(descriptor: int, buffers: list[bytes], position: int) -> int:
         os.pwrite(descriptor, b"".join(buffers)[:4], position)
@@ -89,7 +89,7 @@ def fail_to_append(file: LogFile, path: Path) -> None:
     assert path.read_bytes() == b"beforelost"
 
 
-def test_what_a_failed_append_left_behind_is_cut_after_the_file_was_closed(tmp_path: Path) -> None:
+def test_remains_of_a_failed_append_are_truncated_after_reopening(tmp_path: Path) -> None:
     path = tmp_path / "log"
     file = LogFile(OpenFiles(RealStorage(lambda call: None)), str(path), exists=False)
     file.append([b"before"])
@@ -104,8 +104,8 @@ def test_what_a_failed_append_left_behind_is_cut_after_the_file_was_closed(tmp_p
     file.close()
 
 
-def test_a_segment_without_more_appends_keeps_nothing_of_a_failed_one(tmp_path: Path) -> None:
-    """Else its readers, after a restart, would stand before bytes that are no batch."""
+def test_sealing_a_segment_truncates_the_remains_of_a_failed_append(tmp_path: Path) -> None:
+    """Otherwise readers would find bytes that are not a batch after a restart."""
     segment = Segment(OpenFiles(RealStorage(lambda call: None)), str(tmp_path), 0, index_interval_bytes=4096, created_ms=0)
     segment.log.append([b"before"])
     fail_to_append(segment.log, tmp_path / "00000000000000000000.log")
@@ -114,7 +114,7 @@ def test_a_segment_without_more_appends_keeps_nothing_of_a_failed_one(tmp_path: 
     segment.close()
 
 
-def test_moving() -> None:
+def test_moved_file_stays_readable() -> None:
     disk, _, (file,) = make(5, 1)
     file.append([b"abc"])
     file.move(f"{DIRECTORY}/elsewhere")
@@ -131,7 +131,7 @@ def test_a_file_that_is_kept_is_not_closed_for_others() -> None:
     assert (len(files), made[0].get().size) == (1, 0)
 
 
-def test_some_flush_at_a_time_and_the_others_in_their_order() -> None:
+def test_concurrent_flushes_are_limited_and_the_rest_wait_in_order() -> None:
     turns, begun = FlushQueue(), []
     for number in range(10):
         turns.ask(lambda number=number: begun.append(number))  # type: ignore[misc]
@@ -141,7 +141,7 @@ def test_some_flush_at_a_time_and_the_others_in_their_order() -> None:
     assert begun == list(range(FLUSHES_AT_ONCE + 3))
 
 
-def test_turns_that_end_at_once_need_no_depth() -> None:
+def test_flushes_that_finish_synchronously_do_not_recurse() -> None:
     turns, begun = FlushQueue(), []
 
     def begin() -> None:
@@ -156,7 +156,7 @@ def test_turns_that_end_at_once_need_no_depth() -> None:
     assert len(begun) == 100_000
 
 
-def test_a_turn_without_a_descriptor_waits_for_another_one_to_end() -> None:
+def test_flush_without_a_descriptor_waits_for_another_flush_to_end() -> None:
     turns, begun = FlushQueue(), []
     turns.ask(lambda: begun.append("a"))
     assert not turns.wait_for_others(lambda: None), "nobody will give one back"

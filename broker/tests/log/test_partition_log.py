@@ -1,4 +1,4 @@
-"""One partition's log: offsets, duplicates, rolling, reading over segments, finding times, retention."""
+"""Tests of `PartitionLog` on a simulated disk: appending, duplicates, rolling segments, reading, timestamps and retention."""
 
 from collections.abc import Callable
 from itertools import pairwise
@@ -46,7 +46,7 @@ def test_offsets_are_given_in_order() -> None:
     assert [header.partition_leader_epoch for header in headers(log)] == [0, 0, 0, 0]
 
 
-def test_the_records_come_back_as_they_were() -> None:
+def test_records_are_read_back_unchanged() -> None:
     log = Disk().open()
     made = batch(3, value=b"\0\xffvalue", timestamp=123)
     log.append_as_leader(made, 4, WALL_START_MS)
@@ -56,7 +56,7 @@ def test_the_records_come_back_as_they_were() -> None:
     assert bytes(buffer)[16:] == made[16:], "the batch is stored as it came, but for offset and epoch"
 
 
-def test_a_duplicate_is_answered_with_what_it_got() -> None:
+def test_duplicate_batch_gets_its_original_offsets() -> None:
     log = Disk().open()
     first = append(log, 3, producer_id=1, producer_epoch=0, base_sequence=0, timestamp=77)
     append(log, 2, producer_id=1, producer_epoch=0, base_sequence=3)
@@ -68,7 +68,7 @@ def test_a_duplicate_is_answered_with_what_it_got() -> None:
     assert log.log_end_offset == 5
 
 
-def test_log_append_time_is_the_brokers() -> None:
+def test_log_append_time_replaces_the_clients_timestamps() -> None:
     log = Disk().open(Config(message_timestamp_type="LogAppendTime"))
     info = log.append_as_leader(batch(3, timestamp=5), 0, WALL_START_MS + 7)
     assert info.log_append_time_ms == WALL_START_MS + 7
@@ -78,7 +78,7 @@ def test_log_append_time_is_the_brokers() -> None:
     assert finish(log.offset_for_timestamp(WALL_START_MS + 7, 3)) == (WALL_START_MS + 7, 0, 0)
 
 
-def test_create_time_answers_no_time() -> None:
+def test_create_time_topic_returns_no_log_append_time() -> None:
     assert append(Disk().open()).log_append_time_ms == -1
 
 
@@ -97,21 +97,21 @@ def test_create_time_answers_no_time() -> None:
     ],
     ids=["large", "segment", "key", "key of both", "future", "past", "two", "cut", "crc"],
 )
-def test_what_is_refused_leaves_nothing(config: Config, made: bytes, expected: ErrorCode) -> None:
+def test_rejected_batch_leaves_the_log_empty(config: Config, made: bytes, expected: ErrorCode) -> None:
     disk = Disk()
     log = disk.open(config)
     assert code(lambda: log.append_as_leader(made, 0, WALL_START_MS)) is expected
     assert (log.log_end_offset, log.size_bytes, log.epochs.entries) == (0, 0, [])
 
 
-def test_settings_change_while_it_runs() -> None:
+def test_new_settings_apply_to_an_open_log() -> None:
     log = Disk().open()
     append(log)
     log.configure(Config(max_message_bytes=50))
     assert code(lambda: append(log)) is ErrorCode.MESSAGE_TOO_LARGE
 
 
-def test_own_batches_are_taken_as_they_are() -> None:
+def test_brokers_own_batches_ignore_max_message_bytes() -> None:
     log = Disk().open(Config(max_message_bytes=50))
     assert log.append_own(batch(2), 3, WALL_START_MS).last_offset == 1
     assert log.epochs.entries == [(3, 0)]
@@ -120,14 +120,14 @@ def test_own_batches_are_taken_as_they_are() -> None:
 # Rolling.
 
 
-def test_rolling_by_size() -> None:
+def test_segment_rolls_at_segment_bytes() -> None:
     log = several_segments(Disk(), segment_bytes=500)
     assert all(segment.size <= 500 for segment in log.segments)
     assert [segment.base_offset for segment in log.segments] == sorted({segment.base_offset for segment in log.segments})
     assert [record.offset for record in records(log)] == list(range(60))
 
 
-def test_rolling_by_time() -> None:
+def test_segment_rolls_after_segment_ms() -> None:
     log = Disk().open(Config(segment_ms=1000, segment_bytes=10**6))
     for timestamp in (0, 500, 1000, 1001, 2001, 2002):
         append(log, timestamp=WALL_START_MS + timestamp)
@@ -135,7 +135,7 @@ def test_rolling_by_time() -> None:
 
 
 @pytest.mark.parametrize("index_bytes", [4, 23, 24, 48])
-def test_rolling_when_an_index_is_full(index_bytes: int) -> None:
+def test_segment_rolls_when_an_index_is_full(index_bytes: int) -> None:
     disk = Disk()
     log = disk.open(Config(segment_index_bytes=index_bytes, index_interval_bytes=0, segment_bytes=10**6))
     for number in range(20):
@@ -162,7 +162,7 @@ def test_a_roll_leaves_a_snapshot_of_the_producers() -> None:
 # Reading.
 
 
-def test_reading_on_from_every_offset() -> None:
+def test_log_can_be_read_to_its_end_from_every_offset() -> None:
     log = several_segments(Disk())
     for offset in range(log.log_end_offset):
         first = next(headers(log, offset))
@@ -171,7 +171,7 @@ def test_reading_on_from_every_offset() -> None:
 
 
 @pytest.mark.parametrize("max_bytes", [1, 200, 500, 10**6])
-def test_one_read_is_whole_batches(max_bytes: int) -> None:
+def test_read_returns_only_whole_batches(max_bytes: int) -> None:
     log = several_segments(Disk())
     for offset in range(0, log.log_end_offset, 3):
         (buffer,) = log.read(offset, max_bytes, log.log_end_offset)
@@ -181,7 +181,7 @@ def test_one_read_is_whole_batches(max_bytes: int) -> None:
         assert log.slice(offset, 1, log.log_end_offset, at_least_one=False) is None
 
 
-def test_nothing_beyond_the_upper_offset() -> None:
+def test_read_stops_at_the_upper_offset() -> None:
     log = several_segments(Disk())
     for upper in range(0, log.log_end_offset + 1, 2):
         buffers = log.read(0, 10**6, upper)
@@ -189,7 +189,7 @@ def test_nothing_beyond_the_upper_offset() -> None:
         assert bool(buffers) == (upper > 0)
 
 
-def test_nothing_at_the_end() -> None:
+def test_read_at_or_beyond_the_end_returns_nothing() -> None:
     log = Disk().open()
     assert log.read(0, 100, 0) == []
     append(log)
@@ -197,8 +197,8 @@ def test_nothing_at_the_end() -> None:
     assert log.read(5, 100, 9) == []
 
 
-def test_many_readers_share_what_is_remembered() -> None:
-    """More readers than places, one after the other and in turn."""
+def test_reads_are_correct_with_more_readers_than_cached_positions() -> None:
+    """The readers take turns, so they evict each other's cached file positions."""
     log = several_segments(Disk())
     positions = [number % 7 for number in range(ENDS_MAX * 2)]
     while any(position < log.log_end_offset for position in positions):
@@ -213,7 +213,7 @@ def test_many_readers_share_what_is_remembered() -> None:
     assert len(log.read(log.log_end_offset - 1, 300, log.log_end_offset)) == 1, "a reader at the old end finds the new batch"
 
 
-def test_reading_from_a_roll_on() -> None:
+def test_reader_at_the_end_of_a_segment_continues_after_a_roll() -> None:
     """The reader ended at the end of a segment that was active then."""
     log = Disk().open()
     append(log)
@@ -226,7 +226,7 @@ def test_reading_from_a_roll_on() -> None:
 # Times.
 
 
-def test_the_first_record_that_is_not_older() -> None:
+def test_timestamp_lookup_finds_the_first_record_at_or_after_it() -> None:
     log = several_segments(Disk())
     every = records(log)
     for wanted in range(WALL_START_MS - 1, WALL_START_MS + 3000, 37):
@@ -235,16 +235,16 @@ def test_the_first_record_that_is_not_older() -> None:
         assert (found[:2] if found else None) == expected
 
 
-def test_times_may_go_back() -> None:
+def test_timestamp_lookup_handles_out_of_order_timestamps() -> None:
     log = Disk().open(Config(segment_bytes=300))
     for timestamp in (500, 900, 100, 200, 950, 300):
         append(log, timestamp=timestamp)
     assert len(log.segments) > 2
     found = {wanted: finish(log.offset_for_timestamp(wanted, 6)) for wanted in (100, 501, 901, 951)}
-    assert {wanted: one and one.offset for wanted, one in found.items()} == {100: 0, 501: 1, 901: 4, 951: None}
+    assert {wanted: match and match.offset for wanted, match in found.items()} == {100: 0, 501: 1, 901: 4, 951: None}
 
 
-def test_a_record_that_nobody_sees_yet_has_no_time() -> None:
+def test_timestamp_lookup_ignores_records_above_the_upper_offset() -> None:
     log = Disk().open()
     append(log, 1, timestamp=100)
     append(log, 1, timestamp=200)
@@ -252,14 +252,14 @@ def test_a_record_that_nobody_sees_yet_has_no_time() -> None:
     assert finish(log.offset_for_timestamp(150, 1)) is None
 
 
-def test_the_leader_epoch_of_a_found_record() -> None:
+def test_timestamp_lookup_returns_the_records_leader_epoch() -> None:
     log = Disk().open()
     append(log, epoch=2, timestamp=100)
     append(log, epoch=6, timestamp=200)
     assert finish(log.offset_for_timestamp(101, 2)) == (200, 1, 6)
 
 
-def test_the_largest_timestamp() -> None:
+def test_max_timestamp_lookup_finds_the_first_record_with_it() -> None:
     log = Disk().open(Config(segment_bytes=300))
     assert finish(log.max_timestamp_offset(log.log_end_offset)) is None
     for timestamp in (500, 900, 100, 900, 300):
@@ -267,7 +267,7 @@ def test_the_largest_timestamp() -> None:
     assert finish(log.max_timestamp_offset(log.log_end_offset)) == (900, 2, 0)
 
 
-def test_records_without_a_time() -> None:
+def test_timestamp_lookups_ignore_records_without_a_timestamp() -> None:
     log = Disk().open()
     append(log, timestamp=-1, step=0)
     assert finish(log.max_timestamp_offset(log.log_end_offset)) is None
@@ -277,15 +277,15 @@ def test_records_without_a_time() -> None:
 # Leader epochs.
 
 
-def test_where_an_epoch_ends() -> None:
+def test_end_offset_of_an_epoch_is_the_start_of_the_next() -> None:
     log = Disk().open()
     for epoch in (1, 1, 4):
         append(log, epoch=epoch)
     assert [log.end_offset_for_epoch(epoch) for epoch in (0, 1, 3, 4, 5)] == [(0, 0), (1, 2), (1, 2), (4, 3), (-1, -1)]
 
 
-def test_the_checkpoint_of_the_epochs_follows_with_the_first_records_or_the_next_flush() -> None:
-    """Many logs that begin an epoch at the same time touch no file for it."""
+def test_epoch_checkpoint_is_written_with_the_first_records_or_the_next_flush() -> None:
+    """Writing it lazily avoids file I/O when many partitions change their leader at once."""
     disk = Disk()
     log = disk.open()
     log.assign_epoch(0, 0)
@@ -333,7 +333,7 @@ def retained(disk: Disk, log: PartitionLog, now_ms: int, high_watermark: int | N
     return log.apply_retention(now_ms, upper), later
 
 
-def test_retention_by_time() -> None:
+def test_segments_older_than_retention_ms_are_deleted() -> None:
     disk = Disk()
     log = several_segments(disk, retention_ms=1000)
     second = log.segments[1]
@@ -353,7 +353,7 @@ def test_retention_by_time() -> None:
     assert not any(name.endswith(".deleted") for name in disk.names())
 
 
-def test_retention_by_time_may_take_everything() -> None:
+def test_retention_ms_can_delete_all_records() -> None:
     disk = Disk()
     log = several_segments(disk, retention_ms=1000)
     assert retained(disk, log, WALL_START_MS + 10**9)[0] >= 3
@@ -371,7 +371,7 @@ def test_an_empty_log_is_left_alone() -> None:
     assert len(log.segments) == 1
 
 
-def test_retention_by_size() -> None:
+def test_segments_beyond_retention_bytes_are_deleted() -> None:
     disk = Disk()
     log = several_segments(disk)
     keep = log.segments[-1].size + log.segments[-2].size
@@ -383,7 +383,7 @@ def test_retention_by_size() -> None:
     assert retained(disk, log, WALL_START_MS)[0] == 0, "a segment goes only when what is left is still enough"
 
 
-def test_nothing_above_the_high_watermark_goes() -> None:
+def test_retention_keeps_segments_above_the_high_watermark() -> None:
     disk = Disk()
     log = several_segments(disk, retention_ms=1, retention_bytes=0)
     border = log.segments[1].base_offset
@@ -391,20 +391,20 @@ def test_nothing_above_the_high_watermark_goes() -> None:
     assert retained(disk, log, WALL_START_MS + 10**9, border)[0] == 1
 
 
-def test_unlimited_retention() -> None:
+def test_unlimited_retention_deletes_nothing() -> None:
     disk = Disk()
     log = several_segments(disk)
     assert retained(disk, log, WALL_START_MS + 10**15)[0] == 0
 
 
 @pytest.mark.parametrize(("policy", "goes"), [("compact", False), ("delete", True), ("compact,delete", True)])
-def test_a_compacted_log_is_kept_whole(policy: str, goes: bool) -> None:
+def test_retention_applies_only_if_the_cleanup_policy_includes_delete(policy: str, goes: bool) -> None:
     disk = Disk()
     log = several_segments(disk, cleanup_policy=policy, retention_ms=1, retention_bytes=0)
     assert bool(retained(disk, log, WALL_START_MS + 10**9)[0]) is goes
 
 
-def test_the_snapshot_of_a_dropped_segment_goes_with_it() -> None:
+def test_producer_snapshot_is_deleted_with_its_segment() -> None:
     disk = Disk()
     log = several_segments(disk, retention_ms=1000)
     base = log.segments[1].base_offset
@@ -413,7 +413,7 @@ def test_the_snapshot_of_a_dropped_segment_goes_with_it() -> None:
     assert f"{base:020d}.snapshot" not in disk.names()
 
 
-def test_a_reader_of_what_is_dropped_finds_the_start() -> None:
+def test_read_of_a_deleted_offset_starts_at_the_log_start() -> None:
     disk = Disk()
     log = several_segments(disk, retention_ms=1000)
     log.read(0, 300, 60)
@@ -426,7 +426,7 @@ def test_jitter_closes_each_segment_at_another_age() -> None:
     log = Disk().open(Config(segment_ms=1000, segment_jitter_ms=500))
     for now_ms in range(0, 8000, 50):
         log.append_as_leader(build_batch([(b"k", b"v")], now_ms), 0, now_ms)
-    ages_ms = {50 * (after.base_offset - one.base_offset) for one, after in pairwise(log.segments)}
+    ages_ms = {50 * (after.base_offset - before.base_offset) for before, after in pairwise(log.segments)}
     assert len(ages_ms) > 2
     assert 500 < min(ages_ms) <= max(ages_ms) <= 1050
 

@@ -1,4 +1,4 @@
-"""One partition's log on its disk: what is durable when, failed fsyncs, full disks."""
+"""Tests of a `PartitionLog`'s durability on a simulated disk: batching of fsyncs, failed writes and fsyncs, and full disks."""
 
 import errno
 
@@ -22,7 +22,7 @@ def flushed(log: PartitionLog) -> list[OSError | None]:
     return responses
 
 
-def test_one_fsync_is_in_flight_and_the_next_covers_all_who_came_meanwhile() -> None:
+def test_flush_requests_during_an_fsync_share_the_next_one() -> None:
     disk = Disk()
     log = disk.open()
     append(log)
@@ -54,8 +54,8 @@ def test_many_segments_are_flushed_in_rounds() -> None:
 
 
 @pytest.mark.parametrize("number", [errno.EIO, errno.ENOSPC])
-def test_a_failed_fsync_is_the_end_of_the_directory(number: int) -> None:
-    """Also when the disk is full: another fsync would succeed, and pass over what the kernel has dropped."""
+def test_failed_fsync_fails_the_directory(number: int) -> None:
+    """Even for ENOSPC: a second fsync would succeed although the kernel has dropped the dirty pages."""
     disk = Disk()
     log = disk.open()
     append(log)
@@ -67,7 +67,7 @@ def test_a_failed_fsync_is_the_end_of_the_directory(number: int) -> None:
     assert log.recovery_point == log.persisted_end_offset == 0
 
 
-def test_a_failed_write_is_the_end_of_the_directory() -> None:
+def test_failed_write_fails_the_directory() -> None:
     disk = Disk()
     log = disk.open()
     append(log)
@@ -76,7 +76,7 @@ def test_a_failed_write_is_the_end_of_the_directory() -> None:
     assert [failure.errno for failure in disk.failures] == [errno.EIO]
 
 
-def test_a_log_that_was_deleted_meanwhile_answers_who_waits() -> None:
+def test_pending_flushes_complete_when_the_log_is_deleted() -> None:
     disk = Disk()
     log = disk.open()
     append(log)
@@ -94,7 +94,7 @@ def fill_disk(disk: Disk, left: int = 0) -> None:
     disk.storage.capacity_bytes = disk.storage.used_bytes + left
 
 
-def test_a_full_disk_refuses_and_keeps_everything() -> None:
+def test_full_disk_rejects_appends_and_keeps_existing_records() -> None:
     disk = Disk()
     log = several_segments(disk)
     before = records(log)
@@ -178,7 +178,7 @@ def test_retention_makes_room_on_a_full_disk() -> None:
     assert disk.failures == []
 
 
-def test_a_clean_stop_on_a_full_disk_says_so() -> None:
+def test_clean_close_raises_on_a_full_disk() -> None:
     disk = Disk()
     log = several_segments(disk)
     fill_disk(disk)
@@ -188,8 +188,8 @@ def test_a_clean_stop_on_a_full_disk_says_so() -> None:
     assert len(records(disk.open())) == 60
 
 
-def test_a_log_that_got_nothing_is_closed_without_an_fsync() -> None:
-    """Hundreds of partitions that sleep must not make a stop long."""
+def test_unchanged_log_is_closed_without_an_fsync() -> None:
+    """Hundreds of idle partitions must not slow down a stop."""
     disk = Disk()
     log = several_segments(disk)
     log.close(clean=True)

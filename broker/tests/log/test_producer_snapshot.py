@@ -1,4 +1,4 @@
-"""Producer snapshots: Kafka's bytes, what comes back, and that a damaged one is none."""
+"""Tests of producer snapshot files: Kafka's binary format, the round trip, and that damaged ones are rejected."""
 
 import struct
 
@@ -22,14 +22,14 @@ def entry(*batches: ProducedBatch, epoch: int = 3, timestamp: int = 99, txn: int
     return made
 
 
-def test_the_bytes_are_kafkas() -> None:
+def test_snapshot_has_kafkas_binary_format() -> None:
     """Version, checksum of what follows, and the fields of ProducerSnapshot.json."""
     data = producer_snapshot.encode(state_of((7, entry(ProducedBatch(1, 11, 1, 98), ProducedBatch(5, 15, 3, 99), txn=12))))
     body = struct.pack(">i", 1) + struct.pack(">qhiqiqiq", 7, 3, 5, 15, 3, 99, 4, 12)
     assert data == struct.pack(">hI", 1, crc32c(body)) + body
 
 
-def test_the_last_batch_of_each_producer_comes_back() -> None:
+def test_last_batch_of_each_producer_survives_a_round_trip() -> None:
     written = state_of((9, entry(ProducedBatch(0, 10, 0, 97), ProducedBatch(2, 12, 1, 99))), (4, entry(txn=30)))
     found = producer_snapshot.decode(producer_snapshot.encode(written))
     assert found is not None
@@ -45,13 +45,13 @@ def test_the_last_batch_of_each_producer_comes_back() -> None:
     assert found.first_unstable_offset == 30
 
 
-def test_no_producers() -> None:
+def test_empty_state_survives_a_round_trip() -> None:
     found = producer_snapshot.decode(producer_snapshot.encode(ProducerState()))
     assert found is not None and len(found) == 0
 
 
 @given(st.data())
-def test_a_damaged_snapshot_is_none(data: st.DataObject) -> None:
+def test_damaged_snapshot_decodes_to_none(data: st.DataObject) -> None:
     whole = producer_snapshot.encode(state_of((7, entry(ProducedBatch(5, 15, 3, 99))), (8, entry())))
     cut = data.draw(st.integers(0, len(whole) - 1))
     assert producer_snapshot.decode(whole[:cut]) is None
@@ -62,6 +62,6 @@ def test_a_damaged_snapshot_is_none(data: st.DataObject) -> None:
     assert producer_snapshot.decode(whole + b"\0") is None
 
 
-def test_a_count_that_promises_more_than_there_is() -> None:
+def test_count_larger_than_the_data_decodes_to_none() -> None:
     body = struct.pack(">i", 2**31 - 1)
     assert producer_snapshot.decode(struct.pack(">hI", 1, crc32c(body)) + body) is None

@@ -1,4 +1,4 @@
-"""Idempotent producers: duplicates, gaps, wrapping, epochs, expiry, and open transactions."""
+"""Tests of `ProducerState`, which checks idempotent producers: duplicates, gaps, epochs, expiry and open transactions."""
 
 from typing import Any
 
@@ -33,7 +33,7 @@ def with_batches(count: int, size: int = 2) -> ProducerState:
     return state
 
 
-def test_a_duplicate_is_recognised_with_the_offsets_it_got() -> None:
+def test_duplicate_is_recognised_with_its_original_offsets() -> None:
     state = with_batches(3)
     for number in range(3):
         found = state.check(header(number * 2, 2))
@@ -47,11 +47,11 @@ def test_only_the_last_five_batches_are_remembered() -> None:
     assert state.check(header(2, 2)) is not None
 
 
-def test_the_same_numbers_in_another_cut_are_no_duplicate() -> None:
+def test_same_sequence_numbers_in_a_differently_sized_batch_are_out_of_order() -> None:
     assert code(with_batches(2), header(0, 4)) is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
 
 
-def test_a_gap_is_refused() -> None:
+def test_gap_in_sequence_numbers_is_rejected() -> None:
     state = with_batches(1)
     assert code(state, header(3)) is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
     assert state.check(header(2)) is None
@@ -68,7 +68,7 @@ def test_sequence_numbers_wrap() -> None:
     assert code(state, header(1)) is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
 
 
-def test_a_batch_over_the_wrap_is_recognised() -> None:
+def test_duplicate_is_recognised_across_the_sequence_wraparound() -> None:
     state = ProducerState()
     state.update(header(SEQUENCE_MAX - 1, 5, offset=40))
     found = state.check(header(SEQUENCE_MAX - 1, 5))
@@ -88,11 +88,11 @@ def test_a_new_epoch_begins_with_zero() -> None:
     fresh = header(0, epoch=1, offset=200)
     assert state.check(fresh) is None
     state.update(fresh)
-    assert [one.last_offset for one in state.producers[7].batches] == [200], "the old epoch's batches are forgotten"
+    assert [retained.last_offset for retained in state.producers[7].batches] == [200], "the old epoch's batches are forgotten"
     assert code(state, header(2, 2)) is ErrorCode.INVALID_PRODUCER_EPOCH
 
 
-def test_refusing_changes_nothing() -> None:
+def test_rejected_batch_leaves_the_state_unchanged() -> None:
     state = with_batches(2)
     before = list(state.producers[7].batches)
     for head in (header(9), header(5, epoch=1)):
@@ -102,7 +102,7 @@ def test_refusing_changes_nothing() -> None:
     assert state.producers[7].epoch == 0
 
 
-def test_producers_do_not_know_each_other() -> None:
+def test_producers_have_independent_sequence_numbers() -> None:
     state = with_batches(2)
     assert state.check(header(0, producer=8)) is None
     state.update(header(0, producer=8))
@@ -146,9 +146,9 @@ def test_a_transaction_is_open_until_its_marker(kind: ControlType) -> None:
     assert entry.last_sequence == 2, "a marker has no sequence number"
 
 
-def test_what_a_remembered_batch_says() -> None:
-    one = ProducedBatch(last_sequence=1, last_offset=30, offset_delta=4, timestamp=5)
-    assert (one.first_sequence, one.first_offset) == (SEQUENCE_MAX - 2, 26)
+def test_produced_batch_derives_its_first_sequence_and_offset() -> None:
+    produced = ProducedBatch(last_sequence=1, last_offset=30, offset_delta=4, timestamp=5)
+    assert (produced.first_sequence, produced.first_offset) == (SEQUENCE_MAX - 2, 26)
 
 
 @pytest.mark.full

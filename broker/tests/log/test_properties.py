@@ -1,4 +1,4 @@
-"""meta.properties: what is written, what Kafka writes, and what is refused with the file's name."""
+"""Tests of `meta.properties`, which identifies a log directory: the round trip, Kafka's own files, and damaged files."""
 
 import uuid
 
@@ -8,11 +8,11 @@ from tinykraft.log.properties import DirectoryError, MetaProperties
 META = MetaProperties("4L6g3nShT-eMCtK--X86sw", 3, uuid.UUID("01234567-89ab-4def-8123-456789abcdef"))
 
 
-def test_what_is_written_is_read() -> None:
+def test_properties_survive_a_round_trip() -> None:
     assert MetaProperties.parse(META.render(), "/d") == META
 
 
-def test_what_kafka_writes_is_read() -> None:
+def test_file_written_by_kafka_is_parsed() -> None:
     text = """#
 #Tue Nov 25 10:00:00 UTC 2025
 cluster.id=4L6g3nShT-eMCtK--X86sw
@@ -24,14 +24,14 @@ version=1
 
 
 @pytest.mark.parametrize("missing", ["cluster.id", "node.id", "directory.id"])
-def test_what_is_missing_is_named(missing: str) -> None:
+def test_missing_key_is_named_in_the_error(missing: str) -> None:
     lines = [line for line in META.render().decode().splitlines() if not line.startswith(missing)]
     with pytest.raises(DirectoryError, match=rf"/d/meta\.properties is damaged.*{missing}"):
         MetaProperties.parse("\n".join(lines).encode(), "/d")
 
 
 @pytest.mark.parametrize("data", [b"", b"cluster.id=x\nnode.id=one\ndirectory.id=ASNFZ4mrTe-BI0VniavN7w", b"\xff\xfe"])
-def test_damage_is_said(data: bytes) -> None:
+def test_damaged_file_is_rejected_with_its_path(data: bytes) -> None:
     with pytest.raises(DirectoryError, match=r"/d/meta\.properties is damaged"):
         MetaProperties.parse(data, "/d")
 

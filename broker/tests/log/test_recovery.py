@@ -1,4 +1,7 @@
-"""Opening a partition's directory after every kind of end: clean, killed, power cut, and files that were tampered with."""
+"""Tests of log recovery: opening a partition after a clean stop, a kill, a power cut, or with damaged files.
+
+The recovery point is the offset below which the log is known to be on disk; only later segments are checked.
+"""
 
 import random
 import struct
@@ -27,7 +30,7 @@ def fill(log: PartitionLog, batches: int = 40, *, epochs: bool = True) -> None:
             timestamp=WALL_START_MS + number * 10,
             producer_id=5,
             producer_epoch=0,
-            base_sequence=sum(1 + one % 3 for one in range(number)),
+            base_sequence=sum(1 + earlier % 3 for earlier in range(number)),
         )
 
 
@@ -54,7 +57,7 @@ def test_an_empty_directory_gets_its_first_segment() -> None:
     assert (log.log_start_offset, log.log_end_offset, log.cut_bytes) == (0, 0, 0)
 
 
-def test_after_a_clean_stop_everything_is_as_it_was() -> None:
+def test_clean_stop_preserves_the_whole_log() -> None:
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -80,7 +83,7 @@ def test_after_a_clean_stop_a_power_cut_changes_nothing() -> None:
         assert all(segment.indexes_are_sound() for segment in again.segments)
 
 
-def test_the_death_of_the_process_loses_nothing() -> None:
+def test_killed_process_loses_nothing() -> None:
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -190,7 +193,7 @@ def test_segments_below_the_recovery_point_are_not_read_again() -> None:
     assert len(checked.segments) == 1, "what lies behind the damage is dropped"
 
 
-def test_segments_behind_a_cut_are_dropped() -> None:
+def test_segments_after_a_corrupt_batch_are_dropped() -> None:
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -205,12 +208,12 @@ def test_segments_behind_a_cut_are_dropped() -> None:
     again = disk.open()
     assert (again.log_end_offset, again.cut_bytes) == (second.base_offset, lost)
     assert records(again) == expected
-    assert [one for one in disk.names() if one.endswith(".log")] == [f"{0:020d}.log", name]
+    assert [file_name for file_name in disk.names() if file_name.endswith(".log")] == [f"{0:020d}.log", name]
     assert append(again, epoch=9).first_offset == second.base_offset
 
 
-def test_a_hole_ends_what_was_not_fsynced() -> None:
-    """Batches that never reached the disk, and a next segment that did: what is left has no hole."""
+def test_log_is_truncated_at_a_gap_between_unsynced_segments() -> None:
+    """A power cut may lose the end of one segment and keep the next one."""
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -318,7 +321,7 @@ def test_a_batch_at_the_end_that_is_damaged_after_a_clean_stop_is_cut() -> None:
     assert records(again)[-1].offset == again.log_end_offset - 1
 
 
-def test_leftovers_go() -> None:
+def test_leftover_files_are_removed() -> None:
     disk = Disk()
     log = disk.open()
     fill(log, 5)
@@ -341,7 +344,7 @@ def test_leftovers_go() -> None:
     assert not set(leftovers) & set(disk.names())
 
 
-def test_an_exchange_of_segments_is_completed() -> None:
+def test_interrupted_segment_swap_is_completed() -> None:
     """As Apache Kafka leaves it: the new segment is whole, and of two old ones the first is gone."""
     disk = Disk()
     log = disk.open()
@@ -357,7 +360,7 @@ def test_an_exchange_of_segments_is_completed() -> None:
     assert not [name for name in disk.names() if name.endswith((".swap", ".deleted"))]
 
 
-def test_an_exchange_that_has_not_begun_is_undone() -> None:
+def test_segment_swap_that_was_not_ready_is_undone() -> None:
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -369,7 +372,7 @@ def test_an_exchange_that_has_not_begun_is_undone() -> None:
     assert not [name for name in disk.names() if name.endswith((".swap", ".cleaned"))]
 
 
-def test_an_empty_segment_in_between_is_none() -> None:
+def test_empty_segment_in_the_middle_is_removed() -> None:
     """A roll that a full disk refused; the log went on in the segment before."""
     disk = Disk()
     log = disk.open()
@@ -414,7 +417,7 @@ def test_leader_epochs_without_a_file_are_read_from_the_batches(content: bytes |
     assert disk.read(LEADER_EPOCHS) == again.epochs.render()
 
 
-def test_epochs_behind_the_end_of_the_log_go() -> None:
+def test_epochs_beyond_the_log_end_are_dropped() -> None:
     disk = Disk()
     log = disk.open()
     fill(log, 10)
@@ -437,7 +440,7 @@ def test_producers_come_from_snapshots_and_the_batches_after_them(damage: str) -
     again = disk.open()
     assert summary(again) == expected
     known = list(again.producers.producers[5].batches)
-    # A producer that sends its newest batch again is told its offsets.
+    # A retry of the newest batch must get its original offsets.
     newest = list(headers(again))[-1]
     assert known[-1].last_offset == newest.last_offset
 
@@ -458,7 +461,7 @@ def test_retries_of_batches_before_the_last_are_known_after_a_clean_stop() -> No
     assert append(again, 2, producer_id=7, producer_epoch=0, base_sequence=80).first_offset == log.log_end_offset
 
 
-def test_a_snapshot_from_behind_the_end_is_not_believed() -> None:
+def test_producer_snapshot_beyond_the_log_end_is_deleted() -> None:
     disk = Disk()
     log = disk.open()
     fill(log, 10)
@@ -473,7 +476,7 @@ def test_a_snapshot_from_behind_the_end_is_not_believed() -> None:
     assert f"{log.log_end_offset + 5:020d}.snapshot" not in disk.names()
 
 
-def test_snapshots_that_belong_to_no_segment_go_but_for_the_newest() -> None:
+def test_snapshots_without_a_segment_are_deleted_except_the_newest() -> None:
     disk = Disk()
     log = disk.open()
     fill(log)

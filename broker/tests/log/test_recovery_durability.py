@@ -1,4 +1,4 @@
-"""What a recovery removed stays away, and what lies below the recovery point survives whatever happens."""
+"""Tests that truncations and deletions stay in effect after a power cut, and that data below the recovery point survives one."""
 
 import pytest
 from tinykraft.clock.simulated import WALL_START_MS
@@ -10,13 +10,13 @@ from .test_recovery import fill
 
 
 def surviving(disk: Disk) -> dict[str, bytes]:
-    """What a power cut leaves in any case."""
+    """Return the file contents that are certain to survive a power cut."""
     return {path.rsplit("/", 1)[1]: data for path, data in disk.storage.files(surviving=True).items()}
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_what_a_recovery_removed_is_gone_for_good(seed: int) -> None:
-    """Segments behind a cut."""
+def test_segments_removed_by_recovery_stay_removed_after_a_power_cut(seed: int) -> None:
+    """Recovery removes the segments that follow a damaged one."""
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -32,12 +32,12 @@ def test_what_a_recovery_removed_is_gone_for_good(seed: int) -> None:
     again = disk.open()
     assert again.log_end_offset == log.segments[1].base_offset
     disk.crash(seed, "torn")
-    assert [one for one in disk.names() if one.endswith(".log")] == [f"{0:020d}.log", name]
+    assert [file_name for file_name in disk.names() if file_name.endswith(".log")] == [f"{0:020d}.log", name]
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_a_snapshot_from_behind_the_end_is_gone_for_good(seed: int) -> None:
-    """Else it would be believed when other batches have reached its offset."""
+def test_snapshot_beyond_the_log_end_stays_deleted_after_a_power_cut(seed: int) -> None:
+    """Otherwise it would be loaded once other batches reach its offset."""
     disk = Disk()
     log = disk.open()
     fill(log, 5)
@@ -49,7 +49,7 @@ def test_a_snapshot_from_behind_the_end_is_gone_for_good(seed: int) -> None:
     assert name not in disk.names()
 
 
-def test_what_lies_below_the_recovery_point_survives_any_power_cut() -> None:
+def test_files_below_the_recovery_point_survive_any_power_cut() -> None:
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -65,7 +65,7 @@ def test_what_lies_below_the_recovery_point_survives_any_power_cut() -> None:
 
 
 @pytest.mark.parametrize("content", [b"0\n1\n0 4\n", b"0\n1\n1 0\n", b"0\n2\n0 0\n1 3\n"])
-def test_leader_epochs_that_the_batches_deny_are_read_anew(content: bytes) -> None:
+def test_epoch_checkpoint_that_contradicts_the_batches_is_rebuilt(content: bytes) -> None:
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -76,7 +76,7 @@ def test_leader_epochs_that_the_batches_deny_are_read_anew(content: bytes) -> No
 
 
 def cut(disk: Disk) -> tuple[PartitionLog, str, bytes]:
-    """A log that was cut within its durable segment, the name of that, and its former content."""
+    """Truncate a log inside a flushed segment; returns the log, the segment's name and its previous content."""
     log = disk.open()
     for number in range(8):
         append(log, 2, epoch=1, timestamp=WALL_START_MS + number)
@@ -102,8 +102,8 @@ def cut_and_rolled(disk: Disk) -> tuple[PartitionLog, str, bytes]:
     return log, name, before
 
 
-def test_a_cut_that_a_power_cut_has_undone_hides_nothing_that_came_later() -> None:
-    """The old segment reaches over the new one again: what it has there is of another history."""
+def test_truncation_undone_by_a_power_cut_does_not_hide_later_records() -> None:
+    """The old segment overlaps the new one again, and its overlapping records are obsolete."""
     disk = Disk()
     log, name, before = cut_and_rolled(disk)
     expected = [(record.offset, record.value) for record in records(log)]
@@ -117,7 +117,7 @@ def test_a_cut_that_a_power_cut_has_undone_hides_nothing_that_came_later() -> No
     assert len(disk.read(name)) < len(before), "the cut is durable now"
 
 
-def test_a_new_segment_that_is_empty_gives_way_to_a_cut_that_was_undone() -> None:
+def test_empty_new_segment_is_dropped_when_a_truncation_was_undone() -> None:
     disk = Disk()
     log, name, before = cut_and_rolled(disk)
     log.close(clean=False)
@@ -129,8 +129,8 @@ def test_a_new_segment_that_is_empty_gives_way_to_a_cut_that_was_undone() -> Non
 
 
 @pytest.mark.parametrize("how", ["flush", "clean stop"])
-def test_a_cut_is_durable_with_what_came_after_it(how: str) -> None:
-    """Also when that stands in another segment."""
+def test_truncation_is_made_durable_with_the_records_after_it(how: str) -> None:
+    """Even if those records are in another segment."""
     disk = Disk()
     log, name, before = cut_and_rolled(disk)
     if how == "flush":
@@ -146,8 +146,8 @@ def test_a_cut_is_durable_with_what_came_after_it(how: str) -> None:
         assert disk.read(name) == surviving(disk)[name]
 
 
-def test_a_cut_of_an_earlier_incarnation_is_durable_after_a_clean_stop() -> None:
-    """The process died before it fsynced the cut; the next incarnation knows of it by the recovery point alone."""
+def test_truncation_before_a_crash_is_durable_after_the_next_clean_stop() -> None:
+    """The process died before it fsynced the truncation; after the restart only the recovery point reveals it."""
     disk = Disk()
     _, name, before = cut_and_rolled(disk)
     disk.crash()
@@ -160,7 +160,7 @@ def test_a_cut_of_an_earlier_incarnation_is_durable_after_a_clean_stop() -> None
         assert disk.read(name) == surviving(disk)[name]
 
 
-def test_a_cut_alone_asks_for_an_fsync() -> None:
+def test_truncation_alone_makes_the_log_need_a_flush() -> None:
     disk = Disk()
     log, _, _ = cut(disk)
     assert (log.recovery_point, log.log_end_offset) == (10, 10)
@@ -174,8 +174,8 @@ def test_a_cut_alone_asks_for_an_fsync() -> None:
 @pytest.mark.parametrize("goes_on", [False, True])
 @pytest.mark.parametrize("how", ["flush", "clean stop"])
 @pytest.mark.parametrize("seed", range(8))
-def test_a_cut_of_an_earlier_incarnation_is_durable_wherever_the_log_goes_on(how: str, goes_on: bool, seed: int) -> None:
-    """The process died when nothing stood behind the cut yet."""
+def test_truncation_before_a_crash_is_made_durable_with_or_without_a_new_segment(how: str, goes_on: bool, seed: int) -> None:
+    """The process died before anything was appended after the truncation."""
     disk = Disk()
     _, name, before = cut(disk)
     disk.crash()

@@ -1,4 +1,4 @@
-"""What a log loses at its front: nothing before its successor is durable, and then as much as was promised."""
+"""Tests of deleting the start of a log: old records go only once the newer ones are durable, and disk use stays bounded."""
 
 import pytest
 from tinykraft.log.partition_log import PartitionLog
@@ -21,7 +21,7 @@ def disk() -> Disk:
     return Disk()
 
 
-def test_the_old_records_go_when_the_new_ones_are_durable(disk: Disk) -> None:
+def test_start_advances_only_after_the_new_records_are_durable(disk: Disk) -> None:
     log = disk.open(COMPACTED)
     write(log, 10)
     assert not log.advance_start(7)
@@ -31,7 +31,7 @@ def test_the_old_records_go_when_the_new_ones_are_durable(disk: Disk) -> None:
 
 
 @pytest.mark.parametrize("seed", range(10))
-def test_a_power_cut_meanwhile_costs_nothing_that_was_durable(disk: Disk, seed: int) -> None:
+def test_power_cut_while_advancing_the_start_loses_nothing_durable(disk: Disk, seed: int) -> None:
     log = disk.open(COMPACTED)
     write(log, 5)
     log.flush_soon(lambda error: None)
@@ -47,7 +47,7 @@ def test_a_power_cut_meanwhile_costs_nothing_that_was_durable(disk: Disk, seed: 
 
 
 def test_disk_space_is_bounded(disk: Disk) -> None:
-    """Each time the start moves, everything goes that stood before it the last time."""
+    """Each advance deletes the segments that lay before the previous start."""
     log = disk.open(COMPACTED)
     for _ in range(20):
         write(log, 100)
@@ -68,7 +68,7 @@ def test_a_log_that_was_closed_meanwhile_stays_as_it_is(disk: Disk) -> None:
     assert (log.log_start_offset, disk.names()) == (0, names)
 
 
-def test_a_full_disk_moves_the_start_and_no_more(disk: Disk) -> None:
+def test_on_a_full_disk_the_start_advances_without_a_roll(disk: Disk) -> None:
     log = disk.open(COMPACTED)
     write(log, 10)
     log.advance_start(7)

@@ -1,4 +1,4 @@
-"""Walking over batches: all of them, from any window, up to the first bytes that are no whole batch."""
+"""Tests of scanning a segment file in buffered windows: it yields every batch, and stops at the first incomplete one."""
 
 import pytest
 from tinykraft.log.open_files import LogFile
@@ -19,7 +19,7 @@ def written(sizes: tuple[int, ...] = SIZES) -> tuple[LogFile, list[bytes]]:
     return file, batches
 
 
-def test_every_batch_is_found_where_it_stands() -> None:
+def test_every_batch_is_found_at_its_position() -> None:
     file, batches = written()
     position = 0
     for content, (headed, header), (found, same, view) in zip(
@@ -31,7 +31,7 @@ def test_every_batch_is_found_where_it_stands() -> None:
         position += len(content)
 
 
-def test_a_walk_may_begin_and_end_in_between() -> None:
+def test_scan_covers_only_the_given_byte_range() -> None:
     file, batches = written()
     start = len(batches[0])
     end = start + len(batches[1]) + len(batches[2])
@@ -40,14 +40,14 @@ def test_a_walk_may_begin_and_end_in_between() -> None:
 
 
 @pytest.mark.parametrize("tail", [b"\0", b"\0" * 200, b"\xff" * 61, batch()[:-1], batch()[:61]])
-def test_a_walk_ends_at_what_is_no_whole_batch(tail: bytes) -> None:
+def test_scan_stops_at_an_incomplete_batch(tail: bytes) -> None:
     file, batches = written((10, 20))
     file.append([tail])
     assert len(list(scan_headers(file, 0, file.size))) == len(batches)
     assert len(list(scan_batches(file, 0, file.size))) == len(batches)
 
 
-def test_an_empty_file() -> None:
+def test_empty_file_has_no_batches() -> None:
     file, _ = written(())
     assert list(scan_headers(file, 0, 0)) == []
     assert list(scan_batches(file, 0, 0)) == []

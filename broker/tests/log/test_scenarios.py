@@ -1,4 +1,4 @@
-"""The log's stories in testdata."""
+"""Runs the log's scenario files (`testdata/*.txt`), whose commands `stage.py` implements, and compares their output."""
 
 from pathlib import Path
 
@@ -9,5 +9,5 @@ from .stage import LogStage
 
 
 @pytest.mark.parametrize("path", scenario_files(__file__), ids=lambda path: path.stem)
-def test_scenario(path: Path, rewrite: bool) -> None:
+def test_scenario_gives_the_expected_output(path: Path, rewrite: bool) -> None:
     run_scenario(path, LogStage(), rewrite=rewrite)

@@ -1,4 +1,4 @@
-"""One segment: where its index entries stand, finding batches, cutting, and indexes made anew."""
+"""Tests of `Segment`, one file of a log with its indexes: index entries, lookups, recovery, truncation and when to roll."""
 
 import struct
 from collections.abc import Callable, Sequence
@@ -79,7 +79,7 @@ def test_an_offset_entry_is_the_last_offset_of_the_batch_at_its_position() -> No
         assert header.max_timestamp == timestamp
 
 
-def test_sealing_notes_the_largest_timestamp() -> None:
+def test_sealing_indexes_the_largest_timestamp() -> None:
     disk = Disk()
     segment, headers = filled(disk)
     segment.seal()
@@ -100,7 +100,7 @@ def test_the_largest_timestamp_need_not_be_the_newest() -> None:
     assert segment.time_index.last_entry == (900, 1)
 
 
-def test_finding_the_batch_of_every_offset() -> None:
+def test_position_of_finds_the_batch_of_every_offset() -> None:
     segment, headers = filled(Disk(), base_offset=10)
     where = positions(headers)
     for number, header in enumerate(headers):
@@ -111,7 +111,7 @@ def test_finding_the_batch_of_every_offset() -> None:
     assert segment.position_of(headers[-1].next_offset) is None
 
 
-def test_an_offset_that_is_missing_is_the_next_one_that_is_there() -> None:
+def test_missing_offset_resolves_to_the_next_batch() -> None:
     segment = make(Disk())
     add(segment, 0)
     add(segment, 7)
@@ -119,8 +119,8 @@ def test_an_offset_that_is_missing_is_the_next_one_that_is_there() -> None:
     assert found is not None and found[1].base_offset == 7
 
 
-def test_the_last_boundary_before_a_position() -> None:
-    """Whatever the index has, and also when it lies."""
+def test_last_boundary_is_the_last_batch_start_at_or_before_a_position() -> None:
+    """The result must not depend on which batches have index entries."""
     segment, headers = filled(Disk())
     where = positions(headers)
     for begin in range(0, len(where) - 1, 3):
@@ -130,8 +130,8 @@ def test_the_last_boundary_before_a_position() -> None:
             assert header == headers[where.index(found)]
 
 
-def test_the_first_record_that_is_not_older() -> None:
-    """Of the records, not of the batches."""
+def test_timestamp_search_finds_the_first_record_at_or_after_it() -> None:
+    """The search finds a single record inside a batch."""
     segment = make(Disk())
     add(segment, 0, 5, timestamp=1000, step=10)
     add(segment, 5, 5, timestamp=2000, step=10)
@@ -145,7 +145,7 @@ def test_the_first_record_that_is_not_older() -> None:
 
 @pytest.mark.full
 @given(st.lists(st.tuples(st.integers(1, 4), st.integers(0, 60)), min_size=1, max_size=30), st.integers(0, 70))
-def test_finding_times_in_any_order(batches: list[tuple[int, int]], wanted: int) -> None:
+def test_timestamp_search_is_correct_for_unordered_timestamps(batches: list[tuple[int, int]], wanted: int) -> None:
     segment = make(Disk())
     model: list[tuple[int, int]] = []
     for count, timestamp in batches:
@@ -194,7 +194,7 @@ def test_a_torn_tail_is_cut(cut: str) -> None:
     assert segment.time_index.last_entry[1] < next_offset
 
 
-def test_a_flipped_bit_ends_the_log_there() -> None:
+def test_recovery_truncates_at_a_batch_with_a_bad_checksum() -> None:
     disk = Disk()
     segment, headers = filled(disk)
     where = positions(headers)
@@ -205,7 +205,7 @@ def test_a_flipped_bit_ends_the_log_there() -> None:
     assert segment.recover() == (headers[5].base_offset, where[-1] - where[5])
 
 
-def test_a_batch_that_goes_back_is_no_batch_of_this_log() -> None:
+def test_recovery_truncates_at_a_batch_whose_offset_does_not_increase() -> None:
     segment = make(Disk(), 100)
     first = add(segment, 100)
     add(segment, 100)
@@ -286,7 +286,7 @@ def test_a_missing_index_is_noticed(missing: str) -> None:
     assert make(Disk()).indexes_are_sound(), "an empty log needs none"
 
 
-def test_an_index_that_lies_when_it_is_used_is_rebuilt() -> None:
+def test_wrong_index_entry_found_during_a_lookup_triggers_a_rebuild() -> None:
     """An entry in the middle is not looked at when a segment is opened."""
     disk = Disk()
     segment, headers = filled(disk, 20)
@@ -318,7 +318,7 @@ def test_an_empty_segment_is_never_rolled() -> None:
     assert not should_roll(segment, segment_bytes=1, index_bytes=4, segment_ms=0, last_offset=2**31)
 
 
-def test_rolling_by_size() -> None:
+def test_segment_rolls_when_the_batch_would_exceed_segment_bytes() -> None:
     segment = make(Disk())
     size = add(segment, 0).size
     assert not should_roll(segment, segment_bytes=2 * size)
@@ -348,14 +348,14 @@ def test_producers_whose_clocks_differ_do_not_get_a_segment_for_each_batch() -> 
     assert should_roll(segment, timestamp=WALL_START_MS + 60_001, now_ms=WALL_START_MS + 60_001, segment_ms=60_000)
 
 
-def test_rolling_by_time_without_timestamps_counts_from_the_making() -> None:
+def test_rolling_by_time_without_timestamps_counts_from_creation() -> None:
     segment = make(Disk())
     add(segment, 0, timestamp=-1, step=0)
     assert not should_roll(segment, now_ms=WALL_START_MS + 500, segment_ms=500)
     assert should_roll(segment, now_ms=WALL_START_MS + 501, segment_ms=500)
 
 
-def test_the_time_of_the_first_batch_is_found_again() -> None:
+def test_first_batch_timestamp_is_known_after_reopening() -> None:
     disk = Disk()
     segment = make(disk)
     add(segment, 0, timestamp=1000)
@@ -365,7 +365,7 @@ def test_the_time_of_the_first_batch_is_found_again() -> None:
     assert again.first_batch_timestamp() == 1000
 
 
-def test_rolling_when_an_index_is_full() -> None:
+def test_segment_rolls_when_an_index_is_full() -> None:
     segment, _ = filled(Disk(), 20)
     offsets, times = segment.offset_index.count, segment.time_index.count
     assert offsets == times
@@ -374,14 +374,14 @@ def test_rolling_when_an_index_is_full() -> None:
     assert not should_roll(segment, index_bytes=12 * (times + 2))
 
 
-def test_rolling_when_an_offset_is_out_of_reach() -> None:
+def test_segment_rolls_when_an_offset_does_not_fit_the_index() -> None:
     segment = make(Disk())
     add(segment, 0)
     assert not should_roll(segment, last_offset=2**31 - 1)
     assert should_roll(segment, last_offset=2**31)
 
 
-def test_a_deleted_segment_leaves_under_another_name() -> None:
+def test_deleting_a_segment_renames_all_its_files() -> None:
     disk = Disk()
     segment, _ = filled(disk)
     segment.seal()
@@ -396,7 +396,7 @@ def test_a_deleted_segment_leaves_under_another_name() -> None:
     }
 
 
-def test_removing_leaves_nothing() -> None:
+def test_remove_deletes_all_files_of_a_segment() -> None:
     disk = Disk()
     segment, _ = filled(disk)
     segment.remove()

@@ -1,4 +1,4 @@
-"""Markers, and how long a transaction holds the last stable offset back."""
+"""Tests of transaction markers in a log, and of how long a transaction holds back the last stable offset."""
 
 from collections.abc import Callable
 
@@ -21,7 +21,7 @@ def outcome(call: Callable[[], object]) -> ErrorCode:
     return ErrorCode.NONE
 
 
-def test_a_transaction_counts_until_the_high_watermark_passes_its_marker() -> None:
+def test_transaction_holds_the_last_stable_offset_until_its_marker_is_replicated() -> None:
     node = Node()
     node.write(-1)
     node.write(7)
@@ -32,7 +32,7 @@ def test_a_transaction_counts_until_the_high_watermark_passes_its_marker() -> No
 
 
 @pytest.mark.parametrize("stop", ["clean", "killed after a roll"])
-def test_also_after_a_restart(stop: str) -> None:
+def test_unreplicated_marker_still_holds_the_last_stable_offset_after_a_restart(stop: str) -> None:
     """The newest snapshot of the producers is behind the marker."""
     node = Node()
     node.write(-1)
@@ -67,7 +67,7 @@ def test_the_last_stable_offset_is_not_before_the_start_of_the_log() -> None:
     assert node.log.last_stable_offset(3) == 2
 
 
-def test_ended_transactions_beyond_the_bound_wait_together() -> None:
+def test_unreplicated_transactions_beyond_the_limit_are_merged() -> None:
     transactions = Transactions()
     count = UNREPLICATED_MAX + 5
     for number in range(count):
@@ -79,7 +79,7 @@ def test_ended_transactions_beyond_the_bound_wait_together() -> None:
     assert found == [2, 2 * UNREPLICATED_MAX - 2, None]
 
 
-def test_an_entry_names_the_oldest_transaction_that_stays_open() -> None:
+def test_aborted_entry_records_the_start_of_the_oldest_open_transaction() -> None:
     node = Node()
     node.write(7)
     node.write(8)
@@ -100,7 +100,7 @@ def test_an_entry_names_the_oldest_transaction_that_stays_open() -> None:
         (6, True, 2, ErrorCode.NONE),
     ],
 )
-def test_the_epoch_of_a_marker(epoch: int, is_open: bool, version: int, expected: ErrorCode) -> None:
+def test_producer_epoch_of_a_marker_is_validated(epoch: int, is_open: bool, version: int, expected: ErrorCode) -> None:
     node = Node()
     node.write(7, epoch=5)
     if not is_open:
@@ -150,7 +150,7 @@ def test_a_marker_has_the_kind_of_timestamp_of_its_topic() -> None:
     assert node.log.last_stable_offset(2) == 2
 
 
-def test_the_size_of_a_marker() -> None:
+def test_marker_size_matches_its_constant() -> None:
     assert len(TxnMarker(7, 0, 0, committed=True).batch(0)) == MARKER_BYTES
 
 

@@ -1,4 +1,7 @@
-"""Random histories of a log with transactions, faults included, against a naive scan of all that was written."""
+"""Randomized test of a log with transactions, truncation, compaction and crashes.
+
+What a read_committed consumer gets is compared with a naive scan of everything that was written.
+"""
 
 import contextlib
 import random
@@ -40,27 +43,27 @@ def scanned(found: Iterable[tuple[BatchHeader, Buffer]]) -> list[Written]:
 
 def stable_offset(history: list[Written], high_watermark: int, start_offset: int) -> int:
     began: dict[int, int] = {}
-    for one in history:
-        if one.offset < high_watermark and one.committed is not None:
-            began.pop(one.producer_id, None)
-        elif one.offset < high_watermark and one.producer_id >= 0:
-            began.setdefault(one.producer_id, one.offset)
+    for written in history:
+        if written.offset < high_watermark and written.committed is not None:
+            began.pop(written.producer_id, None)
+        elif written.offset < high_watermark and written.producer_id >= 0:
+            began.setdefault(written.producer_id, written.offset)
     return min(high_watermark, max(start_offset, min(began.values(), default=high_watermark)))
 
 
 def committed_records(history: list[Written]) -> dict[int, bytes]:
     """Keys by offset."""
     outcome, found = {-1: True}, {}
-    for one in reversed(history):
-        if one.committed is not None:
-            outcome[one.producer_id] = one.committed
-        elif one.key is not None and outcome.get(one.producer_id):
-            found[one.offset] = one.key
+    for written in reversed(history):
+        if written.committed is not None:
+            outcome[written.producer_id] = written.committed
+        elif written.key is not None and outcome.get(written.producer_id):
+            found[written.offset] = written.key
     return dict(sorted(found.items()))
 
 
 class Run:
-    """One history."""
+    """One random sequence of operations on a log, determined by a seed."""
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
@@ -88,14 +91,14 @@ class Run:
         offset = self.rng.randint(self.high_watermark, log.log_end_offset)
         if offset > log.log_start_offset:
             log.truncate_to(offset)
-            self.history = [one for one in self.history if one.offset < offset]
+            self.history = [written for written in self.history if written.offset < offset]
 
     def flush(self) -> None:
         self.node.logs.write_high_watermarks({KEY: self.high_watermark})
         self.node.flush()
 
     def shorten(self) -> None:
-        """By compaction, in the middle of which the node may die; or at the start."""
+        """Compact the log, possibly crashing midway, or else advance its start offset."""
         node = self.node
         self.flush()
         if not self.compacts:
@@ -115,12 +118,12 @@ class Run:
         node.die("torn" if self.rng.random() < 0.7 else "process", self.rng.randrange(1000))
         node.open()
         # What was not durable may be gone, and what was cut off may be back.
-        self.history = [one for one in self.history if one.offset < durable]
-        self.history += [one for one in scanned(batches(node.log)) if one.offset >= durable]
+        self.history = [written for written in self.history if written.offset < durable]
+        self.history += [written for written in scanned(batches(node.log)) if written.offset >= durable]
         self.high_watermark = min(max(self.high_watermark, node.log.log_start_offset), node.log.log_end_offset)
 
     def restart(self) -> None:
-        """Cleanly; meanwhile an index may come to harm."""
+        """Stop cleanly, possibly damage a transaction index, and reopen."""
         node = self.node
         node.stop(self.high_watermark)
         if indexes := node.files(".txnindex"):
@@ -142,10 +145,12 @@ class Run:
         committed = {offset: key for offset, key in committed_records(self.history).items() if start <= offset < stable}
         offset = self.rng.randint(start, max(start, stable))
         read = [record.offset for record in read_committed(log, offset, stable, self.rng.choice((1, 200, 10_000)))]
-        assert read == [one.offset for one in present if one.offset >= offset and one.key and one.offset in committed]
+        assert read == [
+            written.offset for written in present if written.offset >= offset and written.key and written.offset in committed
+        ]
         newest = {key: offset for offset, key in committed.items()}
         needed = set(newest.values()) if self.compacts else set(committed)
-        assert needed <= {one.offset for one in present if one.key}
+        assert needed <= {written.offset for written in present if written.key}
 
 
 def play(seed: int) -> None:
@@ -161,11 +166,11 @@ def play(seed: int) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(4, range(12)))
-def test_a_consumer_sees_what_a_scan_finds(seed: int) -> None:
+def test_read_committed_matches_a_naive_scan(seed: int) -> None:
     play(seed)
 
 
 @pytest.mark.soak
-def test_with_more_seeds() -> None:
+def test_read_committed_matches_a_naive_scan_with_more_seeds() -> None:
     for seed in range(12, 100):
         play(seed)

@@ -1,4 +1,4 @@
-"""Partitions that are cut and deleted, many at a time: the loop goes on meanwhile, and a start trusts nothing that is gone."""
+"""Tests of truncating and deleting many partitions at once: the event loop is not blocked, and checkpoints stay correct."""
 
 from collections.abc import Callable, Sequence
 
@@ -13,7 +13,7 @@ from .test_log_manager import ROOT, Node, create
 
 
 class CountingStorage(SimulatedStorage):
-    """Counts what fsyncs while its caller waits, and directories that are removed: all of them, and those by a worker."""
+    """Counts blocking durable writes, removed directories, and those of them that a worker thread removed."""
 
     blocking = removed = by_worker = 0
 
@@ -31,7 +31,7 @@ class CountingStorage(SimulatedStorage):
 
 
 def test_a_log_is_opened_while_files_of_its_segments_are_being_removed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """By a thread, which may take away a file that was there a moment ago."""
+    """A worker thread may delete a file just after it was listed."""
     disk = Disk()
     append(disk.open(), 6)
     names = [*disk.names(), f"{7:020d}.log{DELETED}"]
@@ -39,8 +39,8 @@ def test_a_log_is_opened_while_files_of_its_segments_are_being_removed(monkeypat
     assert len(records(disk.open())) == 6
 
 
-def test_unmaking_many_partitions_does_not_hold_the_loop() -> None:
-    """Neither by an fsync for each of them, nor by removing their files; the checkpoints are right all the same."""
+def test_truncating_and_deleting_many_partitions_does_not_block_the_loop() -> None:
+    """There is no fsync per partition and no file removal on the loop, yet the checkpoints are correct."""
     node = Node()
     node.storage = disk = CountingStorage(node.clock)
     disk.make_directory("/node")
@@ -66,7 +66,7 @@ def test_unmaking_many_partitions_does_not_hold_the_loop() -> None:
     assert disk.removed == disk.by_worker == 10
 
 
-def test_corrected_checkpoints_call_nothing_committed_that_a_power_cut_may_change() -> None:
+def test_corrected_high_watermark_checkpoint_covers_only_durable_records() -> None:
     node = Node()
     logs = node.start()
     grown, cut = create(logs, "grown"), create(logs, "cut")
@@ -83,8 +83,8 @@ def test_corrected_checkpoints_call_nothing_committed_that_a_power_cut_may_chang
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", range(20))
-def test_a_power_cut_after_a_truncation_leaves_nothing_unchecked(seed: int) -> None:
-    """What was durable once must not vouch for the segments that stand there now."""
+def test_segments_written_after_a_truncation_are_checked_after_a_power_cut(seed: int) -> None:
+    """The recovery point from before the truncation must not cover the new segments."""
     node = Node()
     logs = node.start()
     log = create(logs)

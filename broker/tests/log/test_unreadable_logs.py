@@ -1,4 +1,4 @@
-"""Bad sectors under a log: the read that meets one is refused, nothing else is, and a cut that meets one is made good."""
+"""Tests of bad sectors under a log: only the reads that touch one fail, and an interrupted truncation is repaired later."""
 
 import contextlib
 
@@ -29,7 +29,7 @@ def make() -> tuple[Node, PartitionLog]:
     return node, log
 
 
-def test_reads_are_refused_and_the_directory_has_not_failed(caplog: pytest.LogCaptureFixture) -> None:
+def test_read_of_a_bad_sector_fails_but_the_directory_does_not(caplog: pytest.LogCaptureFixture) -> None:
     node, log = make()
     size = log.size_bytes // 5
     node.storage.fail_reads(SEGMENT, 2 * size, 2 * size + 1)
@@ -43,7 +43,7 @@ def test_reads_are_refused_and_the_directory_has_not_failed(caplog: pytest.LogCa
     assert f"failed to read {SEGMENT}" in caplog.text
 
 
-def test_a_partition_that_the_cluster_does_not_know_is_set_aside_whatever_can_be_read_of_it() -> None:
+def test_unknown_partition_is_set_aside_even_if_unreadable() -> None:
     node, _ = make()
     node.crash()
     node.storage.fail_reads(f"{ROOT}/t-0/{PARTITION_METADATA}")
@@ -51,21 +51,21 @@ def test_a_partition_that_the_cluster_does_not_know_is_set_aside_whatever_can_be
     assert node.partitions() == [f"t-0.{0:032x}-stray"]
 
 
-def test_whoever_leads_it_is_told() -> None:
+def test_read_error_is_reported_to_on_unreadable() -> None:
     node = Node()
     logs = node.start()
-    told: list[tuple[str, int]] = []
-    logs.on_unreadable = told.append
+    reported: list[tuple[str, int]] = []
+    logs.on_unreadable = reported.append
     log = create(logs)
     append(log)
     node.storage.fail_reads(SEGMENT)
     refusal(lambda: log.read(0, 100, 1))
-    assert told == [("t", 0)]
+    assert reported == [("t", 0)]
 
 
 @pytest.mark.parametrize("path", [SEGMENT, f"{ROOT}/t-0/{PARTITION_METADATA}"])
-def test_a_stop_is_not_clean_without_a_log_that_could_not_be_opened(path: str) -> None:
-    """The marker would make the next start trust what nobody has looked at since the power cut."""
+def test_stop_is_not_clean_if_a_log_could_not_be_opened(path: str) -> None:
+    """The clean-shutdown marker would make the next start skip the recovery of that log."""
     node, _ = make()
     node.crash()
     node.storage.fail_reads(path)
@@ -77,7 +77,7 @@ def test_a_stop_is_not_clean_without_a_log_that_could_not_be_opened(path: str) -
 
 
 @pytest.mark.parametrize("position", range(5))
-def test_a_cut_that_fails_half_way_is_made_good_when_the_log_is_opened_again(position: int) -> None:
+def test_truncation_that_fails_halfway_is_repaired_by_reopening_the_log(position: int) -> None:
     node = Node()
     logs = node.start()
     torn: list[tuple[str, int]] = []

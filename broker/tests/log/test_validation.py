@@ -1,4 +1,4 @@
-"""What a leader takes from a client and what it refuses, with the codes that Apache Kafka 4.3 answers."""
+"""Tests of the validation of record batches from clients and from a leader. Error codes match Apache Kafka 4.3."""
 
 import dataclasses
 from collections.abc import Callable
@@ -51,7 +51,7 @@ def rules(**fields: object) -> ValidationRules:
     return dataclasses.replace(RULES, **fields)  # type: ignore[arg-type]
 
 
-def test_a_good_batch_is_taken() -> None:
+def test_valid_batch_is_accepted() -> None:
     assert only_batch(BATCH) == (read_header(BATCH), BATCH)
     validate_client_batch(BATCH, read_header(BATCH), RULES, NOW)
 
@@ -70,19 +70,19 @@ def test_a_good_batch_is_taken() -> None:
         ({"producer_id": 4, "producer_epoch": 0, "base_sequence": -1}, ErrorCode.INVALID_RECORD, "sequence number -1"),
     ],
 )
-def test_a_header_that_cannot_be(fields: dict[str, int], code: ErrorCode, said: str) -> None:
+def test_invalid_header_is_rejected(fields: dict[str, int], code: ErrorCode, fragment: str) -> None:
     error = refusal(changed(**fields))
     assert error.code is code
-    assert said in str(error)
+    assert fragment in str(error)
 
 
-def test_the_helper_makes_batches_that_are_taken() -> None:
-    """So that the refusals above are of what they say."""
+def test_helper_that_changes_headers_produces_valid_batches() -> None:
+    """This shows that the rejections above are caused by the changed fields."""
     batch = changed(producer_id=4, producer_epoch=0, base_sequence=0)
     validate_client_batch(batch, read_header(batch), RULES, NOW)
 
 
-def test_size_and_checksum() -> None:
+def test_oversized_or_corrupt_batch_is_rejected() -> None:
     header = read_header(BATCH)
     validate_size_and_crc(BATCH, header, len(BATCH))
     with pytest.raises(KafkaError, match=r"max\.message\.bytes") as caught:
@@ -93,7 +93,7 @@ def test_size_and_checksum() -> None:
     assert refusal(damaged, rules(max_message_bytes=1)).code is ErrorCode.MESSAGE_TOO_LARGE
 
 
-def test_exactly_one_whole_batch() -> None:
+def test_request_must_hold_exactly_one_complete_batch() -> None:
     for end in range(len(BATCH)):
         with pytest.raises(KafkaError) as caught:
             only_batch(BATCH[:end])
@@ -124,7 +124,7 @@ def test_an_incomplete_rest_is_cut_off(rest: int) -> None:
         (lambda b: b"", ErrorCode.INVALID_RECORD),
     ],
 )
-def test_a_frame_that_is_no_batch(damage: Callable[[bytes], bytes], code: ErrorCode) -> None:
+def test_bad_magic_or_length_is_rejected(damage: Callable[[bytes], bytes], code: ErrorCode) -> None:
     with pytest.raises(KafkaError) as caught:
         only_batch(damage(BATCH))
     assert caught.value.code is code
@@ -134,7 +134,7 @@ def test_a_compacted_topic_needs_keys() -> None:
     error = refusal(BATCH, rules(keys_required=True))
     assert error.code is ErrorCode.INVALID_RECORD
     assert isinstance(error, RecordValidationError)
-    assert [(one.batch_index, one.message) for one in error.record_errors] == [
+    assert [(record_error.batch_index, record_error.message) for record_error in error.record_errors] == [
         (1, "Compacted topic cannot accept message without key")
     ]
 
@@ -144,11 +144,11 @@ def test_a_time_too_far_ahead_is_refused_and_named() -> None:
     error = refusal(batch)
     assert error.code is ErrorCode.INVALID_TIMESTAMP
     assert isinstance(error, RecordValidationError)
-    assert [one.batch_index for one in error.record_errors] == [1]
+    assert [record_error.batch_index for record_error in error.record_errors] == [1]
     assert f"[{NOW - TIMESTAMP_BOUND_NONE}, {NOW + HOUR}]" in error.record_errors[0].message
 
 
-def test_a_time_too_long_ago_is_refused_where_the_topic_says_so() -> None:
+def test_timestamp_older_than_the_topics_limit_is_rejected() -> None:
     batch = build_batch([Record(0, NOW - HOUR - 1, b"k", b"v"), Record(1, NOW, b"k", b"v")])
     validate_client_batch(batch, read_header(batch), RULES, NOW)
     error = refusal(batch, rules(timestamp_before_max_ms=HOUR))
@@ -156,8 +156,8 @@ def test_a_time_too_long_ago_is_refused_where_the_topic_says_so() -> None:
     validate_client_batch(batch, read_header(batch), rules(timestamp_before_max_ms=HOUR + 1), NOW)
 
 
-def test_the_broker_sets_the_time_where_the_topic_says_so() -> None:
-    """With LogAppendTime the client's times do not matter."""
+def test_client_timestamps_are_not_checked_with_log_append_time() -> None:
+    """The broker overwrites them anyway."""
     batch = build_batch([Record(0, NOW + 10 * HOUR, b"k", b"v")])
     validate_client_batch(batch, read_header(batch), rules(timestamp_type=TimestampType.LOG_APPEND_TIME), NOW)
 
@@ -170,7 +170,7 @@ def test_a_client_does_not_set_the_timestamp_type() -> None:
     assert "LogAppendTime" in error.record_errors[0].message
 
 
-def test_a_header_that_lies_about_the_newest_time() -> None:
+def test_max_timestamp_in_the_header_is_checked_too() -> None:
     assert refusal(changed(max_timestamp=NOW + 2 * HOUR)).code is ErrorCode.INVALID_TIMESTAMP
 
 
@@ -199,7 +199,7 @@ def test_decompression_for_a_repair_is_bounded() -> None:
     assert f"larger than {DECOMPRESSED_BYTES_MAX} bytes" in str(error)
 
 
-def test_named_records_are_bounded() -> None:
+def test_number_of_record_errors_is_limited() -> None:
     batch = build_batch([Record(number, NOW, None, b"v") for number in range(RECORD_ERRORS_MAX + 50)])
     error = refusal(batch, rules(keys_required=True))
     assert isinstance(error, RecordValidationError)
@@ -207,8 +207,8 @@ def test_named_records_are_bounded() -> None:
     assert str(RECORD_ERRORS_MAX + 50) in str(error)
 
 
-def test_records_are_opened_only_when_they_must_be() -> None:
-    """The hot path takes a batch whose records are no records at all, as Kafka's header checks alone would."""
+def test_records_are_parsed_only_when_a_rule_needs_them() -> None:
+    """The hot path checks only the header, so it accepts a batch whose records are garbage."""
     header = read_header(BATCH)
     batch = pack_header(header) + b"\xff" * (len(BATCH) - 61)
     header = header._replace(crc=checksum(batch))

@@ -1,4 +1,8 @@
-"""The guard of a transaction's first write: what takes it away, and the sequence numbers that it allows."""
+"""Tests of verification guards (KIP-890): what invalidates one, and which sequence numbers it allows.
+
+A leader creates a guard before it asks the coordinator whether a partition is part of a producer's transaction. The append then
+succeeds only if that guard is still valid.
+"""
 
 from collections.abc import Callable
 
@@ -20,7 +24,7 @@ def write(node: Node, guard: VerificationGuard, epoch: int = 0, sequence: int = 
     return outcome(lambda: node.log.append_as_leader(batch, 0, 5, guard))
 
 
-def test_only_the_first_write_has_to_ask() -> None:
+def test_only_the_first_write_of_a_transaction_needs_verification() -> None:
     node = Node()
     first, second = start(node), start(node, sequence=1)
     assert first is second is not ONGOING
@@ -29,7 +33,7 @@ def test_only_the_first_write_has_to_ask() -> None:
     assert start(node, epoch=1) is not ONGOING
 
 
-def test_a_marker_takes_the_guard_away_and_a_new_one_is_another() -> None:
+def test_marker_invalidates_the_guard() -> None:
     node = Node()
     guard = start(node)
     node.end(7, committed=False)
@@ -37,7 +41,7 @@ def test_a_marker_takes_the_guard_away_and_a_new_one_is_another() -> None:
     assert [write(node, guard), write(node, fresh)] == [ErrorCode.INVALID_TXN_STATE, ErrorCode.NONE]
 
 
-def test_a_transaction_that_was_open_must_still_be_at_the_append() -> None:
+def test_append_fails_if_the_open_transaction_has_ended_meanwhile() -> None:
     node = Node()
     write(node, start(node))
     guard = start(node, sequence=1)
@@ -48,7 +52,7 @@ def test_a_transaction_that_was_open_must_still_be_at_the_append() -> None:
 
 
 @pytest.mark.parametrize(("marker_epoch", "expected"), [(1, ErrorCode.NONE), (2, ErrorCode.INVALID_PRODUCER_EPOCH)])
-def test_in_version_2_the_marker_of_the_transaction_before_leaves_the_guard(marker_epoch: int, expected: ErrorCode) -> None:
+def test_in_version_2_the_previous_transactions_marker_keeps_the_guard_valid(marker_epoch: int, expected: ErrorCode) -> None:
     node = Node()
     node.write(7)
     guard = start(node, epoch=1, version=2)
@@ -56,7 +60,7 @@ def test_in_version_2_the_marker_of_the_transaction_before_leaves_the_guard(mark
     assert write(node, guard, epoch=1) is expected
 
 
-def test_a_stale_epoch_is_refused_before_anybody_is_asked() -> None:
+def test_stale_epoch_is_rejected_before_verification() -> None:
     node = Node()
     node.write(7, epoch=3)
     with pytest.raises(KafkaError, match="stale epoch 2, the current one is 3"):
@@ -78,7 +82,10 @@ def test_a_late_duplicate_does_not_hold_up_the_next_transaction() -> None:
     node.end(7, committed=True)
     start(node, sequence=0)
     guard = start(node, sequence=1)
-    assert [write(node, guard, sequence=one) for one in (2, 1)] == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.NONE]
+    assert [write(node, guard, sequence=sequence) for sequence in (2, 1)] == [
+        ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+        ErrorCode.NONE,
+    ]
 
 
 def test_a_new_epoch_has_its_own_lowest_sequence_number() -> None:

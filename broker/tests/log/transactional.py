@@ -1,4 +1,4 @@
-"""What the tests of transactions in a log share: a node with one partition, and a consumer with read_committed."""
+"""Helpers for the tests of transactions in a log: a node with one partition, and a read_committed consumer."""
 
 import random
 import uuid
@@ -22,7 +22,7 @@ DIRECTORY = f"{directory.ROOT}/t-0"
 
 
 class Node(directory.Node):
-    """It leads the partition, whose high watermark the test moves."""
+    """The leader of one partition. Tests pass the high watermark explicitly."""
 
     def __init__(self, config: Config | None = None) -> None:
         super().__init__()
@@ -85,10 +85,10 @@ def batches(log: PartitionLog) -> Iterator[tuple[BatchHeader, memoryview]]:
 
 
 def read_committed(log: PartitionLog, offset: int, upper_offset: int, max_bytes: int = 200) -> list[Record]:
-    """What a consumer is given that drops aborted records as Kafka's does: by each response alone."""
+    """Read as Kafka's consumer does, dropping aborted records with only the information in each response."""
     found: list[Record] = []
     while (sent := log.slice(offset, max_bytes, upper_offset, skip_empty=True)) is not None:
-        due = sorted(log.aborted_in_slice(), key=lambda one: -one.first_offset)
+        due = sorted(log.aborted_in_slice(), key=lambda aborted: -aborted.first_offset)
         dropped: set[int] = set()
         for header, batch in iter_batches(sent if isinstance(sent, bytes) else sent.read()):
             while due and due[-1].first_offset <= header.last_offset:
@@ -102,5 +102,5 @@ def read_committed(log: PartitionLog, offset: int, upper_offset: int, max_bytes:
 
 
 def values(log: PartitionLog) -> list[bytes | None]:
-    """Of all committed records."""
-    return [one.value for one in read_committed(log, log.log_start_offset, log.last_stable_offset(log.log_end_offset))]
+    """Return the values of all committed records."""
+    return [record.value for record in read_committed(log, log.log_start_offset, log.last_stable_offset(log.log_end_offset))]

@@ -1,4 +1,4 @@
-"""The metadata image: what each record changes, and that nothing else changes."""
+"""Tests of `MetadataImage`, the immutable snapshot of the cluster's metadata: what each record type changes in it."""
 
 import uuid
 
@@ -84,14 +84,14 @@ def image() -> MetadataImage:
     return MetadataImage().apply(batch, 3)
 
 
-def test_an_empty_image() -> None:
+def test_empty_image_has_no_topics_or_settings() -> None:
     empty = MetadataImage()
     assert (empty.offset, empty.topics, empty.next_producer_id) == (-1, {}, 0)
     assert empty.topic_by_id(ONE) is None
     assert empty.config(TOPIC_RESOURCE, "t") == {}
 
 
-def test_a_topic_with_its_partitions(image: MetadataImage) -> None:
+def test_topic_and_partition_records_create_a_topic(image: MetadataImage) -> None:
     topic = image.topics["t"]
     assert (topic.name, topic.topic_id, list(topic.partitions)) == ("t", ONE, [0, 1])
     assert image.topic_by_id(ONE) is topic
@@ -99,7 +99,7 @@ def test_a_topic_with_its_partitions(image: MetadataImage) -> None:
     assert topic.partitions[0] == PartitionImage((1, 2), (1, 2), 1, 3, 5, (uuid.UUID(int=7), uuid.UUID(int=8)))
 
 
-def test_an_image_does_not_change(image: MetadataImage) -> None:
+def test_applying_records_leaves_the_original_image_unchanged(image: MetadataImage) -> None:
     before = {name: dict(getattr(image, name)) for name in PARTS}
     image.apply(
         [
@@ -131,7 +131,7 @@ def test_an_image_does_not_change(image: MetadataImage) -> None:
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, Record) else "",
 )
-def test_what_does_not_change_is_shared(image: MetadataImage, record: Record, changed: set[str]) -> None:
+def test_unchanged_parts_are_shared_between_images(image: MetadataImage, record: Record, changed: set[str]) -> None:
     after = image.apply([record], 4)
     assert {name for name in PARTS if getattr(after, name) is not getattr(image, name)} == changed
     assert after.offset == 4
@@ -155,26 +155,26 @@ def test_the_same_leader_again_is_a_new_leader_epoch_too(image: MetadataImage) -
     assert (after.leader, after.leader_epoch) == (1, 4)
 
 
-def test_a_change_of_the_isr_is_none(image: MetadataImage) -> None:
+def test_isr_change_keeps_the_leader_epoch(image: MetadataImage) -> None:
     change = PartitionChangeRecord(partition_id=1, topic_id=ONE, isr=[2], replicas=[2, 3], directories=[TWO, ONE])
     after = image.apply([change], 4).topics["t"].partitions[1]
     assert (after.isr, after.replicas, after.directories) == ((2,), (2, 3), (TWO, ONE))
     assert (after.leader, after.leader_epoch, after.partition_epoch) == (1, 3, 6)
 
 
-def test_no_leader(image: MetadataImage) -> None:
+def test_losing_the_leader_is_a_new_leader_epoch(image: MetadataImage) -> None:
     after = image.apply([PartitionChangeRecord(partition_id=0, topic_id=ONE, leader=-1)], 4).topics["t"].partitions[0]
     assert (after.leader, after.leader_epoch) == (-1, 4)
 
 
-def test_a_removed_topic_takes_its_settings_along(image: MetadataImage) -> None:
+def test_removing_a_topic_removes_its_settings(image: MetadataImage) -> None:
     with_settings = image.apply([config("retention.ms", "1"), config("retention.ms", "1", "u")], 5)
     after = with_settings.apply([RemoveTopicRecord(topic_id=ONE)], 6)
     assert (after.topics, after.names_by_id) == ({}, {})
     assert after.configs == {(TOPIC_RESOURCE, "u"): {"retention.ms": "1"}}
 
 
-def test_a_topic_made_again_in_the_same_batch(image: MetadataImage) -> None:
+def test_topic_can_be_deleted_and_recreated_in_one_batch(image: MetadataImage) -> None:
     batch = [
         PartitionChangeRecord(partition_id=0, topic_id=ONE, leader=2),
         RemoveTopicRecord(topic_id=ONE),
@@ -195,7 +195,7 @@ def test_settings_are_set_and_removed(image: MetadataImage) -> None:
     assert none.configs == {}
 
 
-def test_settings_of_brokers_are_their_own() -> None:
+def test_broker_settings_are_separate_from_topic_settings() -> None:
     record = ConfigRecord(resource_type=BROKER_RESOURCE, resource_name="", name="log.retention.ms", value="1")
     image = MetadataImage().apply([record], 0)
     assert image.config(BROKER_RESOURCE, "") == {"log.retention.ms": "1"}
@@ -220,7 +220,7 @@ def test_a_broker_is_fenced_and_unfenced(image: MetadataImage) -> None:
     assert stopping.apply([change(fenced=1)], 6).brokers[1].fenced
 
 
-def test_a_broker_says_other_directories(image: MetadataImage) -> None:
+def test_registration_change_updates_directories_and_cordons(image: MetadataImage) -> None:
     assert (image.brokers[1].features, image.brokers[1].cordoned_directories) == ((FeatureRange("f", 1, 2),), None)
 
     def change(**what: list[uuid.UUID] | None) -> BrokerRegistrationChangeRecord:
@@ -233,14 +233,14 @@ def test_a_broker_says_other_directories(image: MetadataImage) -> None:
     assert same.apply([change(cordoned_log_dirs=[])], 6).brokers[1].cordoned_directories == ()
 
 
-def test_a_controller_registers_and_again_in_another_incarnation(image: MetadataImage) -> None:
+def test_controller_registration_is_replaced_by_a_new_incarnation(image: MetadataImage) -> None:
     endpoints = (EndpointImage("CONTROLLER", "c", 9093),)
     known = image.apply([controller()], 4)
     assert known.controllers == {1: ControllerImage(1, uuid.UUID(int=5), endpoints, (FeatureRange("f", 1, 2),))}
     assert known.controllers[1].endpoint("CONTROLLER") == endpoints[0]
     assert known.controllers[1].endpoint("OTHER") is None
     again = known.apply([controller(incarnation=6), controller(2)], 6)
-    assert {one: found.incarnation_id.int for one, found in again.controllers.items()} == {1: 6, 2: 5}
+    assert {node_id: found.incarnation_id.int for node_id, found in again.controllers.items()} == {1: 6, 2: 5}
 
 
 def test_a_feature_at_level_0_is_not_finalised(image: MetadataImage) -> None:
@@ -249,11 +249,11 @@ def test_a_feature_at_level_0_is_not_finalised(image: MetadataImage) -> None:
     assert (after.features, less.features) == ({"f": 1, "g": 2}, {"g": 2})
 
 
-def test_a_broker_goes(image: MetadataImage) -> None:
+def test_unregistered_broker_is_removed(image: MetadataImage) -> None:
     assert image.apply([UnregisterBrokerRecord(broker_id=1, broker_epoch=4)], 4).brokers == {}
 
 
-def test_producer_ids(image: MetadataImage) -> None:
+def test_producer_ids_record_sets_the_next_producer_id(image: MetadataImage) -> None:
     assert image.apply([ProducerIdsRecord(broker_id=1, broker_epoch=4, next_producer_id=2000)], 4).next_producer_id == 2000
 
 
@@ -267,8 +267,8 @@ def test_an_aborted_transaction_changes_nothing(image: MetadataImage) -> None:
     assert (set(ended.topics), ended.before_transaction) == ({"t", "u"}, None)
 
 
-def test_what_belongs_to_no_topic_is_an_error(image: MetadataImage) -> None:
-    """A log that is not whole must not be taken for one."""
+def test_record_for_an_unknown_topic_or_partition_raises(image: MetadataImage) -> None:
+    """An incomplete metadata log must not go unnoticed."""
     for record in (partition(TWO), RemoveTopicRecord(topic_id=TWO), PartitionChangeRecord(partition_id=9, topic_id=ONE)):
         with pytest.raises(KeyError):
             image.apply([record], 4)

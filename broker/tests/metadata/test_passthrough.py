@@ -1,10 +1,10 @@
-"""What Apache Kafka administers stays until it is removed, although it has no effect here."""
+"""Tests that records of Kafka features that this broker lacks, such as delegation tokens, are kept until they are removed."""
 
 from tinykraft.metadata.image import MetadataImage
 from tinykraft_wire.protocol.messages.metadata_records import DelegationTokenRecord, RemoveDelegationTokenRecord
 
 
-def test_a_removal_takes_what_it_names() -> None:
+def test_removal_record_deletes_only_the_named_token() -> None:
     removed, stays = DelegationTokenRecord(token_id="a"), DelegationTokenRecord(token_id="b")
     removal = RemoveDelegationTokenRecord(token_id="a")
     image = MetadataImage().apply([removed, stays], 1)

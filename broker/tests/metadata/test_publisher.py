@@ -1,4 +1,4 @@
-"""Publishing images: nothing before the beginning, then every image once and in order."""
+"""Tests of `MetadataPublisher`: subscribers get nothing before `begin`, and then every new metadata image once and in order."""
 
 from tinykraft.metadata.image import MetadataImage
 from tinykraft.metadata.publisher import MetadataPublisher
@@ -14,7 +14,7 @@ def levels(image: MetadataImage) -> int:
     return image.features.get("f", 0)
 
 
-def test_the_start_is_told_as_one_image() -> None:
+def test_commits_before_begin_are_published_as_one_image() -> None:
     publisher = MetadataPublisher()
     heard: list[tuple[int, int]] = []
     publisher.subscribe(lambda before, after: heard.append((levels(before), levels(after))))
@@ -30,7 +30,7 @@ def test_the_start_is_told_as_one_image() -> None:
     assert heard == [(0, 3), (3, 4), (4, 5)]
 
 
-def test_what_says_nothing_is_no_update() -> None:
+def test_no_op_records_advance_the_offset_without_an_update() -> None:
     publisher = MetadataPublisher()
     heard: list[tuple[int, int]] = []
     publisher.subscribe(lambda before, after: heard.append((before.offset, after.offset)))
@@ -45,7 +45,7 @@ def test_what_says_nothing_is_no_update() -> None:
     assert levels(publisher.image) == 3
 
 
-def test_subscribers_hear_in_the_order_in_which_they_came() -> None:
+def test_subscribers_are_called_in_subscription_order() -> None:
     publisher = MetadataPublisher()
     heard: list[str] = []
     for name in ("one", "two"):
@@ -54,7 +54,7 @@ def test_subscribers_hear_in_the_order_in_which_they_came() -> None:
     assert heard == ["one", "two"]
 
 
-def test_whoever_asks_finds_the_new_image() -> None:
+def test_publishers_image_is_current_inside_a_subscriber() -> None:
     publisher = MetadataPublisher()
     seen: list[bool] = []
     publisher.subscribe(lambda before, after: seen.append(publisher.image is after))

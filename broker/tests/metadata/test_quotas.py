@@ -1,4 +1,4 @@
-"""Quotas and ACLs in the image: they stay until a record removes them, and an earlier image does not change."""
+"""Tests of quotas and ACLs in the metadata image: they stay until a record removes them, and earlier images do not change."""
 
 import uuid
 
@@ -19,7 +19,7 @@ def quota(key: str, value: float = 1.0, *, remove: bool = False, turned: bool = 
     return ClientQuotaRecord(entity=[CLIENT, USER] if turned else [USER, CLIENT], key=key, value=value, remove=remove)
 
 
-def test_a_removal_takes_the_quota_that_it_names() -> None:
+def test_removal_record_deletes_only_the_named_quota() -> None:
     image = MetadataImage().apply([quota("a"), quota("b")], 1)
     removal = quota("a", remove=True, turned=True)
     assert image.apply([removal], 2).quotas == {ENTITY: {"b": 1.0}}
@@ -33,7 +33,7 @@ def test_a_later_value_replaces_the_one_before() -> None:
     assert MetadataImage().apply([quota("a", 1.0), quota("a", 2.0, turned=True)], 1).quotas == {ENTITY: {"a": 2.0}}
 
 
-def test_a_removal_takes_the_acl_that_it_names() -> None:
+def test_removal_record_deletes_only_the_named_acl() -> None:
     image = MetadataImage().apply([AccessControlEntryRecord(id=ONE), AccessControlEntryRecord(id=OTHER)], 1)
     removal = RemoveAccessControlEntryRecord(id=ONE)
     assert list(image.apply([removal], 2).acls) == [OTHER]

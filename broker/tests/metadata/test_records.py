@@ -1,4 +1,4 @@
-"""Metadata records as bytes: the frame, the versions that are written, and what is refused."""
+"""Tests of encoding metadata records: Kafka's framing, the record versions that are written, and malformed input."""
 
 import uuid
 
@@ -14,14 +14,14 @@ from tinykraft_wire.protocol.messages.metadata_records import (
 )
 
 
-def test_the_frame_is_kafkas() -> None:
+def test_record_is_framed_as_in_kafka() -> None:
     """The bytes are Apache Kafka's own: frame version 1, type 12, version 0."""
     record = FeatureLevelRecord(name="metadata.version", feature_level=METADATA_VERSION)
     assert encode_record(record).hex() == "010c00116d657461646174612e76657273696f6e001e00"
 
 
 @pytest.mark.parametrize("cls", TYPES.values(), ids=lambda cls: cls.__name__)
-def test_every_type_comes_back(cls: type[Record]) -> None:
+def test_every_record_type_survives_a_round_trip(cls: type[Record]) -> None:
     record = cls()
     assert decode_record(encode_record(record)) == record
 
@@ -48,7 +48,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("value", BAD.values(), ids=BAD.keys())
-def test_what_is_no_record(value: bytes) -> None:
+def test_malformed_record_is_rejected(value: bytes) -> None:
     with pytest.raises(MalformedMessage):
         decode_record(value)
 
@@ -61,6 +61,6 @@ def test_the_metadata_version_chooses_the_version_of_a_record(level: int, versio
     assert [encode_record(record, level)[2] for record in (RegisterBrokerRecord(), PartitionRecord())] == versions
 
 
-def test_what_an_earlier_release_wrote_beyond_its_level_is_kept() -> None:
+def test_fields_beyond_the_metadata_version_are_still_encoded() -> None:
     record = PartitionRecord(replicas=[1], directories=[uuid.UUID(int=500)], eligible_leader_replicas=[1])
     assert decode_record(encode_record(record, 7)) == record

@@ -1,4 +1,4 @@
-"""An image as records makes an equal image again."""
+"""Tests that a metadata image that is written as snapshot records and read back equals the original."""
 
 import uuid
 from dataclasses import replace
@@ -99,8 +99,8 @@ def images(draw: st.DrawFn) -> MetadataImage:
         offset=1000,
         topics=topics,
         names_by_id=by_id,
-        brokers={one: replace(draw(brokers), broker_id=one) for one in draw(ids)},
-        controllers={one: replace(draw(controllers), controller_id=one) for one in draw(ids)},
+        brokers={node_id: replace(draw(brokers), broker_id=node_id) for node_id in draw(ids)},
+        controllers={node_id: replace(draw(controllers), controller_id=node_id) for node_id in draw(ids)},
         configs=draw(st.dictionaries(st.tuples(st.sampled_from([TOPIC_RESOURCE, BROKER_RESOURCE]), names), settings, max_size=3)),
         features=draw(st.dictionaries(st.just(METADATA_VERSION_FEATURE) | names, st.integers(1, 30), max_size=3)),
         next_producer_id=draw(st.integers(0, 10_000)),
@@ -113,13 +113,13 @@ def rebuilt(image: MetadataImage) -> MetadataImage:
 
 
 def without_places(image: MetadataImage) -> MetadataImage:
-    """Where a registration stood in the log is not in a snapshot."""
-    return replace(image, brokers={one: replace(broker, registered_at=-1) for one, broker in image.brokers.items()})
+    """Clear the log offset of each broker's registration, which snapshots do not store."""
+    return replace(image, brokers={node_id: replace(broker, registered_at=-1) for node_id, broker in image.brokers.items()})
 
 
 @pytest.mark.full
 @given(images())
-def test_an_image_survives(image: MetadataImage) -> None:
+def test_random_image_survives_a_snapshot_round_trip(image: MetadataImage) -> None:
     again = rebuilt(image)
     assert without_places(again) == without_places(image)
     assert all(broker.registered_at <= image.offset for broker in again.brokers.values())
@@ -221,7 +221,7 @@ def test_no_field_of_a_record_is_lost() -> None:
         assert {(type(record), name) for name in same} <= LEFT_OUT, "this test would not see it get lost"
 
 
-def test_every_record_that_makes_an_image_is_looked_at_here() -> None:
+def test_these_tests_cover_every_record_type_that_affects_an_image() -> None:
     understood = {cls for cls in TYPES.values() if hasattr(_Builder, f"_{cls.__name__}") or passthrough_change(cls()) is not None}
     assert understood == {type(record) for record in WHOLE} | CHANGES
 
@@ -234,9 +234,9 @@ def test_the_metadata_version_comes_first() -> None:
 
 def test_large_images_come_in_batches() -> None:
     topic_id = uuid.UUID(int=7)
-    one = PartitionImage((1,), (1,), 1, 0, 0)
+    partition = PartitionImage((1,), (1,), 1, 0, 0)
     image = MetadataImage(
-        offset=5000, topics={"t": TopicImage("t", topic_id, dict.fromkeys(range(1000), one))}, names_by_id={topic_id: "t"}
+        offset=5000, topics={"t": TopicImage("t", topic_id, dict.fromkeys(range(1000), partition))}, names_by_id={topic_id: "t"}
     )
     assert [len(batch) for batch in image_batches(image)] == [BATCH_RECORDS] * 4 + [1]
     assert rebuilt(image) == image

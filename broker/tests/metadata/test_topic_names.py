@@ -1,11 +1,11 @@
-"""What a topic may be called: Kafka's rules and words."""
+"""Tests of the validation of topic names, which uses Apache Kafka's rules and messages."""
 
 import pytest
 from tinykraft.metadata.topic_names import INTERNAL, problem
 
 
 @pytest.mark.parametrize("name", ["a", "A.b_c-9", "x" * 249, "...", "-", "__consumer_offsets"])
-def test_good_names(name: str) -> None:
+def test_valid_name_is_accepted(name: str) -> None:
     assert problem(name) is None
 
 
@@ -22,10 +22,10 @@ def test_good_names(name: str) -> None:
         ("a\n", "contains one or more characters"),
     ],
 )
-def test_bad_names(name: str, said: str) -> None:
+def test_invalid_name_is_rejected_with_kafkas_message(name: str, message: str) -> None:
     found = problem(name)
-    assert found is not None and said in found
+    assert found is not None and message in found
 
 
-def test_internal_topics() -> None:
+def test_offsets_and_transaction_topics_are_internal() -> None:
     assert "__consumer_offsets" in INTERNAL and "__transaction_state" in INTERNAL

@@ -1,4 +1,4 @@
-"""Looking up names: once at a time, from memory when that fails, and no name waits for another."""
+"""Tests of DNS resolution: lookups of one name are shared, a cache covers a slow or failing resolver, and queues are bounded."""
 
 import errno
 import socket
@@ -49,7 +49,7 @@ def test_an_address_needs_no_lookup(world: World, address: str) -> None:
     assert (world.found, world.asked) == ([(address,)], [])
 
 
-def test_one_lookup_answers_everybody(world: World) -> None:
+def test_concurrent_requests_for_a_name_share_one_lookup(world: World) -> None:
     world.resolve()
     world.resolve()
     world.answer(("10.0.0.2", "10.0.0.3"))
@@ -64,7 +64,7 @@ def test_a_name_that_was_never_found_waits_and_fails(world: World) -> None:
     assert world.found == [AGAIN]
 
 
-def test_memory_answers_when_the_resolver_is_slow_or_fails(world: World) -> None:
+def test_cached_address_is_used_when_the_resolver_is_slow_or_fails(world: World) -> None:
     world.resolve()
     world.answer(("10.0.0.2",))
     world.found.clear()
@@ -80,7 +80,7 @@ def test_memory_answers_when_the_resolver_is_slow_or_fails(world: World) -> None
     assert world.found == [("10.0.0.2",)] * 2
 
 
-def test_a_name_may_be_forgotten_while_it_is_looked_up(world: World) -> None:
+def test_cache_entry_may_be_evicted_during_its_lookup(world: World) -> None:
     world.resolve()
     world.answer(("10.0.0.2",))
     world.resolve()
@@ -99,7 +99,7 @@ def test_a_node_that_has_moved_is_found_at_its_new_address(world: World) -> None
     assert world.found == [("10.0.0.2",), ("10.0.0.9",)]
 
 
-def test_a_late_answer_renews_the_memory(world: World) -> None:
+def test_late_answer_updates_the_cache(world: World) -> None:
     world.resolve()
     world.answer(("10.0.0.2",))
     world.resolve()
@@ -110,7 +110,7 @@ def test_a_late_answer_renews_the_memory(world: World) -> None:
     assert world.found[-1] == ("10.0.0.9",)
 
 
-def test_names_that_hang_are_bounded_and_hold_up_no_other(world: World) -> None:
+def test_hanging_lookups_are_limited_and_do_not_block_other_names(world: World) -> None:
     for number in range(LOOKUPS_MAX - 1):
         world.resolve(f"hangs-{number}")
     world.resolve()
@@ -126,7 +126,7 @@ def test_names_that_hang_are_bounded_and_hold_up_no_other(world: World) -> None:
     assert world.found[-1] == ("10.0.0.2",), "what is known needs no lookup"
 
 
-def test_those_who_wait_and_what_is_remembered_are_bounded(world: World) -> None:
+def test_waiting_requests_and_cache_size_are_limited(world: World) -> None:
     for _ in range(WAITING_MAX + 1):
         world.resolve("hangs")
     world.turn(0)

@@ -1,4 +1,4 @@
-"""What the network port promises, held against both implementations: the same calls, the same outcomes, in the same order."""
+"""Contract tests of the `Network` interface. Each runs on real sockets and on the simulated network, which must behave alike."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ from tinykraft.network.simulated import SimulatedNetwork, Wires
 
 HOST = "127.0.0.1"
 TIMEOUT_S = 30.0
-# More than sockets and transports hold between them.
+# More bytes than the buffers of the sockets and transports can hold.
 MUCH = 32 * 2**20
 
 
@@ -28,7 +28,7 @@ class Implementation:
     def __init__(self, network: Network, run_until: Callable[[Callable[[], bool]], None], settle: Callable[[], None]) -> None:
         self.network = network
         self.run_until = run_until
-        # Runs for a while in which anything that may happen does.
+        # Runs long enough for all pending events to happen.
         self.settle = settle
 
 
@@ -71,7 +71,7 @@ def implementation(request: pytest.FixtureRequest) -> Iterator[Implementation]:
 
 
 class End(asyncio.BufferedProtocol):
-    """One end: notes what happens to it."""
+    """One end of a connection, which records its events and the bytes it receives."""
 
     def __init__(self, buffer_bytes: int = 64 * 1024) -> None:
         self.events: list[str] = []
@@ -141,7 +141,7 @@ def pair(implementation: Implementation) -> Iterator[Pair]:
 
 
 class SmallFile:
-    """A part of it is sent."""
+    """A real file with the interface that the file sender needs."""
 
     def __init__(self, path: Path, content: bytes) -> None:
         path.write_bytes(content)
@@ -158,8 +158,8 @@ class SmallFile:
 
 
 @pytest.mark.full
-def test_parts_of_files_go_past_the_transport(implementation: Implementation, pair: Pair, tmp_path: Path) -> None:
-    """As the other side takes them: while it does not read, nothing more goes."""
+def test_file_sender_sends_only_as_fast_as_the_peer_reads(implementation: Implementation, pair: Pair, tmp_path: Path) -> None:
+    """The file's bytes bypass the transport's write buffer."""
     content = random.randbytes(MUCH)
     file, sender = SmallFile(tmp_path / "f", content), implementation.network.file_sender(pair.server.transport)
     pair.client.transport.pause_reading()
@@ -187,7 +187,7 @@ def test_parts_of_files_go_past_the_transport(implementation: Implementation, pa
     file.close()
 
 
-def test_both_ends_are_told_and_know_each_other(implementation: Implementation, pair: Pair) -> None:
+def test_both_ends_are_connected_and_know_the_peer_address(implementation: Implementation, pair: Pair) -> None:
     assert pair.client.events == pair.server.events == ["made"]
     assert (pair.listener.host, pair.client.transport.get_extra_info("peername")[1]) == (HOST, pair.listener.port)
     for this, other in ((pair.client, pair.server), (pair.server, pair.client)):
@@ -222,7 +222,7 @@ def test_a_small_buffer_gets_everything_piece_by_piece(implementation: Implement
     implementation.run_until(lambda: pair.server.is_lost and pair.client.is_lost)
 
 
-def test_who_does_not_read_gets_nothing_until_he_does(implementation: Implementation, pair: Pair) -> None:
+def test_paused_reader_gets_no_data_until_it_resumes(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
     pair.server.transport.pause_reading()
     assert not pair.server.transport.is_reading()
@@ -254,7 +254,7 @@ def test_a_writer_is_paused_while_the_other_does_not_read(implementation: Implem
     assert pair.server.received == data + b"!"
 
 
-def test_write_buffer_limits(implementation: Implementation, pair: Pair) -> None:
+def test_write_buffer_limits_can_be_raised_and_are_validated(implementation: Implementation, pair: Pair) -> None:
     pair.client.transport.set_write_buffer_limits(high=MUCH * 2, low=1)
     pair.server.transport.pause_reading()
     pair.client.transport.write(bytes(MUCH))
@@ -265,7 +265,7 @@ def test_write_buffer_limits(implementation: Implementation, pair: Pair) -> None
 
 
 @pytest.mark.full
-def test_closing_sends_what_was_written_first(implementation: Implementation, pair: Pair) -> None:
+def test_close_sends_buffered_data_first(implementation: Implementation, pair: Pair) -> None:
     data = random.Random(8).randbytes(MUCH)
     pair.server.transport.pause_reading()
     pair.client.transport.write(data)
@@ -306,7 +306,7 @@ def test_aborting_ends_both_sides_and_does_not_wait(implementation: Implementati
     assert pair.client.events.count("lost") == pair.server.events.count("lost") == 1
 
 
-def test_aborting_a_close_that_does_not_come_to_its_end(implementation: Implementation, pair: Pair) -> None:
+def test_abort_ends_a_close_that_is_stuck(implementation: Implementation, pair: Pair) -> None:
     pair.server.transport.pause_reading()
     pair.client.transport.write(bytes(MUCH))
     pair.client.transport.close()
@@ -316,7 +316,7 @@ def test_aborting_a_close_that_does_not_come_to_its_end(implementation: Implemen
     implementation.run_until(lambda: pair.client.is_lost)
 
 
-def test_one_side_may_end_and_still_be_answered(implementation: Implementation, pair: Pair) -> None:
+def test_half_closed_connection_can_still_receive(implementation: Implementation, pair: Pair) -> None:
     pair.server.keep_open_at_eof = True
     pair.client.transport.write(b"question")
     assert pair.client.transport.can_write_eof()
@@ -350,7 +350,7 @@ def test_connections_wait_until_the_listener_accepts(implementation: Implementat
     implementation.run_until(lambda: client.is_lost and server.is_lost)
 
 
-def test_a_refused_connection(implementation: Implementation) -> None:
+def test_refused_connection_is_reported_asynchronously(implementation: Implementation) -> None:
     listener = implementation.network.listen(HOST, 0, End)
     port = listener.port
     listener.close()
@@ -364,8 +364,8 @@ def test_a_refused_connection(implementation: Implementation) -> None:
     assert client.events == []
 
 
-def test_it_says_when_the_address_is_known(implementation: Implementation, pair: Pair) -> None:
-    """And what comes before that says nothing about the other side."""
+def test_on_resolved_is_called_once_the_address_is_known(implementation: Implementation, pair: Pair) -> None:
+    """A failure before that call says nothing about the peer."""
     events: list[str] = []
     client = End()
     implementation.network.connect(
@@ -386,7 +386,7 @@ def test_a_closed_listener_leaves_its_connections_alone(implementation: Implemen
     implementation.run_until(lambda: bool(failures))
 
 
-def test_an_address_is_bound_once(implementation: Implementation) -> None:
+def test_address_in_use_cannot_be_bound_again(implementation: Implementation) -> None:
     first = implementation.network.listen(HOST, 0, End)
     with pytest.raises(OSError, match=f"cannot listen on {HOST}:{first.port}: Address already in use"):
         implementation.network.listen(HOST, first.port, End)
@@ -398,6 +398,6 @@ def test_an_address_is_bound_once(implementation: Implementation) -> None:
     again.close()
 
 
-def test_an_address_of_another_machine(implementation: Implementation) -> None:
+def test_listening_on_a_foreign_address_fails(implementation: Implementation) -> None:
     with pytest.raises(OSError, match=r"cannot listen on 192\.0\.2\.1:1234: "):
         implementation.network.listen("192.0.2.1", 1234, End)

@@ -1,4 +1,4 @@
-"""The real implementation: what only sockets have."""
+"""Tests of `RealNetwork` for behaviour that only real sockets have: IPv6, name resolution and connect timeouts."""
 
 import asyncio
 import errno
@@ -15,7 +15,7 @@ from tinykraft.network.real import RealNetwork, look_up
 HANGING = 20
 
 
-def test_every_address_is_an_empty_host() -> None:
+def test_empty_host_listens_on_all_interfaces() -> None:
     loop = uvloop.new_event_loop()
     listener = RealNetwork(loop).listen("", 0, asyncio.BufferedProtocol)
     with socket.create_connection(("127.0.0.1", listener.port), 30):
@@ -121,7 +121,7 @@ def test_all_addresses_of_a_name_are_tried(monkeypatch: pytest.MonkeyPatch) -> N
     loop.close()
 
 
-def test_ipv4_comes_first(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lookup_puts_ipv4_addresses_first(monkeypatch: pytest.MonkeyPatch) -> None:
     """A resolver prefers IPv6, also where a firewall drops it."""
     found = [("2001:db8::1", 0, 0, 0), ("10.0.0.2", 0), ("fe80::1", 0, 0, 3), ("10.0.0.1", 0)]
     monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **options: [(0, 0, 0, "", address) for address in found])
@@ -129,7 +129,7 @@ def test_ipv4_comes_first(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class SilentLoop(uvloop.Loop):
-    """No address ever answers."""
+    """An event loop whose connection attempts never complete."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -144,7 +144,7 @@ class SilentLoop(uvloop.Loop):
             self.given_up.append(host)
 
 
-def test_an_address_that_does_not_answer_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_connection_attempt_times_out_for_each_address(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(real, "CONNECT_SECONDS", 0.01)
     monkeypatch.setattr(real, "look_up", lambda host: ("10.0.0.1", "10.0.0.2"))
     loop = SilentLoop()
@@ -155,7 +155,7 @@ def test_an_address_that_does_not_answer_is_given_up(monkeypatch: pytest.MonkeyP
     loop.close()
 
 
-def test_a_defect_behind_a_failure_is_not_swallowed() -> None:
+def test_exception_in_the_failure_callback_is_not_swallowed() -> None:
     loop = uvloop.new_event_loop()
     heard: asyncio.Future[Any] = loop.create_future()
     loop.set_exception_handler(lambda _, context: heard.set_result(context["exception"]))
@@ -171,6 +171,6 @@ def test_a_defect_behind_a_failure_is_not_swallowed() -> None:
 
 
 @pytest.mark.parametrize("host", ["x" * 70, "a..b"])
-def test_what_is_no_host_name_is_an_error(host: str) -> None:
+def test_invalid_host_name_returns_an_os_error(host: str) -> None:
     error = look_up(host)
     assert isinstance(error, OSError)

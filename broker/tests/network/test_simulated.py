@@ -1,4 +1,4 @@
-"""The simulated implementation: what its faults do, and that everything follows from the seed."""
+"""Tests of the simulated network's faults (crashes, partitions, pauses, full backlogs, slow DNS) and its determinism."""
 
 import asyncio
 import random
@@ -21,7 +21,7 @@ PORT = 9092
 
 
 class End(asyncio.BufferedProtocol):
-    """Notes what arrives and how it ended."""
+    """One end of a connection, which records what it receives and how the connection ended."""
 
     def __init__(self) -> None:
         self.received = bytearray()
@@ -88,8 +88,8 @@ def reset(end: End) -> bool:
     return [type(error) for error in end.lost] == [ConnectionResetError]
 
 
-def test_the_death_of_a_process_ends_its_connections(lab: Lab) -> None:
-    """What its socket had taken still arrives, what it had not is lost; nothing of it is called any more."""
+def test_process_crash_closes_its_connections(lab: Lab) -> None:
+    """Data in its socket buffer still arrives, the rest is lost, and none of its callbacks run again."""
     client, server = lab.connected()
     client.transport.pause_reading()
     lab.run()
@@ -116,7 +116,7 @@ def test_bytes_that_a_dead_process_did_not_read_reset_the_connection(lab: Lab) -
     assert reset(client)
 
 
-def test_the_death_of_a_machine_is_silent_until_it_is_back(lab: Lab) -> None:
+def test_machine_crash_goes_unnoticed_until_it_restarts(lab: Lab) -> None:
     client, _ = lab.connected()
     lab.two.crash(silently=True)
     client.transport.write(b"hello?")
@@ -127,7 +127,7 @@ def test_the_death_of_a_machine_is_silent_until_it_is_back(lab: Lab) -> None:
     assert reset(client)
 
 
-def test_connections_that_wait_in_the_backlog_die_with_it(lab: Lab) -> None:
+def test_crash_ends_connections_in_the_backlog(lab: Lab) -> None:
     lab.listener.close()
     lab.two.listen("", PORT, End)
     client = lab.connect()
@@ -149,7 +149,7 @@ def test_a_cut_resets_both_sides_and_loses_what_was_under_way(lab: Lab) -> None:
     assert again.lost == []
 
 
-def test_who_is_cut_off_while_connecting_is_told_once(lab: Lab) -> None:
+def test_cut_during_connect_is_reported_exactly_once(lab: Lab) -> None:
     outcomes = set()
     for duration_ms in range(8):
         client = lab.connect()
@@ -163,7 +163,7 @@ def test_who_is_cut_off_while_connecting_is_told_once(lab: Lab) -> None:
     assert outcomes == {0, 1}
 
 
-def test_parted_nodes_hear_each_other_again_when_healed(lab: Lab) -> None:
+def test_data_is_delivered_after_a_partition_heals(lab: Lab) -> None:
     client, server = lab.connected()
     lab.wires.part("one", "two")
     client.transport.write(b"question")
@@ -177,7 +177,7 @@ def test_parted_nodes_hear_each_other_again_when_healed(lab: Lab) -> None:
     assert client.lost == server.lost == []
 
 
-def test_nobody_connects_to_a_parted_node(lab: Lab) -> None:
+def test_connecting_across_a_partition_times_out(lab: Lab) -> None:
     lab.wires.part("two", "one")
     lab.connect()
     lab.run(CONNECT_TIMEOUT_MS - 1)
@@ -186,7 +186,7 @@ def test_nobody_connects_to_a_parted_node(lab: Lab) -> None:
     assert [type(error) for error in lab.failures] == [TimeoutError]
 
 
-def test_who_died_while_connecting_hears_nothing(lab: Lab) -> None:
+def test_node_that_crashes_while_connecting_gets_no_callback(lab: Lab) -> None:
     lab.connect()
     lab.one.crash()
     lab.listener.close()
@@ -218,7 +218,7 @@ def test_pieces_and_delays_differ_and_follow_from_the_seed() -> None:
     stories = [story(seed) for seed in SEEDS]
     assert stories == [story(seed) for seed in SEEDS]
     assert len({str(lines) for lines, _ in stories}) == len(SEEDS)
-    pieces = [piece for _, some in stories for piece in some]
+    pieces = [piece for _, sizes in stories for piece in sizes]
     assert {1000} < set(pieces), "whole writes, parts of them, and several in one"
     assert min(pieces) < 100
     assert max(pieces) > 1000
@@ -238,7 +238,7 @@ def test_an_error_in_a_protocol_reaches_whoever_runs_the_simulation(lab: Lab) ->
         lab.run()
 
 
-def test_a_paused_node_takes_what_comes_and_hears_of_it_later(lab: Lab) -> None:
+def test_paused_node_handles_data_and_connections_after_resuming(lab: Lab) -> None:
     client, server = lab.connected()
     lab.two.pause()
     client.transport.write(b"while it sleeps")
@@ -254,7 +254,7 @@ def test_a_paused_node_takes_what_comes_and_hears_of_it_later(lab: Lab) -> None:
     assert (server.received, server.lost, len(lab.accepted)) == (b"while it sleeps", [None], 2)
 
 
-def test_a_node_that_dies_while_it_is_paused_hears_nothing(lab: Lab) -> None:
+def test_node_that_crashes_while_paused_gets_no_callback(lab: Lab) -> None:
     client, server = lab.connected()
     lab.two.pause()
     client.transport.write(b"x")
@@ -265,7 +265,7 @@ def test_a_node_that_dies_while_it_is_paused_hears_nothing(lab: Lab) -> None:
     assert len(client.lost) == 1
 
 
-def test_one_way_can_be_mended_alone(lab: Lab) -> None:
+def test_one_direction_of_a_partition_can_be_healed(lab: Lab) -> None:
     lab.wires.part("one", "two")
     lab.wires.part("two", "one")
     lab.wires.mend("one", "two")
@@ -297,7 +297,7 @@ def test_a_paused_node_takes_as_many_connections_as_its_backlog_has_room_for(lab
     assert len(lab.accepted) == backlog + 1
 
 
-def test_a_machine_without_power_refuses_nothing(lab: Lab) -> None:
+def test_connecting_to_a_powered_off_machine_times_out(lab: Lab) -> None:
     lab.two.crash(silently=True)
     lab.connect()
     lab.run(CONNECT_TIMEOUT_MS - 1)
@@ -322,7 +322,7 @@ def test_names_resolve_late_or_not_at_all(lab: Lab) -> None:
     assert lab.failures == [lab.one.lookup_error]
 
 
-def test_who_died_while_a_name_was_looked_up_hears_nothing(lab: Lab) -> None:
+def test_node_that_crashes_during_a_lookup_gets_no_callback(lab: Lab) -> None:
     lab.one.lookup_ms = 100
     lab.connect()
     lab.one.crash()

@@ -1,4 +1,4 @@
-"""The TLS layer on the simulated network: order, flow control, files, and the bounds of a handshake."""
+"""Tests of `TlsLayer` on the simulated network: ordering, flow control, sending files, and limits on the handshake."""
 
 import asyncio
 import random
@@ -139,7 +139,7 @@ def test_a_writer_is_paused_until_its_bytes_are_gone(stage: Stage) -> None:
     assert (stage.client.received, stage.server.write_paused) == (DATA, False)
 
 
-def test_a_handshake_waits_for_its_turn(stage: Stage) -> None:
+def test_handshake_proceeds_only_when_its_work_is_scheduled(stage: Stage) -> None:
     held = stage.held = []
     stage.connect()
     stage.client.transport.write(b"early")
@@ -150,7 +150,7 @@ def test_a_handshake_waits_for_its_turn(stage: Stage) -> None:
     stage.until(lambda: stage.server.received == b"early")
 
 
-def test_a_handshake_does_not_stand_still_while_it_waits_for_its_turn(stage: Stage) -> None:
+def test_time_waiting_to_be_scheduled_does_not_count_as_an_idle_handshake(stage: Stage) -> None:
     held = stage.held = []
     stage.connect(tls=False)
     stage.client.transport.write(HEAD)
@@ -160,7 +160,7 @@ def test_a_handshake_does_not_stand_still_while_it_waits_for_its_turn(stage: Sta
     assert stage.failures == [TOO_SLOW]
 
 
-def test_a_silent_newcomer_has_its_time_and_no_more(stage: Stage) -> None:
+def test_silent_client_is_disconnected_after_the_handshake_timeout(stage: Stage) -> None:
     stage.connect(tls=False)
     stage.run(HANDSHAKE_MS - 500)
     assert not stage.client.lost
@@ -168,7 +168,7 @@ def test_a_silent_newcomer_has_its_time_and_no_more(stage: Stage) -> None:
     assert (stage.client.lost, stage.failures) == (True, [TOO_SLOW])
 
 
-def test_a_handshake_that_creeps_has_longer_but_not_for_ever(stage: Stage) -> None:
+def test_trickling_handshake_is_ended_at_the_maximum_timeout(stage: Stage) -> None:
     stage.connect(tls=False)
     for byte in LONG_GREETING[: HANDSHAKE_MS_MAX // 1000 - 1]:
         stage.client.transport.write(bytes([byte]))
@@ -178,14 +178,14 @@ def test_a_handshake_that_creeps_has_longer_but_not_for_ever(stage: Stage) -> No
     assert (stage.client.lost, stage.failures) == (True, [TOO_SLOW])
 
 
-def test_a_probe_that_leaves_is_no_failure(stage: Stage) -> None:
+def test_client_that_closes_without_a_handshake_is_not_a_failure(stage: Stage) -> None:
     stage.connect(tls=False)
     stage.client.transport.close()
     stage.run(2 * HANDSHAKE_MS)
     assert (stage.server.lost, stage.failures) == (True, [])
 
 
-# Records with the start of a greeting that claims 120 kB.
+# TLS records with the start of a ClientHello that claims to be 120 kB long.
 HEAD = b"\x16\x03\x01" + RECORD_BYTES.to_bytes(2)
 LONG_GREETING = HEAD + b"\x01" + (120_000).to_bytes(3) + bytes(RECORD_BYTES - 4) + (HEAD + bytes(RECORD_BYTES)) * 5
 
@@ -195,10 +195,10 @@ LONG_GREETING = HEAD + b"\x01" + (120_000).to_bytes(3) + bytes(RECORD_BYTES - 4)
     [(b"\0\0\0\x0a\0\x12", NO_TLS), (b"\x16" + bytes(20), "TLS"), (LONG_GREETING, f"more than {HANDSHAKE_BYTES_MAX} bytes")],
     ids=["plain", "nonsense", "long"],
 )
-def test_what_is_no_handshake_ends_the_connection(stage: Stage, sent: bytes, said: str) -> None:
+def test_invalid_handshake_closes_the_connection(stage: Stage, sent: bytes, message: str) -> None:
     stage.connect(tls=False)
     stage.client.transport.write(sent)
     stage.until(lambda: stage.client.lost)
     (failure,) = stage.failures
-    assert said in failure
+    assert message in failure
     assert stage.server.received == b""

@@ -1,4 +1,4 @@
-"""Patterns in RE2's syntax: what they match, what is refused, and that none of them holds the loop."""
+"""Tests of the regex engine for RE2 syntax: what matches, which patterns are rejected, and that matching takes linear time."""
 
 import itertools
 import random
@@ -47,14 +47,16 @@ def random_pattern(rng: random.Random, depth: int) -> str:
 
 
 @pytest.mark.full
-def test_it_agrees_with_re_where_their_syntax_is_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_results_match_the_re_module_for_random_patterns(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(matcher, "REMEMBERED_MAX", 50)
     rng = random.Random(1)
     texts = ["".join(letters) for length in range(5) for letters in itertools.product("ab-", repeat=length)]
     for _ in range(300):
         text = random_pattern(rng, 3)
-        ours, theirs = Pattern(text), re.compile(text)
-        assert [one for one in texts if finish(ours.matches(one))] == list(filter(theirs.fullmatch, texts)), text
+        ours, reference = Pattern(text), re.compile(text)
+        assert [candidate for candidate in texts if finish(ours.matches(candidate))] == list(
+            filter(reference.fullmatch, texts)
+        ), text
 
 
 @pytest.mark.parametrize(
@@ -80,17 +82,17 @@ def test_it_agrees_with_re_where_their_syntax_is_the_same(monkeypatch: pytest.Mo
         pytest.param("(" * 101 + ")" * 101, "nested", id="deep"),
     ],
 )
-def test_what_is_no_pattern_is_refused_with_the_reason(pattern: str, why: str) -> None:
+def test_invalid_pattern_is_rejected_with_the_reason(pattern: str, why: str) -> None:
     with pytest.raises(PatternError, match=re.escape(why)):
         Pattern(pattern)
 
 
-def test_a_pattern_that_backtracks_for_ever_takes_steps_in_proportion_to_the_text() -> None:
+def test_pattern_prone_to_backtracking_takes_a_linear_number_of_steps() -> None:
     steps = [sum(1 for _ in Pattern("(a+)+b").matches("a" * length)) for length in (20_000, 40_000)]
     assert steps == [10, 20]
     assert not matches("(a+)+b", "a" * 20_000)
 
 
-def test_a_step_tries_a_large_class_on_few_characters() -> None:
+def test_large_character_class_yields_after_few_characters() -> None:
     text = "".join(map(chr, range(0x4E00, 0x4E00 + 40)))
     assert sum(1 for _ in Pattern(f"[^{'a' * 1900}]*").matches(text)) >= len(text) // 2

@@ -1,4 +1,4 @@
-"""What the tests of the quorum's shell share: voters on simulated disks, clocks and wires, and a listener that takes notes."""
+"""Test harness for `RaftDriver`: voters with simulated disks, clocks and network, and a listener that records its calls."""
 
 import random
 from collections.abc import Iterator, Sequence
@@ -29,7 +29,7 @@ PORT = 9093
 
 
 class Listener:
-    """Hears what is committed, and who leads."""
+    """Records committed values, snapshots and leader changes."""
 
     def __init__(self) -> None:
         self.values: list[bytes] = []
@@ -53,7 +53,7 @@ class Listener:
 
 
 class Quorum:
-    """The time and the wires its voters share."""
+    """A set of voters and observers on a shared simulated clock and network."""
 
     def __init__(self, size: int = 1, seed: int = 0, settings: QuorumSettings | None = None, *, observers: int = 0) -> None:
         self.clock = SimulatedClock()
@@ -61,7 +61,7 @@ class Quorum:
         self.wires = Wires(self.clock, self.rng)
         self.settings = settings or QuorumSettings()
         self.ids = tuple(range(1, size + 1))
-        self.nodes = {one: Voter(self, one) for one in range(1, size + observers + 1)}
+        self.nodes = {node_id: Voter(self, node_id) for node_id in range(1, size + observers + 1)}
 
     def start(self) -> None:
         for node in self.nodes.values():
@@ -76,7 +76,7 @@ class Quorum:
 
     @property
     def leader(self) -> "Voter":
-        """The one that leads; waits for it."""
+        """Wait until all running nodes agree on a leader, and return it."""
         for _ in range(200):
             leaders = [node for node in self.up if node.driver.is_leader]
             if len(leaders) == 1 and all(node.driver.leader_id == leaders[0].node_id for node in self.up):
@@ -90,7 +90,7 @@ class Quorum:
 
 
 class Voter:
-    """One replica. Its disk outlives it."""
+    """One Raft node. Its disk survives crashes and restarts."""
 
     def __init__(self, quorum: Quorum | None = None, node_id: int = 1) -> None:
         self.quorum = quorum or Quorum(0)
@@ -115,7 +115,7 @@ class Voter:
         return self.quorum.ids or (self.node_id,)
 
     def config(self) -> BrokerConfig:
-        voters = ",".join(f"{one}@node-{one}:{PORT}" for one in self.voters)
+        voters = ",".join(f"{voter_id}@node-{voter_id}:{PORT}" for voter_id in self.voters)
         return BrokerConfig(
             {
                 "node.id": str(self.node_id),
@@ -125,7 +125,7 @@ class Voter:
         )
 
     def open(self) -> None:
-        """A new incarnation, which takes no part yet."""
+        """Create a new incarnation of the node on its disk, without starting it."""
         self.up = True
         self.log = PartitionLog(
             OpenFiles(self.storage),
@@ -143,7 +143,7 @@ class Voter:
         self.driver = RaftDriver(
             self.config(),
             CLUSTER_ID,
-            {one: (f"node-{one}", PORT) for one in self.voters},
+            {voter_id: (f"node-{voter_id}", PORT) for voter_id in self.voters},
             self.log,
             self.store,
             world=self,
@@ -168,7 +168,7 @@ class Voter:
             listener.accept()
 
     def lead(self) -> None:
-        """Take part alone."""
+        """Start as the only voter, and wait to become the leader."""
         self.driver.start()
         self.settle()
 
@@ -187,7 +187,7 @@ class Voter:
         return [name for name in self.storage.list_directory(DIRECTORY) if name.endswith(".part")]
 
     def kill(self, seed: int = 0, mode: CrashMode = "process", *, silently: bool = False) -> None:
-        """The node dies. `silently`: its machine does."""
+        """Crash the process. With `silently` the machine fails, so peers see no connection close."""
         self.up = False
         self.clock.crash()
         self.network.crash(silently=silently)

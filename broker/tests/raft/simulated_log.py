@@ -1,4 +1,4 @@
-"""A log of the quorum as a list, on a disk that forgets what was not synced."""
+"""An in-memory Raft log for tests of the core. A crash may lose the entries that were not synced."""
 
 import random
 from dataclasses import dataclass, field
@@ -24,9 +24,9 @@ class Disk:
     base_epoch: int = 0
     entries: list[Entry] = field(default_factory=list)
     durable: list[Entry] = field(default_factory=list)
-    # So many entries at the start of both are the same.
+    # The length of the common prefix of `entries` and `durable`.
     common: int = 0
-    # A planted bug.
+    # A planted bug: never report that a follower's log has diverged.
     never_parts: bool = False
 
     @property

@@ -1,5 +1,7 @@
-"""Whole quorums of cores in one thread: a network that loses, doubles, delays and parts, and disks that forget what was not
-synced. Everything follows from one seed. What must always hold is checked from outside, after every step.
+"""Deterministic simulation of a quorum of `RaftCore`s, driven by one seed.
+
+The network loses, duplicates and delays messages and partitions nodes, and disks lose unsynced data. Raft's safety invariants are
+checked from outside after every step.
 """
 
 import random
@@ -38,11 +40,11 @@ OPENS_EPOCH = "opens epoch"
 
 
 class Violation(AssertionError):
-    """Something that must never happen has happened."""
+    """Raised when an invariant is broken."""
 
 
 class CountsOldEpochs(QuorumLeader):
-    """A planted bug: entries of earlier epochs are committed by counting alone (Raft, metric 8)."""
+    """A planted bug: entries of earlier epochs are committed by counting alone (Raft paper, figure 8)."""
 
     def committed(self, high_watermark: int) -> int:
         by_majority = sorted((progress.end_offset for progress in self.voters.values()), reverse=True)[self.majority - 1]
@@ -54,14 +56,14 @@ class OldEpochsCore(RaftCore):
 
 
 class Loaded(Randomness):
-    """Dice that fall alike on every node: nothing may depend on their being fair, but progress."""
+    """Nearly the same random timeouts on every node. Only progress, never safety, may depend on their being different."""
 
     def randint(self, first: int, last: int) -> int:
         return super().randint(first, min(last, first + 5))
 
 
 class Node:
-    """The shell of one core. `bug`: what it does wrong."""
+    """Performs the I/O of one core. `bug` names a planted bug, or is empty."""
 
     def __init__(self, simulation: "Simulation", node_id: int, bug: str) -> None:
         self.simulation = simulation
@@ -258,7 +260,7 @@ class Simulation:
     def __init__(self, seed: int, size: int = 3, bug: str = "", *, detector: bool = True) -> None:
         self.rng = random.Random(f"raft {seed} {size}")
         self.clock = SimulatedClock()
-        # Most runs are restless: leaders are given up long before they are dead.
+        # Most runs use short timeouts, so that live leaders are often replaced.
         restless = Timing(election_timeout_ms=80, fetch_timeout_ms=250, fetch_wait_ms=60)
         self.timing = restless if self.rng.randrange(4) else Timing()
         self.loaded = not self.rng.randrange(3)
@@ -330,10 +332,10 @@ class Simulation:
             for voter in self.voters:
                 self.crash(voter)
         elif kind == 3:
-            for one in self.voters:
+            for source in self.voters:
                 for other in self.voters:
                     if self.rng.random() < 0.3:
-                        self.cut[one, other] = None
+                        self.cut[source, other] = None
         elif kind <= 5:
             leaders = [node.node_id for node in self.nodes.values() if node.up and node.core.role is Role.LEADER]
             self.isolate(self.rng.choice(leaders or list(self.voters)))
@@ -342,12 +344,12 @@ class Simulation:
         elif down:
             self.rng.choice(down).boot()
 
-    def isolate(self, one: int) -> None:
-        """A node, best of all a leader, reaches nobody any more."""
+    def isolate(self, node_id: int) -> None:
+        """Cut a node off from all others."""
         if self.faulty:
             self.cut.clear()
             for other in self.voters:
-                self.cut[one, other] = self.cut[other, one] = None
+                self.cut[node_id, other] = self.cut[other, node_id] = None
 
     def crash(self, voter: int) -> None:
         node = self.nodes[voter]
@@ -363,12 +365,12 @@ class Simulation:
     def tell_down(self, node: Node, closed: int) -> None:
         incarnation = node.incarnation
 
-        def told() -> None:
+        def notify() -> None:
             if node.up and node.incarnation == incarnation:
                 node.core.node_down(closed, node.now)
                 node.pump()
 
-        self.clock.call_at(self.clock.now_ms + self.rng.randint(1, 200), told)
+        self.clock.call_at(self.clock.now_ms + self.rng.randint(1, 200), notify)
 
     def compact(self) -> None:
         node = self.rng.choice(list(self.nodes.values()))
@@ -377,7 +379,7 @@ class Simulation:
             node.disk.compact(self.rng.randint(node.disk.base + 1, offset))
 
     def propose(self) -> None:
-        """Somebody who believes in leading appends."""
+        """Append a value on a random node that believes it is the leader."""
         leaders = [node for node in self.nodes.values() if node.up and node.core.role is Role.LEADER]
         if leaders:
             self.next_value += 1
@@ -386,7 +388,7 @@ class Simulation:
             node.pump()
 
     def run(self, duration_ms: int) -> None:
-        """Faults for a time, then none, then everything has to be well."""
+        """Inject faults for `duration_ms`, then stop them and check that the quorum makes progress."""
         end = self.clock.now_ms + duration_ms
         while self.clock.now_ms < end:
             step = self.rng.random()
@@ -414,7 +416,7 @@ class Simulation:
                 return
         raise Violation("150 s after the last fault nothing gets committed")
 
-    # What must always hold.
+    # Invariants.
 
     def saw_vote(self, voter: int, epoch: int, candidate: int) -> None:
         if self.votes.setdefault((voter, epoch), candidate) != candidate:

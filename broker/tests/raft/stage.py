@@ -1,6 +1,7 @@
-"""The stage of the quorum's scenarios: a few cores, every message in the order in which it was sent, and time by hand.
+"""Implements the commands of the Raft scenario files (`testdata/*.txt`) on a few `RaftCore`s.
 
-Persisting takes no time, chance is always the smallest number, so that what happens follows from the commands alone.
+Messages are delivered in order and time moves only on command. Persisting is instant and randomness is fixed, so the output
+depends on the commands alone.
 """
 
 from collections import deque
@@ -36,7 +37,7 @@ Delivery = tuple[int, int, str, Callable[[], None]]
 
 
 class Least(Randomness):
-    """Chance without surprises: node 1 is the first to time out, then 2, and so on."""
+    """Fixed timeouts: node 1 is the first to time out, then 2, and so on."""
 
     def __init__(self, node_id: int) -> None:
         super().__init__(0)
@@ -143,7 +144,7 @@ class Stage:
     def say(self, line: str) -> None:
         self.trace.append(line)
 
-    def told(self) -> Trace:
+    def take_trace(self) -> Trace:
         trace, self.trace = self.trace, []
         return trace
 
@@ -159,22 +160,22 @@ class Stage:
                 actor.answered(peer, request, answer)
 
         def respond(answer: AnyResponse) -> None:
-            self.queue.append((peer, actor.node_id, _said(answer), lambda: finish(answer)))
+            self.queue.append((peer, actor.node_id, _describe_response(answer), lambda: finish(answer)))
 
         def arrive() -> None:
             if not self.actors[peer].up:
-                finish(None)  # Nobody opens.
+                finish(None)  # The connection is refused.
                 return
             self.token += 1
             self.actors[peer].asked(self.token, request, respond)
 
-        self.queue.append((actor.node_id, peer, _asked(request), arrive))
+        self.queue.append((actor.node_id, peer, _describe_request(request), arrive))
         self.timers.append((self.now + REQUEST_TIMEOUT_MS, lambda: finish(None)))
 
     def do_deliver(self, command: Command) -> Trace:
-        """Everything on the wires, and what follows from it; `quiet` leaves the messages out, `count=` stops after so many."""
+        """Deliver queued messages and those they cause. `quiet` omits them from the output; `count=` limits their number."""
         self.deliver(command.number("count", 1000), quiet=command.flag("quiet"))
-        return self.told()
+        return self.take_trace()
 
     def deliver(self, count: int = 1000, *, quiet: bool) -> None:
         while self.queue and count:
@@ -188,25 +189,25 @@ class Stage:
 
     def do_cut(self, command: Command) -> Trace:
         """`cut 1 2`: nothing passes between them."""
-        one, other = command.number(0), command.number(1)
-        self.cuts[one, other] = self.cuts[other, one] = None
-        return self.told()
+        first, other = command.number(0), command.number(1)
+        self.cuts[first, other] = self.cuts[other, first] = None
+        return self.take_trace()
 
     def do_heal(self, command: Command) -> Trace:
         self.cuts.clear()
-        return self.told()
+        return self.take_trace()
 
     # The nodes.
 
     def do_nodes(self, command: Command) -> Trace:
         self.voters = tuple(range(1, command.number(0) + 1))
         self.actors = {voter: Actor(self, voter) for voter in self.voters}
-        return self.told()
+        return self.take_trace()
 
     def do_tick(self, command: Command) -> Trace:
-        """Time passes. With `deliver` everything that is sent arrives meanwhile, untold; else it stays on the wires.
+        """Time passes. With `deliver` everything that is sent arrives meanwhile, without output; otherwise it stays queued.
 
-        What was asked 2 s ago and is not answered has failed.
+        A request fails after 2 s without a response.
         """
         end = self.now + command.milliseconds(0)
         if command.flag("deliver"):
@@ -225,7 +226,7 @@ class Stage:
             if command.flag("deliver"):
                 self.deliver(quiet=True)
         self.now = end
-        return self.told()
+        return self.take_trace()
 
     def next_ms(self) -> int:
         """When the next thing happens by itself."""
@@ -237,34 +238,34 @@ class Stage:
         assert actor.core.role is Role.LEADER, f"node {actor.node_id} is no leader"
         actor.append(command.word(1))
         actor.pump()
-        return self.told()
+        return self.take_trace()
 
     def do_kill(self, command: Command) -> Trace:
         self.actors[command.number(0)].up = False
-        return self.told()
+        return self.take_trace()
 
     def do_start(self, command: Command) -> Trace:
         self.actors[command.number(0)].boot()
-        return self.told()
+        return self.take_trace()
 
     def do_down(self, command: Command) -> Trace:
         """`down 2 1`: 2 has found 1 dead."""
         actor = self.actors[command.number(0)]
         actor.core.node_down(command.number(1), self.now)
         actor.pump()
-        return self.told()
+        return self.take_trace()
 
     def do_resign(self, command: Command) -> Trace:
         actor = self.actors[command.number(0)]
         actor.core.resign(self.now)
         actor.pump()
-        return self.told()
+        return self.take_trace()
 
     def do_snapshot(self, command: Command) -> Trace:
         """A node makes a snapshot of what is committed and drops the log before it."""
         actor = self.actors[command.number(0)]
         actor.disk.compact(actor.core.high_watermark)
-        return self.told()
+        return self.take_trace()
 
     def do_show(self, command: Command) -> Trace:
         for actor in self.actors.values():
@@ -273,10 +274,10 @@ class Stage:
             leader = core.leader_id if core.role is not Role.LEADER else "itself"
             state = f"{core.role} in epoch {core.epoch}, leader {leader}" if actor.up else "down"
             self.say(f"{actor.node_id}: {state}; {disk.base}..{disk.end_offset} committed {core.high_watermark}: {values}")
-        return self.told()
+        return self.take_trace()
 
 
-def _asked(request: Request) -> str:
+def _describe_request(request: Request) -> str:
     if isinstance(request, Vote):
         kind = "pre-vote" if request.pre_vote else "vote"
         return f"{kind} in epoch {request.epoch}? log {request.last_epoch}/{request.last_offset}"
@@ -286,7 +287,7 @@ def _asked(request: Request) -> str:
     return f"{name} epoch {request.epoch}"
 
 
-def _said(answer: AnyResponse) -> str:
+def _describe_response(answer: AnyResponse) -> str:
     error = f" {answer.error.name}" if answer.error else ""
     who = f" (epoch {answer.epoch}, leader {answer.leader_id})"
     if isinstance(answer, VoteResponse):

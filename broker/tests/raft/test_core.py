@@ -1,4 +1,7 @@
-"""The core: votes, terms of office, what is committed, and what a follower does. The order of events is in the scenarios."""
+"""Tests of `RaftCore`, the Raft state machine without I/O: votes, epochs, commits, and the behaviour of followers.
+
+Each test feeds one core with events and inspects its effects. Exchanges between several cores are scenario files in `testdata`.
+"""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -33,7 +36,7 @@ NONE = ErrorCode.NONE
 
 @dataclass
 class Log:
-    """A log as the core sees it. `parts`: what comparing says."""
+    """A stub log. `compare` returns `parts`: (where the logs diverge, the snapshot to load)."""
 
     end_offset: int = 10
     last_epoch: int = 4
@@ -50,7 +53,7 @@ class Log:
 
 @dataclass
 class Stage:
-    """A core with its log; every `take` empties what it wants."""
+    """One core with its log. `take` returns its pending effects: (immediate ones, those that wait for the disk)."""
 
     node_id: int = 1
     voters: tuple[int, ...] = (1, 2, 3)
@@ -76,7 +79,7 @@ class Stage:
         assert self.core.role is role
 
     def stand(self) -> None:
-        """Ask whether it would be elected."""
+        """Start the core and run until it asks for pre-votes."""
         self.core.start(self.now)
         self.run_to(self.now + 100)
         assert self.core.role is (Role.PROSPECTIVE if self.core.peers else Role.CANDIDATE)
@@ -110,12 +113,12 @@ class Stage:
         return fetch
 
 
-def test_it_begins_where_file_and_log_say() -> None:
+def test_initial_epoch_is_the_newer_of_the_stored_state_and_the_log() -> None:
     assert Stage(stored=ElectionState(6, 2, 3)).core.election == ElectionState(6, 2)
     assert Stage(stored=ElectionState(2, 2, 3)).core.election == ElectionState(4)
 
 
-def test_alone_it_stands_at_once_and_leads_when_its_vote_is_durable() -> None:
+def test_single_voter_leads_as_soon_as_its_vote_is_durable() -> None:
     stage = Stage(voters=(1,))
     stage.core.start(0)
     ready = stage.core.take_ready()
@@ -128,7 +131,7 @@ def test_alone_it_stands_at_once_and_leads_when_its_vote_is_durable() -> None:
     assert ready.at_once == [OpenEpoch(5, (1,))]
 
 
-def test_who_asks_first_has_raised_no_epoch() -> None:
+def test_pre_vote_does_not_raise_the_epoch() -> None:
     stage = Stage()
     stage.stand()
     at_once, after = stage.take()
@@ -137,7 +140,7 @@ def test_who_asks_first_has_raised_no_epoch() -> None:
     assert stage.core.epoch == 4
 
 
-def test_votes_are_asked_for_when_the_own_is_durable() -> None:
+def test_votes_are_requested_only_after_the_own_vote_is_durable() -> None:
     stage = Stage()
     stage.run()
     at_once, after = stage.take()
@@ -160,7 +163,7 @@ def test_two_of_three_make_a_leader() -> None:
     assert Send(2, BeginEpoch(1, 5)) in at_once and Send(3, BeginEpoch(1, 5)) in at_once
 
 
-def test_two_refusals_end_an_election_and_the_next_one_is_not_at_once() -> None:
+def test_two_rejections_send_a_candidate_back_to_prospective() -> None:
     stage = Stage()
     stage.run()
     for peer, request in {e.peer: e.request for e in stage.take()[1]}.items():
@@ -189,7 +192,7 @@ def pauses_of_a_loser(longest_ms: int, times: int = 12) -> list[int]:
     return pauses
 
 
-def test_who_loses_again_and_again_waits_longer_up_to_a_bound() -> None:
+def test_election_backoff_grows_up_to_its_maximum() -> None:
     pauses = pauses_of_a_loser(1000)
     assert pauses[0] <= JITTER_MS
     assert JITTER_MS < max(pauses) <= 1000
@@ -216,7 +219,7 @@ def test_a_vote_waits_for_the_disk_and_is_given_once() -> None:
 
 @pytest.mark.parametrize("pre_vote", [False, True])
 @pytest.mark.parametrize(("last_epoch", "last_offset", "granted"), [(4, 10, True), (4, 9, False), (3, 99, False), (4, 11, True)])
-def test_only_a_log_that_is_as_long_gets_a_vote(last_epoch: int, last_offset: int, granted: bool, pre_vote: bool) -> None:
+def test_only_an_up_to_date_log_gets_a_vote(last_epoch: int, last_offset: int, granted: bool, pre_vote: bool) -> None:
     response, _ = vote(Stage(), Vote(2, 5, last_epoch, last_offset, pre_vote))
     assert response.granted is granted
 
@@ -231,12 +234,12 @@ def test_only_a_log_that_is_as_long_gets_a_vote(last_epoch: int, last_offset: in
         (Vote(2, 5, -1, 10, False), ErrorCode.INVALID_REQUEST),
     ],
 )
-def test_what_is_no_ballot_is_refused_and_moves_nothing(request_: Vote, error: ErrorCode) -> None:
+def test_invalid_vote_request_is_rejected_and_changes_nothing(request_: Vote, error: ErrorCode) -> None:
     stage = Stage()
     assert vote(stage, request_) == (VoteResponse(error, 4, -1, False), False)
 
 
-def test_a_follower_gives_pre_votes_only_while_its_leader_is_in_doubt() -> None:
+def test_follower_grants_pre_votes_only_while_it_has_no_contact_with_its_leader() -> None:
     stage = Stage()
     fetch = stage.follow()
     assert vote(stage, Vote(3, 5, 4, 10, True))[0].granted
@@ -248,21 +251,21 @@ def test_a_follower_gives_pre_votes_only_while_its_leader_is_in_doubt() -> None:
     assert vote(stage, Vote(3, 5, 4, 10, True))[0].granted
 
 
-def test_a_leader_that_answers_a_pre_vote_is_in_doubt_no_more() -> None:
+def test_leaders_response_to_a_pre_vote_restores_contact() -> None:
     """A fetch waits for an update, and may be answered much later."""
     stage = Stage()
     stage.follow()
     stage.core.node_down(2, stage.now)
     stage.now += JITTER_MS
     stage.core.on_deadline(stage.now)
-    (asked,) = [one.request for one in stage.take()[0] if isinstance(one, Send) and one.peer == 2]
+    (asked,) = [effect.request for effect in stage.take()[0] if isinstance(effect, Send) and effect.peer == 2]
     stage.core.observe_response(2, asked, VoteResponse(NONE, 5, 2, False), stage.now)
     assert stage.core.role is Role.FOLLOWER
     stage.take()
     assert not vote(stage, Vote(3, 5, 4, 10, True))[0].granted
 
 
-def test_of_two_that_ask_at_once_one_stands_aside() -> None:
+def test_of_two_simultaneous_pre_votes_only_one_is_granted() -> None:
     first, second = Stage(node_id=1), Stage(node_id=2)
     for stage in (first, second):
         stage.stand()
@@ -285,7 +288,7 @@ def test_a_second_leader_of_an_epoch_is_refused() -> None:
     assert stage.core.leader_id == 2
 
 
-def test_a_follower_does_what_the_leader_says_and_then_asks_on() -> None:
+def test_follower_appends_fetched_records_and_fetches_again_once_persisted() -> None:
     stage = Stage()
     fetch = stage.follow()
     assert (fetch.offset, fetch.last_epoch, fetch.epoch, fetch.high_watermark) == (10, 4, 5, 0)
@@ -324,7 +327,7 @@ def test_a_follower_that_is_too_far_behind_loads_a_snapshot() -> None:
     assert stage.core.high_watermark == 100
 
 
-def test_a_leader_that_restarted_is_given_up_at_once() -> None:
+def test_follower_starts_an_election_when_its_leader_has_restarted() -> None:
     stage = Stage()
     fetch = stage.follow()
     stage.core.observe_response(2, fetch, FetchResponse(ErrorCode.NOT_LEADER_OR_FOLLOWER, 5, -1), 10)
@@ -332,7 +335,7 @@ def test_a_leader_that_restarted_is_given_up_at_once() -> None:
     assert stage.core.role is Role.PROSPECTIVE
 
 
-def test_the_best_successor_stands_at_once() -> None:
+def test_first_successor_in_end_epoch_starts_an_election_at_once() -> None:
     stage = Stage()
     stage.follow()
     stage.core.observe_end_epoch(3, EndEpoch(2, 5, (1, 3)), 20)
@@ -351,7 +354,7 @@ def fetched(stage: Stage, replica: int, offset: int, **options: Any) -> list[Rep
     return [e for e in stage.take()[0] if isinstance(e, Reply)]
 
 
-def test_committed_is_what_a_majority_has_persisted_with_a_record_of_the_epoch() -> None:
+def test_commit_needs_a_majority_to_persist_a_record_of_the_current_epoch() -> None:
     stage = Stage()
     stage.lead()
     assert fetched(stage, 2, 10)[0].read_from == 10
@@ -367,10 +370,10 @@ def test_a_new_leader_tells_no_high_watermark_before_it_has_committed() -> None:
     """A follower may know of more that is committed, and Apache Kafka ends a process whose high watermark would go back."""
     stage = Stage(committed=7)
     stage.lead()
-    told = [fetched(stage, 2, 10)[0].answer]
+    responses = [fetched(stage, 2, 10)[0].answer]
     stage.core.persisted(5, 11, stage.now)
-    told += [reply.answer for reply in fetched(stage, 2, 11)]
-    assert [response.high_watermark for response in told if isinstance(response, FetchResponse)] == [NOT_TOLD, 11]
+    responses += [reply.answer for reply in fetched(stage, 2, 11)]
+    assert [response.high_watermark for response in responses if isinstance(response, FetchResponse)] == [NOT_TOLD, 11]
 
 
 def test_a_waiting_fetch_is_answered_by_an_update_and_by_time() -> None:
@@ -397,7 +400,7 @@ def test_a_waiting_fetch_is_answered_by_an_update_and_by_time() -> None:
     ("epoch", "replica", "error"),
     [(4, 2, ErrorCode.FENCED_LEADER_EPOCH), (6, 2, ErrorCode.UNKNOWN_LEADER_EPOCH), (5, 1, ErrorCode.INVALID_REQUEST)],
 )
-def test_fetches_that_a_leader_refuses(epoch: int, replica: int, error: ErrorCode) -> None:
+def test_leader_rejects_fetches_with_a_wrong_epoch_or_its_own_id(epoch: int, replica: int, error: ErrorCode) -> None:
     stage = Stage()
     stage.lead()
     stage.core.observe_fetch(7, Fetch(replica, epoch, 11, 5), stage.now)
@@ -406,7 +409,7 @@ def test_fetches_that_a_leader_refuses(epoch: int, replica: int, error: ErrorCod
     assert (reply.answer.error, reply.answer.epoch, reply.answer.leader_id) == (error, 5, 1)
 
 
-def test_who_parts_from_the_leader_is_told_where() -> None:
+def test_diverged_follower_is_told_where_to_truncate() -> None:
     stage = Stage()
     stage.lead()
     stage.log.parts = (EpochEnd(3, 7), None)

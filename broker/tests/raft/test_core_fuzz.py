@@ -1,5 +1,4 @@
-"""Whatever arrives in whatever order, the core neither breaks nor breaks its word: epoch and high watermark never go back, and
-one vote is given in an epoch."""
+"""Fuzz test of `RaftCore` with arbitrary events: epoch and high watermark never decrease, and it votes once per epoch."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Where two logs part: checked against logs written out record by record."""
+"""Tests of finding where a follower's log diverges from the leader's, and where the follower must truncate."""
 
 import pytest
 from hypothesis import given
@@ -10,14 +10,14 @@ from tinykraft.raft.messages import EpochEnd
 
 @st.composite
 def two_logs(draw: st.DrawFn) -> tuple[list[int], list[int]]:
-    """Two logs of one quorum, as the epochs of their records: every leader goes on from a beginning of an earlier one's log."""
+    """Generate two logs of one quorum as lists of record epochs. Each leader extends a prefix of an earlier log."""
     written: list[list[int]] = [[]]
     for epoch in range(1, draw(st.integers(1, 6)) + 1):
         before = draw(st.sampled_from(written))
         kept = before[: draw(st.integers(0, len(before)))]
         written.append(kept + [epoch] * draw(st.integers(1, 4)))
-    one, other = draw(st.sampled_from(written)), draw(st.sampled_from(written))
-    return one[: draw(st.integers(0, len(one)))], other[: draw(st.integers(0, len(other)))]
+    first, other = draw(st.sampled_from(written)), draw(st.sampled_from(written))
+    return first[: draw(st.integers(0, len(first)))], other[: draw(st.integers(0, len(other)))]
 
 
 def epochs_of(log: list[int]) -> LeaderEpochs:
@@ -27,17 +27,17 @@ def epochs_of(log: list[int]) -> LeaderEpochs:
     return found
 
 
-def agreeing(one: list[int], other: list[int]) -> int:
-    """Up to where two logs are the same: as in Raft, records of one offset and one epoch are the same record."""
+def agreeing(first: list[int], other: list[int]) -> int:
+    """Return the length of the common prefix. In Raft, records with the same offset and epoch are identical."""
     count = 0
-    while count < min(len(one), len(other)) and one[count] == other[count]:
+    while count < min(len(first), len(other)) and first[count] == other[count]:
         count += 1
     return count
 
 
 @pytest.mark.full
 @given(two_logs())
-def test_a_follower_ends_up_with_a_beginning_of_the_leaders_log(both: tuple[list[int], list[int]]) -> None:
+def test_repeated_truncation_leaves_a_prefix_of_the_leaders_log(both: tuple[list[int], list[int]]) -> None:
     leader, follower = both
     same = agreeing(leader, follower)
     for _ in range(20):
@@ -53,7 +53,7 @@ def test_a_follower_ends_up_with_a_beginning_of_the_leaders_log(both: tuple[list
     assert follower == leader[: len(follower)]
 
 
-def test_the_known_cases() -> None:
+def test_compare_returns_the_diverging_epoch_and_its_end() -> None:
     epochs = LeaderEpochs([(1, 0), (3, 10), (5, 20)])
     assert compare(epochs, 0, 30, [], EpochEnd(5, 25)) == (None, None)
     assert compare(epochs, 0, 30, [], EpochEnd(5, 31)) == (EpochEnd(5, 30), None)
@@ -63,7 +63,7 @@ def test_the_known_cases() -> None:
     assert compare(epochs, 0, 30, [], EpochEnd(0, 0)) == (None, None)
 
 
-def test_who_is_before_the_start_begins_with_the_newest_snapshot() -> None:
+def test_follower_behind_the_log_start_gets_the_newest_snapshot() -> None:
     epochs = LeaderEpochs([(3, 10), (5, 20)])
     snapshots = [EpochEnd(3, 10), EpochEnd(5, 25)]
     for other in (EpochEnd(3, 9), EpochEnd(2, 15), EpochEnd(2, 10), EpochEnd(0, 0)):
@@ -72,7 +72,7 @@ def test_who_is_before_the_start_begins_with_the_newest_snapshot() -> None:
     assert compare(epochs, 10, 30, snapshots, EpochEnd(3, 20)) == (None, None)
 
 
-def test_where_a_follower_cuts() -> None:
+def test_follower_truncates_to_the_smaller_end_of_the_diverging_epoch() -> None:
     epochs = LeaderEpochs([(1, 0), (3, 10), (5, 20)])
     assert truncation_offset(epochs, 30, EpochEnd(3, 15)) == 15
     assert truncation_offset(epochs, 30, EpochEnd(3, 25)) == 20

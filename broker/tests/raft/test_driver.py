@@ -1,4 +1,4 @@
-"""The quorum of one on its disk: nothing is answered before it is fsynced, and everything answered is there again."""
+"""Tests of `RaftDriver` with a single voter on a simulated disk: it responds only after the fsync, and loses nothing after."""
 
 import errno
 import random
@@ -18,7 +18,7 @@ from tinykraft_wire.record.records import iter_records
 from .quorum import DIRECTORY, Voter
 
 
-def test_a_term_of_office_begins_with_a_leader_change() -> None:
+def test_epoch_begins_with_a_leader_change_record() -> None:
     voter = Voter()
     voter.lead()
     (buffer,) = voter.log.read(0, 10_000, voter.log.log_end_offset)
@@ -27,12 +27,12 @@ def test_a_term_of_office_begins_with_a_leader_change() -> None:
     assert (header.is_control, header.partition_leader_epoch) == (True, 1)
     assert control_type(record.key) == ControlType.LEADER_CHANGE
     message = codec.decode(LeaderChangeMessage, 0, record.value or b"", 0)
-    assert (message.leader_id, [one.voter_id for one in message.voters]) == (1, [1])
-    assert [one.voter_id for one in message.granting_voters] == [1]
+    assert (message.leader_id, [listed.voter_id for listed in message.voters]) == (1, [1])
+    assert [listed.voter_id for listed in message.granting_voters] == [1]
     assert voter.log.epochs.entries == [(1, 0)]
 
 
-def test_the_vote_is_on_the_disk_before_the_office_begins() -> None:
+def test_vote_is_durable_before_the_node_leads() -> None:
     voter = Voter()
     voter.driver.start()
     assert voter.log.log_end_offset == 0
@@ -43,7 +43,7 @@ def test_the_vote_is_on_the_disk_before_the_office_begins() -> None:
     assert voter.listener.heard == ["nobody leads epoch 1", "1 leads epoch 1"]
 
 
-def test_alone_it_leads_within_three_fsyncs() -> None:
+def test_single_voter_leads_within_three_fsyncs() -> None:
     voter = Voter()
     voter.driver.start()
     voter.settle(10)
@@ -52,7 +52,7 @@ def test_alone_it_leads_within_three_fsyncs() -> None:
     assert voter.answers == {"a": ErrorCode.NONE}
 
 
-def test_a_rename_that_fails_for_lack_of_room_leaves_no_voter_mute(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_election_recovers_from_a_rename_that_failed_on_a_full_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     voter = Voter()
 
     def refuse(source: str, target: str) -> None:
@@ -67,7 +67,7 @@ def test_a_rename_that_fails_for_lack_of_room_leaves_no_voter_mute(monkeypatch: 
     assert voter.driver.is_leader
 
 
-def test_a_rename_that_fails_for_good_ends_the_node(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rename_that_fails_with_an_io_error_stops_the_node(monkeypatch: pytest.MonkeyPatch) -> None:
     voter = Voter()
 
     def refuse(source: str, target: str) -> None:
@@ -106,7 +106,7 @@ def test_a_response_waits_for_the_fsync() -> None:
     assert voter.listener.heard[-1] == "a b @2"
 
 
-def test_one_persist_is_in_flight_and_the_next_covers_all() -> None:
+def test_appends_during_an_fsync_share_the_next_one() -> None:
     voter = Voter()
     voter.lead()
     voter.append("a")
@@ -120,7 +120,7 @@ def test_one_persist_is_in_flight_and_the_next_covers_all() -> None:
     assert voter.listener.heard[-3:] == ["a @1", "b @2", "c @3"]
 
 
-def test_a_read_waits_for_what_it_saw() -> None:
+def test_when_committed_waits_for_earlier_appends() -> None:
     voter = Voter()
     voter.lead()
     responded: list[str] = []
@@ -134,7 +134,7 @@ def test_a_read_waits_for_what_it_saw() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
-def test_what_was_answered_is_there_again(mode: str) -> None:
+def test_acknowledged_records_survive_crashes(mode: str) -> None:
     for seed in range(60):
         voter = Voter()
         rng = random.Random(seed)
@@ -158,7 +158,7 @@ def test_what_was_answered_is_there_again(mode: str) -> None:
         assert voter.failures == []
 
 
-def test_a_clean_stop_and_a_new_epoch() -> None:
+def test_restart_after_a_clean_stop_begins_a_new_epoch() -> None:
     voter = Voter()
     voter.lead()
     voter.append("a")
@@ -170,7 +170,7 @@ def test_a_clean_stop_and_a_new_epoch() -> None:
     assert voter.log.epochs.entries == [(1, 0), (2, 2)]
 
 
-def test_who_waits_when_the_node_stops_is_told() -> None:
+def test_pending_appends_fail_when_the_node_stops() -> None:
     voter = Voter()
     voter.lead()
     voter.append("a")
@@ -181,14 +181,14 @@ def test_who_waits_when_the_node_stops_is_told() -> None:
     assert caught.value.code is ErrorCode.NOT_CONTROLLER
 
 
-def test_before_the_election_nothing_is_taken() -> None:
+def test_append_before_the_election_is_rejected() -> None:
     voter = Voter()
     with pytest.raises(KafkaError) as caught:
         voter.append("a")
     assert caught.value.code is ErrorCode.NOT_CONTROLLER
 
 
-def test_a_full_disk_refuses_and_goes_on() -> None:
+def test_full_disk_rejects_appends_until_there_is_space() -> None:
     voter = Voter()
     voter.lead()
     voter.storage.capacity_bytes = voter.storage.used_bytes + 10
@@ -219,7 +219,7 @@ def test_an_election_waits_for_space(left: int) -> None:
 
 @pytest.mark.parametrize("fsync_ms", [1000, 3000, 10_000])
 def test_a_disk_that_is_slower_than_an_election_is_waited_for(fsync_ms: int) -> None:
-    """Not with epoch after epoch, each of which has to be written as well."""
+    """The node must not start one epoch after another, each of which would need its own write."""
     voter = Voter()
     voter.storage.fsync_delay_ms = fsync_ms
     voter.driver.start()
@@ -231,7 +231,7 @@ def test_a_disk_that_is_slower_than_an_election_is_waited_for(fsync_ms: int) -> 
 
 
 @pytest.mark.parametrize("number", [errno.EIO, errno.ENOSPC])
-def test_a_failed_fsync_answers_nobody(number: int) -> None:
+def test_nothing_is_acknowledged_after_a_failed_fsync(number: int) -> None:
     voter = Voter()
     voter.lead()
     voter.append("a")
@@ -245,7 +245,7 @@ def test_a_failed_fsync_answers_nobody(number: int) -> None:
 
 
 @pytest.mark.full
-def test_too_much_that_waits_is_refused() -> None:
+def test_append_is_rejected_when_too_many_are_pending() -> None:
     voter = Voter()
     voter.lead()
     for _ in range(PENDING_MAX):
@@ -256,7 +256,7 @@ def test_too_much_that_waits_is_refused() -> None:
 
 
 def test_a_log_that_cannot_be_read_ends_the_start_with_a_message() -> None:
-    """Not with a loop that waits for a batch that never comes."""
+    """The node must not wait forever for a batch that it cannot read."""
     voter = Voter()
     voter.lead()
     voter.append("a")
@@ -277,8 +277,8 @@ def test_a_log_that_cannot_be_read_ends_the_start_with_a_message() -> None:
     assert not any(text.startswith("1 leads") for text in voter.listener.heard)
 
 
-def test_a_listener_that_cannot_read_something_ends_the_node() -> None:
-    """The metadata is there: to read it again would leave out what this listener has not heard."""
+def test_read_error_in_a_listener_stops_the_node() -> None:
+    """The error is not the metadata log's, and retrying the read would skip what this listener has missed."""
     voter = Voter()
     voter.lead()
 
@@ -295,7 +295,7 @@ def test_a_listener_that_cannot_read_something_ends_the_node() -> None:
     assert voter.answers == {}
 
 
-def test_a_listener_that_does_not_understand_ends_the_node() -> None:
+def test_record_that_a_listener_cannot_decode_stops_the_node() -> None:
     voter = Voter()
 
     def refuse(values: object, last_offset: int) -> None:

@@ -1,4 +1,4 @@
-"""Several voters over simulated wires, through the real server and client: elections, failover, replication, snapshots."""
+"""Tests of several Raft voters on a simulated network, with the real server and client: elections, failover and snapshots."""
 
 import errno
 import logging
@@ -26,7 +26,7 @@ from .quorum import CLUSTER_ID, DIRECTORY, PORT, Quorum, Voter
 
 
 def ask(quorum: Quorum, target: Voter, request: Request) -> Outcome:
-    """What a node answers to a stranger."""
+    """Send a request to `target` over a new connection, and return the outcome."""
     found: list[Outcome] = []
     other = quorum.followers()[0] if quorum.leader is target else quorum.leader
     connection = ClientConnection(other.network, other.clock, target.host, PORT, "test")
@@ -48,7 +48,7 @@ def test_three_voters_agree_soon_on_a_leader() -> None:
         assert {node.driver.epoch for node in quorum.up} == {leader.driver.epoch}
 
 
-def test_what_is_answered_is_on_a_majority_and_reaches_all() -> None:
+def test_acknowledged_records_reach_all_nodes() -> None:
     quorum = Quorum(3)
     quorum.start()
     leader = quorum.leader
@@ -135,7 +135,7 @@ def test_a_dead_leader_is_replaced_and_nothing_answered_is_lost(seed: int) -> No
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(6, range(20)))
-def test_a_failed_probe_makes_it_quick(seed: int) -> None:
+def test_failure_detection_makes_failover_fast(seed: int) -> None:
     quorum = Quorum(3, seed)
     quorum.start()
     dead = quorum.leader
@@ -149,7 +149,7 @@ def test_a_failed_probe_makes_it_quick(seed: int) -> None:
     assert quorum.clock.now_ms - began <= 400
 
 
-def test_one_that_believes_a_node_dead_harms_nobody() -> None:
+def test_false_failure_report_does_not_depose_the_leader() -> None:
     quorum = Quorum(3)
     quorum.start()
     leader, epoch = quorum.leader, quorum.leader.driver.epoch
@@ -161,7 +161,7 @@ def test_one_that_believes_a_node_dead_harms_nobody() -> None:
     assert leader.driver.epoch == epoch
 
 
-def test_a_leader_that_stops_says_so() -> None:
+def test_leader_that_stops_cleanly_is_replaced_quickly() -> None:
     quorum = Quorum(3)
     quorum.start()
     old = quorum.leader
@@ -186,7 +186,7 @@ def test_a_leader_that_restarts_is_replaced_or_elected_anew_at_once() -> None:
     assert quorum.clock.now_ms - began <= 600
 
 
-def test_a_follower_cuts_back_what_the_new_leader_does_not_have() -> None:
+def test_old_leader_truncates_records_that_the_new_leader_lacks() -> None:
     quorum = Quorum(3)
     quorum.start()
     old = quorum.leader
@@ -301,7 +301,7 @@ def test_a_follower_that_is_far_behind_begins_with_a_snapshot() -> None:
     assert far.failures == []
 
 
-def test_the_quorum_can_be_looked_at() -> None:
+def test_describe_quorum_reports_voters_and_observers() -> None:
     quorum = Quorum(3, observers=1)
     quorum.start()
     leader = quorum.leader
@@ -312,9 +312,9 @@ def test_the_quorum_can_be_looked_at() -> None:
     (data,) = outcome.topics[0].partitions  # type: ignore[union-attr]
     assert (data.error_code, data.leader_id, data.leader_epoch) == (0, leader.node_id, leader.driver.epoch)
     assert data.high_watermark == 2
-    assert [(one.replica_id, one.log_end_offset) for one in data.current_voters] == [(1, 2), (2, 2), (3, 2)]
-    assert [(one.replica_id, one.log_end_offset) for one in data.observers] == [(4, 2)]
-    assert all(abs(one.last_caught_up_timestamp - leader.clock.wall_ms()) < 5000 for one in data.current_voters)
+    assert [(replica.replica_id, replica.log_end_offset) for replica in data.current_voters] == [(1, 2), (2, 2), (3, 2)]
+    assert [(replica.replica_id, replica.log_end_offset) for replica in data.observers] == [(4, 2)]
+    assert all(abs(replica.last_caught_up_timestamp - leader.clock.wall_ms()) < 5000 for replica in data.current_voters)
     assert [(node.node_id, node.listeners[0].host) for node in outcome.nodes] == [(n, f"node-{n}") for n in (1, 2, 3)]  # type: ignore[union-attr]
     follower = quorum.followers()[0]
     (data,) = ask(quorum, follower, request).topics[0].partitions  # type: ignore[union-attr]
@@ -330,7 +330,9 @@ def test_the_quorum_can_be_looked_at() -> None:
         (None, -1, 2, ErrorCode.FENCED_LEADER_EPOCH, "partition"),
     ],
 )
-def test_strangers_are_refused(cluster: str | None, voter: int, candidate: int, code: ErrorCode, place: str) -> None:
+def test_vote_with_a_wrong_cluster_voter_or_epoch_is_rejected(
+    cluster: str | None, voter: int, candidate: int, code: ErrorCode, place: str
+) -> None:
     quorum = Quorum(3)
     quorum.start()
     target = quorum.nodes[1]
@@ -349,7 +351,7 @@ def test_strangers_are_refused(cluster: str | None, voter: int, candidate: int, 
     assert target.driver.epoch == epoch
 
 
-def test_a_snapshot_that_is_not_there_is_not_given() -> None:
+def test_fetch_of_a_missing_or_foreign_snapshot_is_rejected() -> None:
     quorum = Quorum(3)
     quorum.start()
     leader = quorum.leader
@@ -364,7 +366,7 @@ def test_a_snapshot_that_is_not_there_is_not_given() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("seed", soak_after(2, range(6)))
-def test_whatever_dies_in_whatever_order_everything_answered_is_kept(seed: int) -> None:
+def test_acknowledged_records_survive_random_crashes(seed: int) -> None:
     """At most one machine at a time loses what was not fsynced; any number of processes die."""
     quorum = Quorum(3, seed, SMALL)
     quorum.start()
@@ -401,7 +403,7 @@ def test_whatever_dies_in_whatever_order_everything_answered_is_kept(seed: int) 
     assert len(values) == len(set(values))
 
 
-def test_nodes_that_do_not_belong_together_say_what_to_change(caplog: pytest.LogCaptureFixture) -> None:
+def test_cluster_id_mismatch_is_logged_with_advice(caplog: pytest.LogCaptureFixture) -> None:
     quorum = Quorum(3)
     stranger = quorum.nodes[3]
     stranger.driver.wire.cluster_id = "another"
@@ -416,7 +418,7 @@ def test_nodes_that_do_not_belong_together_say_what_to_change(caplog: pytest.Log
     assert len(wrong) <= 4, "it is said once, not with every request"
 
 
-def test_a_voter_that_is_not_where_it_should_be_is_named(caplog: pytest.LogCaptureFixture) -> None:
+def test_voter_with_a_wrong_node_id_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     for seed in range(4):  # In some of them the others lead, and tell it so.
         quorum = Quorum(3, seed)
         wire = quorum.nodes[1].driver.wire
@@ -426,7 +428,7 @@ def test_a_voter_that_is_not_where_it_should_be_is_named(caplog: pytest.LogCaptu
     assert any("INVALID_VOTER_KEY: it has another node.id" in record.getMessage() for record in caplog.records)
 
 
-def test_what_a_listener_sets_off_is_done_in_the_same_turn() -> None:
+def test_listener_may_call_the_driver_from_its_callback() -> None:
     quorum = Quorum(3)
     quorum.start()
     leader = quorum.leader
@@ -444,8 +446,8 @@ def test_what_a_listener_sets_off_is_done_in_the_same_turn() -> None:
 
 
 @pytest.mark.full
-def test_a_leader_whose_disk_is_full_leaves_it_to_another() -> None:
-    """What the cluster needs decided, it decides elsewhere; the full one follows again when there is room."""
+def test_leader_with_a_full_disk_hands_over_to_another() -> None:
+    """The quorum keeps committing, and the old leader catches up once it has space."""
     for seed in range(10):
         quorum = Quorum(3, seed)
         quorum.start()
@@ -508,7 +510,7 @@ def test_a_leader_that_cannot_append_says_why_it_resigns(caplog: pytest.LogCaptu
 
 
 @pytest.mark.parametrize("is_leader_up", [True, False])
-def test_a_follower_relays_a_clients_question_about_the_quorum_to_the_leader(is_leader_up: bool) -> None:
+def test_follower_relays_describe_quorum_to_the_leader(is_leader_up: bool) -> None:
     quorum = started()
     leader, follower, context = quorum.leader, quorum.followers()[0], Mock(api_version=2)
     if not is_leader_up:

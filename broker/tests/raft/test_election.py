@@ -1,4 +1,4 @@
-"""Counting votes."""
+"""Tests of `Tally`, which counts the votes of a Raft election."""
 
 from tinykraft.raft.election import Tally
 
@@ -13,7 +13,7 @@ def test_a_majority_wins_and_every_voter_counts_once() -> None:
     assert tally.granting == (1, 2, 5)
 
 
-def test_what_was_granted_stays_granted_and_a_refusal_may_change() -> None:
+def test_granted_vote_is_final_but_a_rejection_may_change() -> None:
     tally = Tally((1, 2, 3))
     tally.record(2, granted=True)
     tally.record(2, granted=False)
@@ -24,7 +24,7 @@ def test_what_was_granted_stays_granted_and_a_refusal_may_change() -> None:
     assert tally.granted_by(3)
 
 
-def test_lost_is_what_nobody_can_win_any_more() -> None:
+def test_election_is_lost_when_a_majority_is_out_of_reach() -> None:
     tally = Tally((1, 2, 3))
     tally.record(1, granted=True)
     tally.record(2, granted=False)

@@ -1,4 +1,4 @@
-"""The address that a controller reports to the quorum."""
+"""Tests of the address that a controller reports to the quorum when its listener is bound to all interfaces."""
 
 import pytest
 from tinykraft.config.broker import BrokerConfig, Endpoint
@@ -18,5 +18,7 @@ JOINING = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers"
         (JOINING | {"advertised.listeners": "PLAINTEXT://broker:1"}, "localhost", ("broker", 9093)),
     ],
 )
-def test_a_listener_on_every_interface(settings: dict[str, str], known_as: str, address: tuple[str, int]) -> None:
+def test_wildcard_listener_reports_a_host_that_peers_can_reach(
+    settings: dict[str, str], known_as: str, address: tuple[str, int]
+) -> None:
     assert own_endpoints(BrokerConfig(SHIPPED | settings), {"CONTROLLER": 777}, known_as) == (Endpoint("CONTROLLER", *address),)

@@ -1,4 +1,4 @@
-"""For how long a node's metadata has been up to date."""
+"""Tests of `Freshness`, which tracks how long a node's metadata has been continuously confirmed as up to date by a leader."""
 
 from tinykraft.raft.freshness import STALE_AFTER_MS, Freshness
 
@@ -21,7 +21,7 @@ def test_a_gap_restarts_the_period() -> None:
     assert not confirmed(0, 1000, 4000).has_lasted(1, 4000)
 
 
-def test_a_new_leader_restarts_it() -> None:
+def test_new_leader_restarts_the_period() -> None:
     freshness = confirmed(0, 1000)
     freshness.confirm(2, 1500)
     assert (freshness.has_lasted(500, 2000), freshness.has_lasted(501, 2000)) == (True, False)

@@ -1,4 +1,4 @@
-"""What a node knows to be committed outlasts a restart, and no leader may take it back."""
+"""Tests of `CommittedHistory`: the committed offset survives a restart, and no leader may make a node truncate below it."""
 
 import pytest
 from tinykraft.raft.core import RaftError
@@ -35,7 +35,7 @@ def test_committed_records_are_neither_cut_nor_replaced_after_a_restart(voter: V
     assert voter.storage.size(f"{DIRECTORY}/{FILE}") <= FILE_BYTES_MAX
 
 
-def test_only_durable_records_are_noted(voter: Voter) -> None:
+def test_only_durable_records_are_recorded_as_committed(voter: Voter) -> None:
     history = CommittedHistory(voter.storage, voter.driver.quorum_log)
     voter.append("not fsynced")
     history.advance(END + 1)

@@ -1,4 +1,4 @@
-"""What a leader knows of the others: what is committed, who follows, who comes next."""
+"""Tests of `QuorumLeader`, a Raft leader's view of its followers: the high watermark, liveness and preferred successors."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -10,7 +10,7 @@ def leader(voters: tuple[int, ...] = (1, 2, 3), start: int = 10) -> QuorumLeader
 
 
 @given(st.lists(st.tuples(st.sampled_from([1, 2, 3]), st.integers(0, 40)), max_size=40))
-def test_committed_is_what_two_of_three_have_and_never_goes_back(reports: list[tuple[int, int]]) -> None:
+def test_high_watermark_is_the_majoritys_offset_and_never_decreases(reports: list[tuple[int, int]]) -> None:
     state = leader()
     best = dict.fromkeys((1, 2, 3), -1)
     committed = 0
@@ -42,7 +42,7 @@ def test_observers_do_not_count() -> None:
     assert state.observers[7].end_offset == 50
 
 
-def test_a_majority_follows_since_its_slowest_member_asked() -> None:
+def test_majority_fetch_time_is_that_of_its_slowest_member() -> None:
     state = leader((1, 2, 3, 4, 5))
     assert state.majority_fetched_ms() == 0
     state.observe_fetch(2, 0, 50, 100)
@@ -55,7 +55,7 @@ def test_a_majority_follows_since_its_slowest_member_asked() -> None:
     assert leader((1,)).majority_fetched_ms() is None
 
 
-def test_caught_up_is_who_has_what_there_was_when_it_asked_before() -> None:
+def test_follower_is_caught_up_as_of_its_previous_fetch_once_it_has_that_offset() -> None:
     state = leader()
     state.observe_fetch(2, 5, 10, 100)
     assert state.voters[2].last_caught_up_ms == -1
@@ -66,14 +66,14 @@ def test_caught_up_is_who_has_what_there_was_when_it_asked_before() -> None:
     assert state.voters[2].last_caught_up_ms == 300
 
 
-def test_the_longest_log_succeeds() -> None:
+def test_successors_are_ordered_by_log_length() -> None:
     state = leader()
     state.observe_fetch(3, 12, 20, 0)
     state.observe_fetch(2, 11, 20, 0)
     assert state.successors() == (3, 2)
 
 
-def test_silent_observers_are_forgotten_and_there_is_a_bound() -> None:
+def test_observers_expire_and_their_number_is_limited() -> None:
     state = leader()
     state.observe_fetch(7, 5, 50, 0)
     state.observe_fetch(8, 5, 50, OBSERVER_SESSION_MS + 1)
@@ -83,7 +83,7 @@ def test_silent_observers_are_forgotten_and_there_is_a_bound() -> None:
     assert len(state.observers) == OBSERVERS_MAX
 
 
-def test_what_a_voter_had_on_a_lost_disk_commits_nothing() -> None:
+def test_log_on_a_voters_lost_disk_does_not_count_towards_a_commit() -> None:
     state = leader((1, 2, 3, 4, 5), start=0)
     state.observe_persisted(9)
     state.observe_fetch(2, 9, 9, 0)

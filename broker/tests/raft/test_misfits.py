@@ -1,4 +1,4 @@
-"""What is said of nodes that do not belong together: once for each, and with what to change."""
+"""Tests of `Misfits`, which logs misconfigured quorums (wrong cluster id, duplicate node id) once each, with advice."""
 
 import pytest
 from tinykraft.raft.misfits import TAKEN_FOR_LEADER_MS, Misfits
@@ -12,7 +12,7 @@ def misfits() -> Misfits:
     return Misfits(1, ADDRESSES)
 
 
-def test_a_refusal_is_said_once_as_long_as_it_lasts(misfits: Misfits, caplog: pytest.LogCaptureFixture) -> None:
+def test_repeated_rejection_is_logged_once_until_it_clears(misfits: Misfits, caplog: pytest.LogCaptureFixture) -> None:
     for code in (ErrorCode.INVALID_VOTER_KEY, ErrorCode.INVALID_VOTER_KEY, ErrorCode.NONE, ErrorCode.INVALID_VOTER_KEY):
         misfits.observe_response(2, code)
     misfits.observe_response(3, ErrorCode.INCONSISTENT_CLUSTER_ID)
@@ -24,22 +24,24 @@ def test_a_refusal_is_said_once_as_long_as_it_lasts(misfits: Misfits, caplog: py
     assert len(caplog.messages) == 3
 
 
-def test_what_happens_between_nodes_that_fit_is_not_said(misfits: Misfits, caplog: pytest.LogCaptureFixture) -> None:
+def test_ordinary_errors_are_not_logged(misfits: Misfits, caplog: pytest.LogCaptureFixture) -> None:
     for code in (ErrorCode.NONE, ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.NOT_LEADER_OR_FOLLOWER):
         misfits.observe_response(2, code)
     assert caplog.messages == []
 
 
-def test_who_is_taken_for_a_leader_that_it_is_not(misfits: Misfits, caplog: pytest.LogCaptureFixture) -> None:
+def test_duplicate_node_id_is_logged_when_peers_keep_naming_this_node_as_leader(
+    misfits: Misfits, caplog: pytest.LogCaptureFixture
+) -> None:
     for now_ms in (0, TAKEN_FOR_LEADER_MS - 1, TAKEN_FOR_LEADER_MS, 2 * TAKEN_FOR_LEADER_MS):
         misfits.told_of_leader(3, 1, leads=False, now_ms=now_ms)
         assert len(caplog.messages) == int(now_ms >= TAKEN_FOR_LEADER_MS)
-    said = "node 3 at c:9093 follows another node with node.id=1, which is also the id of this node; "
-    assert caplog.messages == [said + "give this one an id of its own"]
+    message = "node 3 at c:9093 follows another node with node.id=1, which is also the id of this node; "
+    assert caplog.messages == [message + "give this one an id of its own"]
 
 
 @pytest.mark.parametrize(("leader_id", "leads"), [(1, True), (2, False), (-1, False)])
-def test_a_node_that_leads_or_that_is_given_up_in_time_is_none(
+def test_duplicate_node_id_is_not_logged_if_the_node_leads_or_the_leader_changes(
     misfits: Misfits, caplog: pytest.LogCaptureFixture, leader_id: int, leads: bool
 ) -> None:
     misfits.told_of_leader(3, 1, leads=False, now_ms=0)

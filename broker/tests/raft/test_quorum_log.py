@@ -1,4 +1,4 @@
-"""Log and snapshots together: what a start makes of them, and what is dropped when."""
+"""Tests of `QuorumLog`, the metadata log with its snapshots: reconciling the two at startup, and deleting old data."""
 
 import pytest
 from tinykraft.log.properties import DirectoryError
@@ -29,12 +29,12 @@ def opened(voter: Voter) -> QuorumLog:
     return QuorumLog(voter.log, SnapshotStore(voter.storage, DIRECTORY))
 
 
-def test_an_empty_log_knows_nothing() -> None:
+def test_empty_log_has_offset_and_epoch_zero() -> None:
     log = opened(Voter())
     assert (log.start_offset, log.end_offset, log.last_epoch, log.newest) == (0, 0, 0, EpochEnd(0, 0))
 
 
-def test_a_log_that_ends_before_its_snapshot_begins_anew_behind_it() -> None:
+def test_log_that_ends_before_its_snapshot_restarts_at_the_snapshot() -> None:
     voter = Voter()
     fill(voter, 5, 1)
     snapshot(voter, 3, 50)
@@ -42,7 +42,7 @@ def test_a_log_that_ends_before_its_snapshot_begins_anew_behind_it() -> None:
     assert (log.start_offset, log.end_offset, log.last_epoch) == (50, 50, 3)
 
 
-def test_a_log_that_contradicts_its_snapshot_begins_anew_behind_it() -> None:
+def test_log_that_contradicts_its_snapshot_restarts_at_the_snapshot() -> None:
     """The snapshot came from a leader, and the node died before its own log, of another leader, was dropped."""
     voter = Voter()
     fill(voter, 60, 2)
@@ -50,7 +50,7 @@ def test_a_log_that_contradicts_its_snapshot_begins_anew_behind_it() -> None:
     assert opened(voter).start_offset == 50
 
 
-def test_a_log_that_goes_on_behind_its_snapshot_stays() -> None:
+def test_log_that_continues_after_its_snapshot_is_kept() -> None:
     voter = Voter()
     fill(voter, 60, 3)
     snapshot(voter, 3, 50)
@@ -69,8 +69,8 @@ def test_the_epoch_of_an_empty_log_behind_a_snapshot_is_known_after_a_restart() 
         assert (voter.driver.quorum_log.end_offset, voter.driver.quorum_log.last_epoch) == (50, 3)
 
 
-def test_a_log_that_is_cut_back_to_its_snapshot_knows_the_epoch_of_that() -> None:
-    """Asked without an epoch the leader would send a snapshot, perhaps an older one than what is committed here."""
+def test_log_truncated_to_its_snapshot_keeps_the_snapshots_epoch() -> None:
+    """For a fetch without an epoch the leader would send a snapshot, perhaps older than what is committed here."""
     voter = Voter()
     fill(voter, 60, 3)
     made = snapshot(voter, 3, 50)
@@ -85,8 +85,8 @@ def test_a_log_that_is_cut_back_to_its_snapshot_knows_the_epoch_of_that() -> Non
     assert (log.start_offset, log.end_offset, log.last_epoch) == (50, 50, 3)
 
 
-def test_what_begins_behind_a_snapshot_keeps_no_older_one() -> None:
-    """A leader that did took followers that had just read its newest one for strangers, and had them read it again, for ever."""
+def test_log_that_restarts_at_a_snapshot_deletes_older_snapshots() -> None:
+    """Otherwise a leader would send its newest snapshot again and again to followers that have just loaded it."""
     voter = Voter()
     fill(voter, 60, 2)
     snapshot(voter, 2, 40)
@@ -102,7 +102,7 @@ def test_what_begins_behind_a_snapshot_keeps_no_older_one() -> None:
     assert log.compare(120, 4) == (None, None)
 
 
-def test_an_older_snapshot_that_a_death_left_behind_is_dropped() -> None:
+def test_older_snapshot_left_by_a_crash_is_deleted() -> None:
     voter = Voter()
     voter.log.truncate_fully(80, 3)
     snapshot(voter, 2, 40)
@@ -120,7 +120,7 @@ def test_a_log_without_its_beginning_needs_a_snapshot() -> None:
         opened(voter)
 
 
-def test_what_is_too_large_or_too_old_is_dropped_up_to_the_next_snapshot() -> None:
+def test_retention_deletes_the_log_up_to_the_next_snapshot() -> None:
     voter = Voter()
     fill(voter, 60, 3)
     oldest, middle, newest = snapshot(voter, 3, 20), snapshot(voter, 3, 40), snapshot(voter, 3, 50)

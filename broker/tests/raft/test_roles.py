@@ -1,17 +1,17 @@
-"""Roles: which steps are legal."""
+"""Tests of the table of allowed transitions between Raft roles."""
 
 import pytest
 from tinykraft.raft.roles import TRANSITIONS, Role, check
 
 
-def test_every_role_has_its_steps() -> None:
+def test_every_role_is_in_the_transition_table() -> None:
     assert set(TRANSITIONS) == set(Role)
     assert all(after in TRANSITIONS for targets in TRANSITIONS.values() for after in targets)
 
 
 @pytest.mark.parametrize("before", Role)
 @pytest.mark.parametrize("after", Role)
-def test_only_legal_steps(before: Role, after: Role) -> None:
+def test_only_listed_transitions_are_allowed(before: Role, after: Role) -> None:
     if after in TRANSITIONS[before]:
         check(before, after)
     else:
@@ -19,5 +19,5 @@ def test_only_legal_steps(before: Role, after: Role) -> None:
             check(before, after)
 
 
-def test_nobody_leads_without_an_election() -> None:
+def test_only_a_candidate_can_become_the_leader() -> None:
     assert [role for role in Role if Role.LEADER in TRANSITIONS[role]] == [Role.CANDIDATE]

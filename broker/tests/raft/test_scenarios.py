@@ -1,4 +1,4 @@
-"""The stories in `testdata`: what the replicas of a quorum say to each other, message by message; `alone*`: a quorum of one."""
+"""Runs the Raft scenario files (`testdata/*.txt`) and compares their output. Those named `alone*` have a single voter."""
 
 from pathlib import Path
 
@@ -10,5 +10,5 @@ from .voter_stage import VoterStage
 
 
 @pytest.mark.parametrize("path", scenario_files(__file__), ids=lambda path: path.stem)
-def test_scenario(path: Path, rewrite: bool) -> None:
+def test_scenario_gives_the_expected_output(path: Path, rewrite: bool) -> None:
     run_scenario(path, VoterStage() if path.stem.startswith("alone") else Stage(), rewrite=rewrite)

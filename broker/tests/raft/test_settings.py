@@ -1,11 +1,11 @@
-"""What the quorum takes from the broker's settings: Kafka's names and defaults."""
+"""Tests that `QuorumSettings` is read from the broker's settings, with Apache Kafka's names and defaults."""
 
 from tinykraft.config import BrokerConfig
 from tinykraft.raft.ports import Timing
 from tinykraft.raft.settings import QuorumSettings
 
 
-def test_the_defaults_are_kafkas() -> None:
+def test_defaults_match_apache_kafka() -> None:
     assert QuorumSettings.of(BrokerConfig({"node.id": "1"})) == QuorumSettings()
     assert QuorumSettings().timing == Timing(1000, 2000, 20, 500, 1 << 20, 1000)
 

@@ -1,4 +1,4 @@
-"""Thousands of crashes, cuts and lost messages: what must always hold does, and planted bugs are found by it."""
+"""Runs the Raft simulation (`simulation.py`) with many seeds: its invariants must hold, and must detect planted bugs."""
 
 import re
 
@@ -13,7 +13,7 @@ SEEDS_MAX = 1500
 
 @pytest.mark.parametrize(("size", "seeds"), [(3, 40), (5, 40), pytest.param(3, 120, marks=pytest.mark.soak)])
 @pytest.mark.full
-def test_the_quorum_keeps_its_promises(size: int, seeds: int) -> None:
+def test_invariants_hold_under_random_faults(size: int, seeds: int) -> None:
     seen: dict[str, int] = {}
     for seed in range(seeds):
         simulation = Simulation(seed, size)
@@ -23,7 +23,7 @@ def test_the_quorum_keeps_its_promises(size: int, seeds: int) -> None:
             raise AssertionError(f"seed {seed} of {size} nodes: {violation}") from violation
         for name, count in simulation.seen.items():
             seen[name] = seen.get(name, 0) + count
-    # Nothing is proved by runs in which nothing happens.
+    # Check that the runs really exercised truncations, snapshots, elections and crashes.
     assert min(seen["truncation"], seen["snapshot"]) > 10, seen
     assert min(seen["leader"], seen["crash"], seen["committed"]) > seeds, seen
 
@@ -31,7 +31,7 @@ def test_the_quorum_keeps_its_promises(size: int, seeds: int) -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("bug", Simulation.BUGS)
 @pytest.mark.timeout(300)
-def test_it_bites(bug: str) -> None:
+def test_invariants_detect_each_planted_bug(bug: str) -> None:
     found = next(filter(None, (violation_of(seed, bug) for seed in range(SEEDS_MAX))), "nothing")
     assert re.search(r"voted for|without the committed|committed at|lead in epoch|went back", found), f"{bug}: found {found}"
 

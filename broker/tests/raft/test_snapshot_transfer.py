@@ -1,4 +1,4 @@
-"""A follower that is too far behind gets a snapshot, whatever happens to the responses and the disks meanwhile."""
+"""Tests of FetchSnapshot: a follower that is far behind downloads a snapshot, despite bad responses and disk errors."""
 
 import errno
 import logging

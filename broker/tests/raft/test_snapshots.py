@@ -1,4 +1,4 @@
-"""Snapshots on disk: Kafka's checkpoint format, whole or not there, read back, refused by name when damaged."""
+"""Tests of Raft snapshot files: Kafka's checkpoint format, atomic creation, reading, and rejection of damaged files."""
 
 import random
 
@@ -31,7 +31,7 @@ def written(voter: Voter, batches: list[list[bytes]], snapshot: EpochEnd = SNAPS
     return store
 
 
-def test_the_name_and_the_content_are_kafkas() -> None:
+def test_file_name_and_content_have_kafkas_format() -> None:
     voter = Voter()
     store = written(voter, [[b"a", b"b"], [b"c"]])
     assert store.path(SNAPSHOT) == f"{DIRECTORY}/00000000000000000123-0000000007.checkpoint"
@@ -50,7 +50,7 @@ def test_the_name_and_the_content_are_kafkas() -> None:
     assert codec.decode(SnapshotFooterRecord, 0, footer_record.value or b"", 0).version == 0
 
 
-def test_what_is_written_is_read_in_batches_and_pieces() -> None:
+def test_snapshot_can_be_read_as_batches_and_as_byte_ranges() -> None:
     voter = Voter()
     batches = [[b"x" * 3000] * 200 for _ in range(5)]
     store = written(voter, batches)
@@ -62,7 +62,7 @@ def test_what_is_written_is_read_in_batches_and_pieces() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("settle", range(6))
-def test_one_that_has_its_name_is_whole(settle: int) -> None:
+def test_snapshot_is_complete_or_absent_after_a_power_cut(settle: int) -> None:
     for seed in range(20):
         voter = Voter()
         written(voter, [[b"a"]], settle=settle)
@@ -74,7 +74,7 @@ def test_one_that_has_its_name_is_whole(settle: int) -> None:
         assert not [name for name in voter.storage.list_directory(DIRECTORY) if name.endswith(".part")]
 
 
-def test_they_are_found_again_oldest_first() -> None:
+def test_snapshots_are_listed_oldest_first_after_a_restart() -> None:
     voter = Voter()
     for snapshot in (EpochEnd(2, 50), EpochEnd(1, 9), EpochEnd(3, 200)):
         written(voter, [[b"a"]], snapshot)
@@ -87,7 +87,7 @@ def test_they_are_found_again_oldest_first() -> None:
 
 
 @pytest.mark.parametrize("position", [-3, 70, 100, 16])
-def test_a_damaged_one_is_refused_by_name(position: int) -> None:
+def test_damaged_snapshot_is_rejected_with_its_name(position: int) -> None:
     voter = Voter()
     store = written(voter, [[b"a" * 50]])
     data = bytearray(voter.storage.read(store.path(SNAPSHOT)))
@@ -102,7 +102,7 @@ def test_a_damaged_one_is_refused_by_name(position: int) -> None:
         list(store.values(SNAPSHOT))
 
 
-def test_one_that_is_given_up_leaves_nothing() -> None:
+def test_abandoned_snapshot_leaves_no_file() -> None:
     voter = Voter()
     store = SnapshotStore(voter.storage, DIRECTORY)
     file = store.begin(SNAPSHOT)
@@ -112,7 +112,7 @@ def test_one_that_is_given_up_leaves_nothing() -> None:
     assert not [name for name in voter.storage.list_directory(DIRECTORY) if "checkpoint" in name and "epoch" not in name]
 
 
-def test_two_who_write_the_same_snapshot_do_not_meet() -> None:
+def test_two_concurrent_writers_of_one_snapshot_do_not_interfere() -> None:
     """A leader that was asked again sends it again, while the first one waits for its fsync."""
     voter = Voter()
     store = SnapshotStore(voter.storage, DIRECTORY)

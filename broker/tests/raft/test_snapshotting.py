@@ -1,4 +1,4 @@
-"""When a voter writes a snapshot, and what it does if its disk refuses."""
+"""Tests of when a voter writes a metadata snapshot, and of what it does if its disk is full or fails."""
 
 import errno
 import logging

@@ -1,4 +1,4 @@
-"""The core's messages through Kafka's encoding and back."""
+"""Tests of `Wire`, which converts the Raft core's messages to Kafka's requests and responses and back."""
 
 import pytest
 from tinykraft.raft.messages import (
@@ -45,7 +45,7 @@ def answered(response: Response, version: int) -> Response:
 
 
 @pytest.mark.parametrize("asked", ASKED, ids=str)
-def test_a_request_arrives_as_it_was_asked(asked: Asked) -> None:
+def test_request_survives_a_round_trip(asked: Asked) -> None:
     request = WIRE.request(2, asked)
     version = type(request).VERSIONS[1]
     assert OTHER.asked_by(sent(request, version), version) == asked
@@ -67,18 +67,18 @@ def test_a_request_arrives_as_it_was_asked(asked: Asked) -> None:
     ],
     ids=str,
 )
-def test_a_response_arrives_as_it_was_given(asked: Asked, answer: AnyResponse) -> None:
+def test_response_survives_a_round_trip(asked: Asked, answer: AnyResponse) -> None:
     request = WIRE.request(2, asked)
     records = [answer.records] if isinstance(answer, FetchResponse) and len(answer.records) else []
     version = type(request).VERSIONS[1]
     got = answered(OTHER.response(request, version, answer, records), version)
     assert WIRE.response_of(got) == answer
     expected = [(answer.leader_id, *ADDRESSES[answer.leader_id])] if answer.leader_id > 0 else []
-    assert [(one.node_id, one.host, one.port) for one in got.node_endpoints] == expected  # type: ignore[attr-defined]
+    assert [(endpoint.node_id, endpoint.host, endpoint.port) for endpoint in got.node_endpoints] == expected  # type: ignore[attr-defined]
 
 
 @pytest.mark.parametrize("asked", ASKED, ids=str)
-def test_a_refusal_of_the_whole_request_is_no_response(asked: Asked) -> None:
+def test_top_level_error_in_a_response_raises(asked: Asked) -> None:
     request = WIRE.request(2, asked)
     response = answered(refusal(request, ErrorCode.INCONSISTENT_CLUSTER_ID), type(request).VERSIONS[1])
     with pytest.raises(KafkaError) as caught:
@@ -100,7 +100,7 @@ def test_old_versions_can_be_answered(asked: Asked) -> None:
         assert WIRE.response_of(answered(OTHER.response(request, version, response), version)) == response
 
 
-def test_a_fetch_of_a_version_that_cannot_say_where_logs_part_is_refused() -> None:
+def test_fetch_version_without_divergence_support_is_rejected() -> None:
     with pytest.raises(KafkaError) as caught:
         OTHER.asked_by(WIRE.request(2, ASKED[4]), 11)
     assert caught.value.code is ErrorCode.UNSUPPORTED_VERSION
@@ -113,7 +113,7 @@ def test_a_request_for_another_voter_is_refused() -> None:
         assert caught.value.code is ErrorCode.INVALID_VOTER_KEY
 
 
-def test_another_partition_is_not_known() -> None:
+def test_request_for_another_partition_is_rejected() -> None:
     for topics in ([], [TopicData(topic_name="t")]):
         with pytest.raises(KafkaError) as caught:
             WIRE.asked_by(VoteRequest(topics=topics), 2)

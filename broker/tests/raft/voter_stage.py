@@ -1,5 +1,7 @@
-"""The stage of a quorum of one on its disk: `start`, `append a b`, `read`, `tick 1ms`, `crash`, `power-cut seed=1`,
-`stop`, `open`, `full`, `room`, `failing`, `file`.
+"""Implements the commands of the `testdata/alone*.txt` scenario files on a single Raft voter with a simulated disk.
+
+Commands: `start`, `append a b`, `read`, `tick 1ms`, `crash`, `power-cut seed=1`, `stop`, `open`, `full`, `room`, `failing`,
+`file`.
 """
 
 from collections.abc import Iterator

@@ -29,9 +29,9 @@ def test_a_partition_moves_only_after_its_owner_has_given_it_up(scene: Scene) ->
     assert (first.member_epoch, partitions(first), first.heartbeat_interval_ms) == (2, ALL, 5000)
     second = scene.join("b")
     assert (second.member_epoch, partitions(second), second.heartbeat_interval_ms) == (3, set(), WAITING_INTERVAL_MS)
-    told = scene.beat("a", 2)
-    kept = partitions(told)
-    assert (told.member_epoch, len(kept), scene.group.state) == (2, 2, "Reconciling")
+    revoking = scene.beat("a", 2)
+    kept = partitions(revoking)
+    assert (revoking.member_epoch, len(kept), scene.group.state) == (2, 2, "Reconciling")
     assert scene.beat("a", 2, ALL).member_epoch == 2
     assert scene.beat("b", 3).assignment is None
     confirmed = scene.beat("a", 2, kept)
@@ -174,8 +174,8 @@ def test_assignment_follows_created_grown_and_recreated_topics(scene: Scene) -> 
 def test_unsubscribed_topic_is_revoked_without_waiting_for_the_assignment_interval() -> None:
     scene = Scene(group_consumer_assignment_interval_ms="1000")
     assert partitions(scene.join("a", subscribed_topic_names=["t", "u"]), U) == {0, 1}
-    told = scene.beat("a", 2, subscribed_topic_names=["t"])
-    assert (partitions(told), partitions(told, U), scene.group.state) == (ALL, set(), "Assigning")
+    revoking = scene.beat("a", 2, subscribed_topic_names=["t"])
+    assert (partitions(revoking), partitions(revoking, U), scene.group.state) == (ALL, set(), "Assigning")
     scene.wait(999)
     assert scene.beat("a", 2, ALL).member_epoch == 2
     scene.wait(1)

@@ -33,7 +33,9 @@ def test_partitions_are_shared_by_just_enough_members_to_leave_none_idle(history
             partitions = [(topic, index) for topic in pool for index in range(sizes[topic])]
             held = [[(t, i) for t in pool for i in targets[name].get(t, ())] for name in members if pool <= members[name]]
             sharing = -(-len(held) // len(partitions)) if partitions else 0
-            assert Counter(partition for its in held for partition in its) == Counter(dict.fromkeys(partitions, sharing))
+            assert Counter(partition for assigned in held for partition in assigned) == Counter(
+                dict.fromkeys(partitions, sharing)
+            )
             assert max(map(len, held), default=0) - min(map(len, held), default=0) <= 1
         again = assign(dict(reversed(members.items())), sizes, targets)
         assert all(again[name] is targets[name] for name in members)
