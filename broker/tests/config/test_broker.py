@@ -83,7 +83,7 @@ def test_segment_ms_comes_from_log_roll_hours_or_ms(given: dict[str, str], expec
 
 
 @pytest.mark.parametrize(
-    ("settings", "said"),
+    ("settings", "message"),
     [
         ({"node_id": "x"}, r"^node\.id=x is not allowed: it takes a whole number from 0"),
         ({"node_id": "-1"}, r"^node\.id=-1 is not allowed"),

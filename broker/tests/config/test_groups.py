@@ -16,7 +16,7 @@ def broker(**settings: str) -> BrokerConfig:
 
 
 @pytest.mark.parametrize(
-    ("name", "text", "said"),
+    ("name", "text", "message"),
     [
         (LOCK, "14999", "greater than or equal to group.share.min.record.lock.duration.ms, which is 15000"),
         (LOCK, "60001", "less than or equal to group.share.max.record.lock.duration.ms, which is 60000"),

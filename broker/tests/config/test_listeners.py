@@ -44,7 +44,7 @@ def test_inter_broker_listener_is_chosen_by_name_or_protocol(settings: dict[str,
 
 
 @pytest.mark.parametrize(
-    ("settings", "said"),
+    ("settings", "message"),
     [
         ({"security.inter.broker.protocol": "SSL", "inter.broker.listener.name": "IN_SIDE"}, "IN_SIDE, has PLAINTEXT"),
         ({"security.inter.broker.protocol": "SASL_SSL"}, "add a listener with SASL_SSL"),

@@ -57,7 +57,7 @@ def test_valid_batch_is_accepted() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fields", "code", "said"),
+    ("fields", "code", "fragment"),
     [
         ({"base_offset": 1}, ErrorCode.INVALID_RECORD, "base offset"),
         ({"records_count": 0}, ErrorCode.INVALID_RECORD, "0 records"),

@@ -10,7 +10,7 @@ def test_valid_name_is_accepted(name: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "said"),
+    ("name", "message"),
     [
         ("", "Topic name is invalid: the empty string is not allowed"),
         (".", "Topic name is invalid: '.' is not allowed"),

@@ -191,7 +191,7 @@ LONG_GREETING = HEAD + b"\x01" + (120_000).to_bytes(3) + bytes(RECORD_BYTES - 4)
 
 
 @pytest.mark.parametrize(
-    ("sent", "said"),
+    ("sent", "message"),
     [(b"\0\0\0\x0a\0\x12", NO_TLS), (b"\x16" + bytes(20), "TLS"), (LONG_GREETING, f"more than {HANDSHAKE_BYTES_MAX} bytes")],
     ids=["plain", "nonsense", "long"],
 )
