@@ -1,4 +1,4 @@
-"""Nodes in a simulated world, one or three: their clocks, disks and wires are at hand, and outlive them."""
+"""Fixtures that run one or three whole brokers in a simulation, on machines whose clocks, disks and network outlive them."""
 
 import random
 from collections.abc import Callable
@@ -22,7 +22,7 @@ CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"
 
 
 class Machine:
-    """Where nodes are started, one after the other."""
+    """A simulated machine on which a broker can be started, stopped and killed repeatedly."""
 
     def __init__(
         self, number: int = 1, machines: int = 1, time: SimulatedClock | None = None, wires: Wires | None = None
@@ -40,7 +40,7 @@ class Machine:
         self.settings = SHIPPED | {
             "node.id": str(number),
             "listeners": f"PLAINTEXT://{self.host}:9092,CONTROLLER://{self.host}:9093",
-            "controller.quorum.voters": ",".join(f"{one}@broker-{one}:9093" for one in range(1, machines + 1)),
+            "controller.quorum.voters": ",".join(f"{node_id}@broker-{node_id}:9093" for node_id in range(1, machines + 1)),
             "log.dirs": "/data",
             "offsets.topic.num.partitions": "2",
         }
@@ -53,7 +53,7 @@ class Machine:
         return Broker(config, World(self.clock, randomness, self.storage, self.network), self.fatal.append, cluster_id)
 
     def start(self, cluster_id: str | None = None, **settings: str) -> Broker:
-        """A broker that serves."""
+        """Start a broker and wait until it serves clients."""
         broker = self.node(cluster_id, **settings)
         ready = self.ready
         broker.start(self.on_ready)
@@ -81,7 +81,7 @@ class Machine:
 
 
 class Three:
-    """Three machines on one set of wires, with a node on each."""
+    """Three machines on one simulated network, each with a running node."""
 
     def __init__(self, seed: int = 1, **settings: str) -> None:
         self.time = SimulatedClock()
@@ -103,7 +103,7 @@ class Three:
         del self.nodes[number]
 
     def wait(self, condition: Callable[[], object], at_most_ms: int = 30_000) -> int:
-        """How long it took until something is so, in milliseconds."""
+        """Run the simulation until `condition` holds; returns the elapsed milliseconds."""
         began = self.time.now_ms
         while not condition():
             assert self.time.now_ms - began < at_most_ms, f"not within {at_most_ms} ms"
@@ -112,13 +112,13 @@ class Three:
 
     @property
     def controller(self) -> int:
-        """The node whose controller decides."""
+        """The id of the active controller."""
         active = [number for number, node in self.nodes.items() if node.controller.active]
         assert len(active) == 1
         return active[0]
 
     def ask(self, number: int, request: Request, version: int) -> Any:
-        """What the controller decides, asked through a node."""
+        """Send a request to the controller through node `number`, and return the response."""
         found: list[Any] = []
         self.nodes[number].channel.submit(request, version, found.append)
         self.wait(lambda: found)

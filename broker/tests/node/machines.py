@@ -1,4 +1,4 @@
-"""Three whole brokers in one simulated world, each on a machine of its own, that are killed and started again."""
+"""Test harness: three whole brokers on simulated machines, which tests start, kill and send client requests to."""
 
 import random
 from collections.abc import Callable
@@ -23,7 +23,7 @@ from tinykraft_wire.record.builder import build_batch
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 IDS = (1, 2, 3)
 SETTINGS = {
-    "controller.quorum.voters": ",".join(f"{one}@b{one}:9093" for one in IDS),
+    "controller.quorum.voters": ",".join(f"{node_id}@b{node_id}:9093" for node_id in IDS),
     "log.dirs": "/data",
     "min.insync.replicas": "2",
     "default.replication.factor": "3",
@@ -34,7 +34,7 @@ WAIT_MS = 60_000
 
 
 class Machine:
-    """Where one broker is started, one incarnation after the other."""
+    """A simulated machine on which one broker is started and killed repeatedly."""
 
     def __init__(self, machines: "Machines", node_id: int) -> None:
         self.node_id = node_id
@@ -42,7 +42,7 @@ class Machine:
         self.clock = NodeClock(machines.time)
         self.storage = SimulatedStorage(self.clock)
         self.network = SimulatedNetwork(machines.wires, self.host)
-        # Of this node alone.
+        # Settings of this node only.
         self.settings: dict[str, str] = {}
         self.fatal: list[str] = []
         self.ready = False
@@ -51,7 +51,7 @@ class Machine:
         self._machines = machines
 
     def start(self) -> None:
-        """Begin to start; `ready` when clients are served."""
+        """Start the broker without waiting; `ready` becomes true once it serves clients."""
         self._incarnations += 1
         listeners = f"PLAINTEXT://{self.host}:9092,CONTROLLER://{self.host}:9093"
         own = {"node.id": str(self.node_id), "listeners": listeners, "advertised.listeners": f"PLAINTEXT://{self.host}:9092"}
@@ -71,7 +71,7 @@ class Machine:
         self.storage.crash(random.Random(1), mode)
 
     def stop(self) -> None:
-        """In order; returns when it has stopped."""
+        """Stop the broker cleanly and wait until it has stopped."""
         stopped: list[bool] = []
         self.broker.stop(lambda: stopped.append(True))
         self._machines.until(lambda: bool(stopped))
@@ -92,7 +92,7 @@ class Machines:
         self.time = SimulatedClock()
         self.wires = Wires(self.time, random.Random(seed))
         self.settings = {name.replace("_", "."): value for name, value in settings.items()}
-        self.machines = {one: Machine(self, one) for one in IDS}
+        self.machines = {node_id: Machine(self, node_id) for node_id in IDS}
         self.client = SimulatedNetwork(self.wires, "client")
         self._connections: dict[int, ClientConnection] = {}
 
@@ -101,13 +101,13 @@ class Machines:
 
     @property
     def up(self) -> list[Machine]:
-        return [one for one in self.machines.values() if one.up]
+        return [machine for machine in self.machines.values() if machine.up]
 
     def start(self, *node_ids: int) -> None:
         """Start these and wait until they serve."""
-        for one in node_ids or IDS:
-            self[one].start()
-        self.until(lambda: all(self[one].ready for one in node_ids or IDS))
+        for node_id in node_ids or IDS:
+            self[node_id].start()
+        self.until(lambda: all(self[node_id].ready for node_id in node_ids or IDS))
 
     def until(self, holds: Callable[[], bool]) -> int:
         """Let time pass until something holds; how long it took in milliseconds."""
@@ -120,7 +120,7 @@ class Machines:
     def run(self, milliseconds: int) -> None:
         self.time.run_until(self.time.now_ms + milliseconds)
 
-    # Asking.
+    # Client requests.
 
     def ask(self, node_id: int, request: Request, timeout_ms: int = 30_000) -> Any:
         """Ask a broker as a client does."""
@@ -136,15 +136,15 @@ class Machines:
         topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=[assignment])
         response = self.ask(self.up[0].node_id, CreateTopicsRequest(topics=[topic], timeout_ms=10_000))
         assert response.topics[0].error_code == ErrorCode.NONE, response
-        self.until(lambda: all(name in one.broker.metadata.image.topics for one in self.up))
+        self.until(lambda: all(name in machine.broker.metadata.image.topics for machine in self.up))
 
     def partition(self, name: str = "t") -> PartitionImage:
-        """As the broker that knows most has it."""
-        images = [one.broker.metadata.image for one in self.up if name in one.broker.metadata.image.topics]
+        """Partition 0 of a topic, according to the broker with the newest metadata."""
+        images = [machine.broker.metadata.image for machine in self.up if name in machine.broker.metadata.image.topics]
         return max(images, key=lambda image: image.offset).topics[name].partitions[0]
 
     def produce(self, name: str = "t", acks: int = -1, timeout_ms: int = 5000) -> ErrorCode:
-        """One record to the leader, which must be there, as soon as it knows that it leads."""
+        """Wait until the partition's leader knows that it leads, then send it one record and return the error code."""
 
         def leads() -> bool:
             # A broker that has just come back may be named, and lose the partition before it has opened it.
@@ -167,5 +167,5 @@ class Machines:
     @property
     def controller(self) -> int:
         """The node whose controller is active; waits for it."""
-        self.until(lambda: any(one.broker.controller.active for one in self.up))
-        return next(one.node_id for one in self.up if one.broker.controller.active)
+        self.until(lambda: any(machine.broker.controller.active for machine in self.up))
+        return next(machine.node_id for machine in self.up if machine.broker.controller.active)

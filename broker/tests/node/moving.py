@@ -1,4 +1,4 @@
-"""Three simulated brokers whose replicas a test fills, throttles and reassigns."""
+"""Test harness: three simulated brokers with helpers to write records, set throttles and reassign partitions."""
 
 from typing import Any
 
@@ -28,7 +28,7 @@ class Moving(Machines):
         for node_id, machine in self.machines.items():
             self.settings["broker.rack"] = f"r{node_id}"
             machine.start()
-        self.until(lambda: all(one.ready for one in self.up))
+        self.until(lambda: all(machine.ready for machine in self.up))
 
     def replicas(self, node_id: int) -> ReplicaManager:
         return self[node_id].broker.services.replicas
@@ -65,7 +65,9 @@ class Moving(Machines):
         response = self.ask(1, AlterPartitionReassignmentsRequest(topics=topics))
         assert [topic.partitions[0].error_code for topic in response.responses] == [0] * len(targets), response
         name, epoch = epochs.popitem()
-        self.until(lambda: all(one.broker.metadata.image.topics[name].partitions[0].partition_epoch > epoch for one in self.up))
+        self.until(
+            lambda: all(machine.broker.metadata.image.topics[name].partitions[0].partition_epoch > epoch for machine in self.up)
+        )
 
     def wait_until_moved(self, *names: str) -> int:
         return sum(self.until(lambda name=name: not self.partition(name).adding) for name in names)

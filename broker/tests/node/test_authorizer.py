@@ -1,4 +1,4 @@
-"""Three brokers with the authorizer: a client's principal and host reach the controller, and ACLs outlive a restart."""
+"""Tests of ACLs in a simulated cluster: a client's principal and host reach the controller, and ACLs survive a restart."""
 
 import pytest
 from tinykraft.authorizer.port import CREATE_TOPIC
@@ -18,10 +18,10 @@ def caller(name: str, host: str) -> RequestContext:
     return RequestContext(7, "client", host, "PLAINTEXT", print, principal=Principal(name))
 
 
-def test_every_broker_forwards_who_asks_and_from_where() -> None:
+def test_every_broker_forwards_the_clients_principal_and_host() -> None:
     machines = Machines(**GUARDED)
     machines.start()
-    follower = next(one for one in IDS if one != machines.controller)
+    follower = next(node_id for node_id in IDS if node_id != machines.controller)
     acls = [acl("CREATE", "TOPIC", "*", host=host) for host in ("10.0.0.7", "0:0:0:0:0:0:0:1")]
     assert codes(machines.ask(follower, CreateAclsRequest(creations=acls)).results) == ["NONE"] * 2
     request = CreateTopicsRequest(
@@ -31,8 +31,8 @@ def test_every_broker_forwards_who_asks_and_from_where() -> None:
     responses: list[CreateTopicsResponse] = []
     for node_id in IDS:
         responses.clear()
-        for one in callers:
-            machines[node_id].broker.channel.submit(request, 7, responses.append, one)
+        for context in callers:
+            machines[node_id].broker.channel.submit(request, 7, responses.append, context)
         machines.until(lambda: len(responses) == len(callers))
         assert codes([response.topics[0] for response in responses]) == ["NONE"] * 2 + ["TOPIC_AUTHORIZATION_FAILED"] * 2
     # A broker creates an internal topic with its own permissions.
@@ -48,20 +48,20 @@ def test_every_broker_forwards_who_asks_and_from_where() -> None:
 @pytest.mark.full
 def test_nodes_that_are_no_super_users_form_no_cluster_and_the_log_says_why(caplog: pytest.LogCaptureFixture) -> None:
     machines = Machines(**(GUARDED | {"super_users": "User:admin"}))
-    for one in IDS:
-        machines[one].start()
+    for node_id in IDS:
+        machines[node_id].start()
     machines.run(20_000)
-    assert not any(one.ready or one.broker.controller.active for one in machines.up)
+    assert not any(machine.ready or machine.broker.controller.active for machine in machines.up)
     assert "denied CLUSTER_ACTION on CLUSTER 'kafka-cluster' to 'User:ANONYMOUS' at b1" in caplog.text
     assert "it serves only super.users" in caplog.text
     assert len(caplog.records) < 50
 
 
-def test_a_controller_that_has_not_loaded_the_acls_lets_the_broker_ask_again() -> None:
+def test_request_is_retried_while_the_controller_has_not_loaded_the_acls() -> None:
     """A node may lead the quorum before its own broker is registered. A denial would end the client's call for good."""
     machines = Machines(**GUARDED)
     machines.start()
-    follower = next(one for one in IDS if one != machines.controller)
+    follower = next(node_id for node_id in IDS if node_id != machines.controller)
     assert codes(machines.ask(follower, CreateAclsRequest(creations=[acl("CREATE", "TOPIC", "*")])).results) == ["NONE"]
     controller = machines[machines.controller].broker
     starting = controller.services.authorizer = controller.controller._authorizer = StandardAuthorizer(

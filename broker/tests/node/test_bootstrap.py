@@ -1,4 +1,4 @@
-"""The feature levels that a directory was formatted with, and three nodes whose levels are raised while they run."""
+"""Tests of the feature levels in `bootstrap.checkpoint`, and of raising them in a running simulated cluster."""
 
 import logging
 
@@ -17,7 +17,7 @@ from .conftest import Machine
 from .machines import CLUSTER_ID, IDS, Machines
 
 
-def test_of_apache_kafkas_levels_those_count_that_are_built(machine: Machine) -> None:
+def test_only_supported_feature_levels_are_taken_from_the_file(machine: Machine) -> None:
     machine.storage.make_directory("/data")
     assert read_bootstrap(machine.storage, "/data") == NEWEST_LEVELS
     write_bootstrap(machine.storage, "/data", {"metadata.version": 31, "streams.version": 1, "transaction.version": 1})
@@ -25,7 +25,9 @@ def test_of_apache_kafkas_levels_those_count_that_are_built(machine: Machine) ->
 
 
 @pytest.mark.parametrize("content", [b"", b"no snapshot" * 20])
-def test_a_damaged_file_keeps_no_node_from_starting(machine: Machine, content: bytes, caplog: pytest.LogCaptureFixture) -> None:
+def test_damaged_bootstrap_file_does_not_prevent_a_start(
+    machine: Machine, content: bytes, caplog: pytest.LogCaptureFixture
+) -> None:
     machine.stop(machine.start())
     machine.storage.write_atomically("/data/bootstrap.checkpoint", content)
     with caplog.at_level(logging.WARNING):
@@ -35,11 +37,11 @@ def test_a_damaged_file_keeps_no_node_from_starting(machine: Machine, content: b
 
 def test_a_cluster_of_the_oldest_level_works_and_is_raised_through_any_broker() -> None:
     machines = Machines()
-    for one in IDS:
-        machine = machines[one]
+    for node_id in IDS:
+        machine = machines[node_id]
         logs = LogManager(machine.storage, machine.clock, "/data", lambda failure: None)
         logs.claim()
-        format_directory(logs, machine.storage, CLUSTER_ID, one, Randomness(one), levels={"metadata.version": 7})
+        format_directory(logs, machine.storage, CLUSTER_ID, node_id, Randomness(node_id), levels={"metadata.version": 7})
         logs.release()
     machines.start()
     machines.create()
@@ -55,10 +57,10 @@ def test_a_cluster_of_the_oldest_level_works_and_is_raised_through_any_broker() 
     versions = {type(decode_record(value)).__name__: value[2] for batch in image_batches(image) for value in batch}
     assert (versions["RegisterBrokerRecord"], versions["PartitionRecord"]) == (1, 0)
 
-    follower = next(one for one in IDS if one != machines.controller)
+    follower = next(node_id for node_id in IDS if node_id != machines.controller)
     updates = [FeatureUpdateKey(feature=name, max_version_level=level) for name, level in NEWEST_LEVELS.items()]
     assert machines.ask(follower, UpdateFeaturesRequest(feature_updates=updates)).error_code == ErrorCode.NONE
-    machines.until(lambda: all(len(one.broker.metadata.image.controllers) == len(IDS) for one in machines.up))
-    assert [one.broker.metadata.image.features for one in machines.up] == [NEWEST_LEVELS] * len(IDS)
+    machines.until(lambda: all(len(machine.broker.metadata.image.controllers) == len(IDS) for machine in machines.up))
+    assert [machine.broker.metadata.image.features for machine in machines.up] == [NEWEST_LEVELS] * len(IDS)
     machines.create("later")
     assert (machines.produce(), machines.produce("later")) == (ErrorCode.NONE, ErrorCode.NONE)

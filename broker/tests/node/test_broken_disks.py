@@ -1,4 +1,4 @@
-"""A disk that fails to read one file, or has a long queue, and a process without descriptors: who pays, and who does not."""
+"""Tests of a simulated cluster with bad sectors, slow fsyncs or few file descriptors: the damage must stay local."""
 
 from typing import Any
 
@@ -30,14 +30,14 @@ def fetch(machines: Machines, node_id: int, *topics: str) -> dict[str, tuple[Err
 
 
 def make_unreadable(machines: Machines, node_id: int, directory: str) -> None:
-    """Everything that is there now; what is appended goes to other sectors."""
+    """Make reads of the first segment's present bytes fail; later appends stay readable."""
     storage, path = machines[node_id].storage, f"/data/{directory}/{FIRST_SEGMENT}"
     storage.fail_reads(path, 0, storage.size(path))
 
 
-def test_a_bad_sector_concerns_one_partition_and_another_replica_leads_it(machines: Machines) -> None:
+def test_bad_sector_moves_the_leader_of_only_the_affected_partition(machines: Machines) -> None:
     leader = machines.partition().leader
-    others = tuple(one for one in IDS if one != leader)
+    others = tuple(node_id for node_id in IDS if node_id != leader)
     machines.create("sound", (leader, *others))
     machines.produce("sound")
     make_unreadable(machines, leader, "t-0")
@@ -52,12 +52,12 @@ def test_a_bad_sector_concerns_one_partition_and_another_replica_leads_it(machin
     assert (code, size > 0) == (ErrorCode.NONE, True)
     assert machines.produce() is ErrorCode.NONE
     assert machines.partition("sound").leader == leader
-    assert [one.fatal for one in machines.up] == [[], [], []]
+    assert [machine.fatal for machine in machines.up] == [[], [], []]
 
 
 @pytest.mark.full
 def test_a_follower_that_needs_a_bad_sector_holds_up_no_other_partition(machines: Machines) -> None:
-    """The new disk of a broker fills up; nobody else has the one partition."""
+    """A follower catches up from the only other replica, which has a bad sector in one partition."""
     leader, follower = IDS[0], IDS[1]
     for name in ("broken", "sound"):
         machines.create(name, (leader, follower))
@@ -73,9 +73,9 @@ def test_a_follower_that_needs_a_bad_sector_holds_up_no_other_partition(machines
     machines.wait_until_in_sync("broken")
 
 
-def test_a_partition_that_cannot_be_opened_waits_alone(machines: Machines) -> None:
-    """A broker comes back from its death with a bad sector where it has to look."""
-    node_id = next(one for one in IDS if one != machines.controller)
+def test_partition_that_cannot_be_opened_does_not_hold_up_the_others(machines: Machines) -> None:
+    """A broker restarts after a crash and meets a bad sector during recovery."""
+    node_id = next(candidate for candidate in IDS if candidate != machines.controller)
     machines.create("sound")
     machines[node_id].kill()
     make_unreadable(machines, node_id, "t-0")
@@ -89,9 +89,9 @@ def test_a_partition_that_cannot_be_opened_waits_alone(machines: Machines) -> No
 
 def test_a_controller_that_cannot_read_the_metadata_lets_another_lead(machines: Machines) -> None:
     controller = machines.controller
-    lagging = next(one for one in IDS if one != controller)
+    lagging = next(node_id for node_id in IDS if node_id != controller)
     machines[lagging].kill()
-    machines.create("u", tuple(one for one in IDS if one != lagging))
+    machines.create("u", tuple(node_id for node_id in IDS if node_id != lagging))
     make_unreadable(machines, controller, f"{METADATA_TOPIC}-0")
     machines.start(lagging)
     assert machines.controller != controller
@@ -101,29 +101,29 @@ def test_a_controller_that_cannot_read_the_metadata_lets_another_lead(machines: 
 
 def test_votes_and_metadata_do_not_wait_for_the_fsyncs_of_partitions(machines: Machines) -> None:
     controller = machines.controller
-    for one in IDS:
-        machines[one].storage.delay_fsyncs(BUSY_MS)
+    for node_id in IDS:
+        machines[node_id].storage.delay_fsyncs(BUSY_MS)
     machines[controller].kill()
-    assert machines.until(lambda: any(one.broker.controller.active for one in machines.up)) < 3000
+    assert machines.until(lambda: any(machine.broker.controller.active for machine in machines.up)) < 3000
     began = machines.time.now_ms
-    machines.create("u", tuple(one.node_id for one in machines.up))
+    machines.create("u", tuple(machine.node_id for machine in machines.up))
     assert machines.time.now_ms - began < 1000
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("spare", [0, 1, 3])
-def test_without_descriptors_files_of_logs_give_theirs_back(machines: Machines, spare: int) -> None:
-    """Connections have taken what the process may open, up to a few."""
+def test_log_files_are_closed_to_free_descriptors(machines: Machines, spare: int) -> None:
+    """The process has at most a few descriptors left, as if connections had taken the rest."""
     for number in range(10):
         machines.create(f"t{number}")
         machines.produce(f"t{number}")
-    for one in IDS:
-        machines[one].storage.descriptors_max = machines[one].storage.descriptors + spare
+    for node_id in IDS:
+        machines[node_id].storage.descriptors_max = machines[node_id].storage.descriptors + spare
     for number in range(30):
         machines.create(f"u{number}")
         assert machines.produce(f"u{number}") is ErrorCode.NONE
-    for one in IDS:
-        machines[one].broker.logs.flush_soon()
+    for node_id in IDS:
+        machines[node_id].broker.logs.flush_soon()
     machines.run(10_000)
-    assert [one.fatal for one in machines.up] == [[], [], []]
-    assert not any(partition.needs_flush for one in machines.up for partition in one.broker.logs.logs.values())
+    assert [machine.fatal for machine in machines.up] == [[], [], []]
+    assert not any(partition.needs_flush for machine in machines.up for partition in machine.broker.logs.logs.values())

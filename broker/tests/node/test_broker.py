@@ -1,4 +1,4 @@
-"""One broker from its start to its end: the order of both, what hinders a start, and what ends it."""
+"""Tests of a whole `Broker` in a simulation: startup, clean shutdown and fatal errors, alone and in a cluster of three."""
 
 import asyncio
 import json
@@ -53,7 +53,7 @@ def connect(machine: Machine, port: int = 9092) -> tuple[Client, list[OSError]]:
 # Starting.
 
 
-def test_it_is_ready_only_when_everything_it_decided_is_durable(machine: Machine) -> None:
+def test_broker_is_ready_only_after_its_registration_is_durable(machine: Machine) -> None:
     broker = machine.node()
     broker.start(machine.on_ready)
     assert machine.ready == 0
@@ -66,7 +66,7 @@ def test_it_is_ready_only_when_everything_it_decided_is_durable(machine: Machine
     assert broker.bootstrap_servers == f"{HOST}:9092"
 
 
-def test_who_connects_early_waits_until_it_serves(machine: Machine) -> None:
+def test_early_connection_waits_until_the_broker_is_ready(machine: Machine) -> None:
     machine.storage.fsync_delay_ms = 3000
     broker = machine.node()
     broker.start(machine.on_ready)
@@ -78,26 +78,26 @@ def test_who_connects_early_waits_until_it_serves(machine: Machine) -> None:
     assert len(broker.acceptor.connections) == 1
 
 
-def test_the_directory_is_claimed_before_anything_else(machine: Machine) -> None:
+def test_second_broker_on_the_same_directory_fails_to_start(machine: Machine) -> None:
     machine.start()
     with pytest.raises(DirectoryError, match=r"log\.dirs=/data is used by another process"):
         machine.node().start(machine.on_ready)
 
 
-def test_a_directory_of_another_cluster(machine: Machine) -> None:
+def test_directory_of_another_cluster_is_rejected(machine: Machine) -> None:
     first = machine.start()
     machine.stop(first)
     with pytest.raises(DirectoryError, match=f"belongs to cluster {first.cluster_id}, but CLUSTER_ID is {OTHER_CLUSTER}"):
         machine.node(OTHER_CLUSTER).start(machine.on_ready)
 
 
-def test_an_address_that_is_taken_is_named(machine: Machine) -> None:
+def test_address_in_use_is_named_in_the_error(machine: Machine) -> None:
     SimulatedNetwork(machine.wires, HOST).listen(HOST, 9092, Client)
     with pytest.raises(OSError, match=f"cannot listen on {HOST}:9092: Address already in use"):
         machine.node().start(machine.on_ready)
 
 
-def test_the_operators_cluster_id_is_taken(machine: Machine) -> None:
+def test_given_cluster_id_is_used(machine: Machine) -> None:
     assert machine.start(OTHER_CLUSTER).cluster_id == OTHER_CLUSTER
 
 
@@ -141,7 +141,7 @@ def test_a_client_that_takes_no_responses_does_not_hold_up_the_stop(machine: Mac
     assert STOP_GRACE_MS <= stopped[0] < STOP_GRACE_MS + 100
 
 
-def test_stopping_twice_is_stopping_once(machine: Machine) -> None:
+def test_second_stop_is_ignored(machine: Machine) -> None:
     broker = machine.start()
     stopped: list[int] = []
     broker.stop(lambda: stopped.append(1))
@@ -150,7 +150,7 @@ def test_stopping_twice_is_stopping_once(machine: Machine) -> None:
     assert stopped == [1]
 
 
-def test_a_stop_while_it_starts(machine: Machine) -> None:
+def test_broker_can_be_stopped_while_it_starts(machine: Machine) -> None:
     machine.storage.fsync_delay_ms = 1000
     broker = machine.node()
     broker.start(machine.on_ready)
@@ -166,7 +166,7 @@ def test_a_stop_while_it_starts(machine: Machine) -> None:
 # Failing.
 
 
-def test_a_failed_directory_is_told_once(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
+def test_failed_directory_is_reported_once(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.CRITICAL, "tinykraft.node")
     machine.start(log_flush_offset_checkpoint_interval_ms="1000")
     machine.storage.fail_fsync = True
@@ -176,7 +176,7 @@ def test_a_failed_directory_is_told_once(machine: Machine, caplog: pytest.LogCap
     assert machine.fatal[0] in caplog.text
 
 
-def test_who_is_abandoned_writes_nothing_more(machine: Machine) -> None:
+def test_abandoned_broker_closes_connections_and_writes_nothing_more(machine: Machine) -> None:
     broker = machine.start()
     client, _ = connect(machine)
     before = machine.storage.files()
@@ -188,7 +188,7 @@ def test_who_is_abandoned_writes_nothing_more(machine: Machine) -> None:
     machine.start()
 
 
-def test_one_that_never_started_is_abandoned_as_well(machine: Machine) -> None:
+def test_abandoning_a_broker_that_never_started_keeps_the_others_lock(machine: Machine) -> None:
     first = machine.start()
     second = machine.node()
     with pytest.raises(DirectoryError):
@@ -199,7 +199,7 @@ def test_one_that_never_started_is_abandoned_as_well(machine: Machine) -> None:
         machine.node().start(machine.on_ready)
 
 
-def test_groups_without_room_on_the_disk_are_loaded_when_there_is_some(machine: Machine) -> None:
+def test_group_coordinator_loads_once_a_full_disk_has_space(machine: Machine) -> None:
     broker = machine.start()
     with pytest.raises(KafkaError) as caught:
         broker.services.groups.leader_of("mail")
@@ -217,11 +217,13 @@ def test_groups_without_room_on_the_disk_are_loaded_when_there_is_some(machine: 
     assert machine.fatal == []
 
 
-# Three.
+# A cluster of three nodes.
 
 
 def create(three: Three, name: str, *replicas: list[int]) -> None:
-    assignments = [CreatableReplicaAssignment(partition_index=index, broker_ids=one) for index, one in enumerate(replicas)]
+    assignments = [
+        CreatableReplicaAssignment(partition_index=index, broker_ids=brokers) for index, brokers in enumerate(replicas)
+    ]
     topic = CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, assignments=assignments)
     follower = next(number for number in three.nodes if number != three.controller)
     (result,) = three.ask(follower, CreateTopicsRequest(topics=[topic]), 7).topics
@@ -230,7 +232,7 @@ def create(three: Three, name: str, *replicas: list[int]) -> None:
 
 def leaders(node: Broker, name: str = "t") -> list[int]:
     topic = node.metadata.image.topics.get(name)
-    return [one.leader for _, one in sorted(topic.partitions.items())] if topic is not None else []
+    return [partition.leader for _, partition in sorted(topic.partitions.items())] if topic is not None else []
 
 
 def test_three_nodes_are_one_cluster(three: Three) -> None:
@@ -242,7 +244,7 @@ def test_three_nodes_are_one_cluster(three: Three) -> None:
         assert sorted(node.services.replicas.partitions) == [("t", 0), ("t", 1), ("t", 2)]
 
 
-def test_several_nodes_do_not_choose_a_cluster_id_each() -> None:
+def test_multi_node_cluster_requires_a_cluster_id() -> None:
     machine = Machine(1, 3)
     with pytest.raises(DirectoryError, match="set CLUSTER_ID to the same id for all of them"):
         machine.node().start(machine.on_ready)
@@ -279,7 +281,7 @@ def test_a_node_that_dies_is_replaced_long_before_its_session_ends(three: Three,
 @pytest.mark.full
 @pytest.mark.parametrize("number", [1, 2, 3])
 def test_leaders_move_away_before_a_node_stops(three: Three, number: int) -> None:
-    others = [one for one in three.nodes if one != number]
+    others = [node_id for node_id in three.nodes if node_id != number]
     create(three, "t", [number, *others])
     three.wait(lambda: all(leaders(node) == [number] for node in three.nodes.values()))
     epoch = three.nodes[number].lifecycle.epoch

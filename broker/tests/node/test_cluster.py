@@ -1,4 +1,7 @@
-"""Three whole brokers: they start, one of them dies, all of them die, they come back and leave in order."""
+"""Tests of three whole brokers in a simulation: startup, failover, restarts, clean stops and cluster-wide settings.
+
+`machines` (from conftest.py) is a running cluster with the topic `t`. All times are simulated milliseconds.
+"""
 
 from itertools import permutations
 
@@ -19,7 +22,7 @@ from tinykraft_wire.protocol.messages.unregister_broker import UnregisterBrokerR
 
 from .machines import IDS, Machines
 
-# ConfigSource of what all brokers were told at run time.
+# The ConfigSource of a dynamic setting for all brokers.
 DYNAMIC_DEFAULT_BROKER_CONFIG = 3
 # The default of replica.fetch.wait.max.ms: how long a leader holds a fetch that finds nothing.
 REPLICA_FETCH_WAIT_MS = 500
@@ -41,7 +44,7 @@ def test_a_cluster_starts_at_once(seed: int) -> None:
 @pytest.mark.parametrize("victim", IDS)
 def test_a_leader_that_dies_is_replaced_at_once(machines: Machines, victim: int) -> None:
     """The active controller among them: then a new one has to be elected first."""
-    machines.create("u", (victim, *(one for one in IDS if one != victim)))
+    machines.create("u", (victim, *(node_id for node_id in IDS if node_id != victim)))
     assert machines.produce("u") is ErrorCode.NONE
     machines[victim].kill()
     took = machines.until(lambda: machines.partition("u").leader not in (victim, -1))
@@ -65,8 +68,8 @@ def test_a_broker_that_comes_back_is_let_in_at_once_and_catches_up(machines: Mac
 
 @pytest.mark.full
 @pytest.mark.parametrize("victim", IDS)
-def test_a_broker_that_is_back_before_anybody_probed(machines: Machines, victim: int) -> None:
-    """Its session has not ended, and its port is open: it must not wait for nine seconds because of its former incarnation."""
+def test_broker_that_restarts_before_it_is_probed_rejoins_quickly(machines: Machines, victim: int) -> None:
+    """Its old session has not expired yet, but it must not have to wait nine seconds for that."""
     machines[victim].kill()
     machines[victim].start()
     took = machines.until(lambda: machines[victim].ready)
@@ -76,16 +79,16 @@ def test_a_broker_that_is_back_before_anybody_probed(machines: Machines, victim:
 
 @pytest.mark.full
 @pytest.mark.parametrize("order", list(permutations(IDS)))
-def test_all_die_and_come_back_in_any_order(machines: Machines, order: tuple[int, ...]) -> None:
+def test_cluster_recovers_when_all_brokers_crash_and_restart_in_any_order(machines: Machines, order: tuple[int, ...]) -> None:
     """Without an orderly stop nobody is eligible any more: the last known leader leads, with all that its disk has kept."""
     end = machines[machines.partition().leader].broker.services.replicas.find("t", 0).log.log_end_offset
-    for one in IDS:
-        machines[one].kill()
-    for one in order:
-        machines[one].start()
+    for node_id in IDS:
+        machines[node_id].kill()
+    for node_id in order:
+        machines[node_id].start()
         machines.run(700)
     began = machines.time.now_ms
-    machines.until(lambda: all(machines[one].ready for one in IDS))
+    machines.until(lambda: all(machines[node_id].ready for node_id in IDS))
     machines.until(lambda: machines.partition().leader >= 0)
     machines.wait_until_in_sync()
     assert machines.time.now_ms - began <= 5000, "nobody waits for the end of a session"
@@ -107,7 +110,7 @@ def test_an_orderly_stop_moves_the_leaders_first(machines: Machines) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("victim", IDS)
-def test_a_restart_in_order_is_short(machines: Machines, victim: int) -> None:
+def test_broker_is_back_in_sync_soon_after_a_clean_restart(machines: Machines, victim: int) -> None:
     machines[victim].stop()
     began = machines.time.now_ms
     machines.start(victim)
@@ -115,11 +118,11 @@ def test_a_restart_in_order_is_short(machines: Machines, victim: int) -> None:
     assert machines.time.now_ms - began <= 2000
 
 
-def test_the_last_one_stops_as_well(machines: Machines) -> None:
-    """Without a majority nobody can give leave."""
-    for one in IDS:
+def test_last_brokers_stop_cleanly_without_a_majority(machines: Machines) -> None:
+    """Without a majority there is no controller to approve the shutdown."""
+    for node_id in IDS:
         began = machines.time.now_ms
-        machines[one].stop()
+        machines[node_id].stop()
         assert machines.time.now_ms - began <= 4000
     machines.start()
     machines.until(lambda: machines.partition().leader >= 0)
@@ -127,47 +130,49 @@ def test_the_last_one_stops_as_well(machines: Machines) -> None:
     assert machines.produce() is ErrorCode.NONE
 
 
-def test_what_clients_are_told_of_a_dead_broker(machines: Machines) -> None:
+def test_metadata_omits_a_dead_broker(machines: Machines) -> None:
     machines[2].kill()
     machines.until(lambda: 2 not in machines[1].broker.metadata.image.topics["t"].partitions[0].isr)
     response = machines.ask(1, MetadataRequest(topics=None))
     assert [broker.node_id for broker in response.brokers] == [1, 3]
-    (topic,) = [one for one in response.topics if one.name == "t"]
+    (topic,) = [found for found in response.topics if found.name == "t"]
     assert (topic.partitions[0].replica_nodes, sorted(topic.partitions[0].isr_nodes)) == ([1, 2, 3], [1, 3])
 
 
-def test_a_client_that_asks_at_once_is_not_sent_back_to_the_dead_leader(machines: Machines) -> None:
-    """Its connection ended as early as those of the brokers: they answer when they have heard of that, too."""
+def test_metadata_does_not_name_a_leader_that_has_just_died(machines: Machines) -> None:
+    """The brokers lost their connections to it as early as the client did, so they already doubt that it is alive."""
     machines.create("u", (2, 1, 3))
     asker = 1 if machines.controller != 1 else 3
     machines[2].kill()
-    told = machines.ask(asker, MetadataRequest(topics=[MetadataRequestTopic(name="u")]))
-    assert [one.node_id for one in told.brokers] == [1, 2, 3], "nothing is decided yet"
-    partition = told.topics[0].partitions[0]
+    metadata = machines.ask(asker, MetadataRequest(topics=[MetadataRequestTopic(name="u")]))
+    assert [broker.node_id for broker in metadata.brokers] == [1, 2, 3], "nothing is decided yet"
+    partition = metadata.topics[0].partitions[0]
     assert (partition.leader_id, partition.error_code) == (-1, ErrorCode.LEADER_NOT_AVAILABLE)
-    machines.until(lambda: all(one.broker.metadata.image.topics["u"].partitions[0].leader == 1 for one in machines.up))
-    told = machines.ask(asker, MetadataRequest(topics=[MetadataRequestTopic(name="u")]))
-    partition = told.topics[0].partitions[0]
+    machines.until(lambda: all(machine.broker.metadata.image.topics["u"].partitions[0].leader == 1 for machine in machines.up))
+    metadata = machines.ask(asker, MetadataRequest(topics=[MetadataRequestTopic(name="u")]))
+    partition = metadata.topics[0].partitions[0]
     assert (partition.leader_id, partition.error_code) == (1, ErrorCode.NONE)
 
 
 def test_the_first_records_of_a_new_leader_are_soon_committed(machines: Machines) -> None:
-    """Followers that wait at it with a fetch of before are answered, so that they ask for what it leads now."""
+    """Fetches that were already waiting at the new leader are answered, so that followers ask for its new partitions."""
     machines.create("u", (2, 1, 3))
     machines.create("elsewhere", (1, 3, 2))
     machines.run(2000)
     machines[2].kill()
-    machines.until(lambda: all(one.broker.metadata.image.topics["u"].partitions[0].leader == 1 for one in machines.up))
+    machines.until(lambda: all(machine.broker.metadata.image.topics["u"].partitions[0].leader == 1 for machine in machines.up))
     began = machines.time.now_ms
     for _ in range(3):
         assert machines.produce("u") is ErrorCode.NONE
     assert machines.time.now_ms - began < REPLICA_FETCH_WAIT_MS
 
 
-def test_controllers_make_themselves_known_in_each_of_their_lives(machines: Machines) -> None:
-    machines.until(lambda: all(sorted(one.broker.metadata.image.controllers) == list(IDS) for one in machines.up))
+def test_controller_registers_again_after_each_restart(machines: Machines) -> None:
+    machines.until(lambda: all(sorted(machine.broker.metadata.image.controllers) == list(IDS) for machine in machines.up))
     before = machines[1].broker.metadata.image.controllers
-    assert [before[one].endpoint("CONTROLLER") for one in IDS] == [EndpointImage("CONTROLLER", f"b{one}", 9093) for one in IDS]
+    assert [before[node_id].endpoint("CONTROLLER") for node_id in IDS] == [
+        EndpointImage("CONTROLLER", f"b{node_id}", 9093) for node_id in IDS
+    ]
     machines[2].kill()
     machines.start(2)
     machines.until(lambda: machines[3].broker.metadata.image.controllers[2].incarnation_id != before[2].incarnation_id)
@@ -175,7 +180,7 @@ def test_controllers_make_themselves_known_in_each_of_their_lives(machines: Mach
     assert (after[1], after[3]) == (before[1], before[3])
 
 
-def test_who_is_eligible_is_told(machines: Machines) -> None:
+def test_describe_topic_partitions_reports_eligible_leader_replicas(machines: Machines) -> None:
     machines.create("u", (1, 2))
     machines[2].stop()
     machines.run(1000)
@@ -189,7 +194,7 @@ def test_who_is_eligible_is_told(machines: Machines) -> None:
     assert (partition.isr_nodes, partition.eligible_leader_replicas) == ([2], [1])
 
 
-def test_too_few_replicas_are_said(machines: Machines) -> None:
+def test_produce_times_out_without_a_majority_and_recovers_with_one(machines: Machines) -> None:
     machines[2].kill()
     machines[3].kill()
     machines.run(500)
@@ -199,23 +204,23 @@ def test_too_few_replicas_are_said(machines: Machines) -> None:
     machines.until(lambda: machines.produce() is ErrorCode.NONE)
 
 
-def test_settings_of_all_brokers_hold_everywhere(machines: Machines) -> None:
+def test_cluster_wide_setting_applies_on_every_broker(machines: Machines) -> None:
     config = AlterableConfig(name="log.retention.ms", config_operation=0, value="7777")
     resource = AlterConfigsResource(resource_type=4, resource_name="", configs=[config])
     response = machines.ask(2, IncrementalAlterConfigsRequest(resources=[resource]))
     assert response.responses[0].error_code == ErrorCode.NONE
     machines.run(1000)
-    for one in machines.up:
-        replicas = one.broker.services.replicas
+    for machine in machines.up:
+        replicas = machine.broker.services.replicas
         assert replicas.find("t", 0).log.config.retention_ms == 7777
-    for one in IDS:
+    for node_id in IDS:
         wanted = DescribeConfigsResource(resource_type=2, resource_name="t", configuration_keys=["retention.ms"])
-        response = machines.ask(one, DescribeConfigsRequest(resources=[wanted]))
+        response = machines.ask(node_id, DescribeConfigsRequest(resources=[wanted]))
         assert [entry.value for entry in response.results[0].configs] == ["7777"]
 
 
-def test_the_minimum_of_all_brokers_holds_everywhere(machines: Machines) -> None:
-    """A partition of three with one replica left, where one is enough now."""
+def test_cluster_wide_min_insync_replicas_is_enforced(machines: Machines) -> None:
+    """With a minimum of three, acks=all fails as soon as one replica is gone."""
     config = AlterableConfig(name="min.insync.replicas", config_operation=0, value="3")
     resource = AlterConfigsResource(resource_type=4, resource_name="", configs=[config])
     assert machines.ask(1, IncrementalAlterConfigsRequest(resources=[resource])).responses[0].error_code == ErrorCode.NONE
@@ -227,27 +232,27 @@ def test_the_minimum_of_all_brokers_holds_everywhere(machines: Machines) -> None
     assert machines.produce() is ErrorCode.NOT_ENOUGH_REPLICAS
 
 
-def test_one_minimum_holds_whatever_the_files_say() -> None:
-    """The cluster's is what its first controller was told (KIP-966); the next one leads by it, too."""
+def test_stored_min_insync_replicas_overrides_later_config_files() -> None:
+    """The cluster keeps the value of its first controller (KIP-966), and later controllers use it too."""
     made = Machines()
     made.start()
     made.create()
-    for one in IDS:
-        made[one].stop()
+    for node_id in IDS:
+        made[node_id].stop()
     made.settings["min.insync.replicas"] = "3"
     made.start()
     made.until(lambda: made.partition().leader >= 0)
     made.wait_until_in_sync()
     wanted = DescribeConfigsResource(resource_type=2, resource_name="t", configuration_keys=["min.insync.replicas"])
-    for one in IDS:
-        (entry,) = made.ask(one, DescribeConfigsRequest(resources=[wanted])).results[0].configs
+    for node_id in IDS:
+        (entry,) = made.ask(node_id, DescribeConfigsRequest(resources=[wanted])).results[0].configs
         assert (entry.value, entry.config_source) == ("2", DYNAMIC_DEFAULT_BROKER_CONFIG)
     made[made.controller].kill()
     made.until(lambda: made.partition().leader >= 0 and len(made.partition().isr) == 2)
     assert made.produce() is ErrorCode.NONE
 
 
-def test_preferred_leaders_are_given_back_when_asked(machines: Machines) -> None:
+def test_preferred_leader_is_restored_on_request(machines: Machines) -> None:
     machines[1].stop()
     machines.start(1)
     machines.wait_until_in_sync()
@@ -259,7 +264,7 @@ def test_preferred_leaders_are_given_back_when_asked(machines: Machines) -> None
     assert machines.produce() is ErrorCode.NONE
 
 
-def test_preferred_leaders_are_given_back_by_themselves() -> None:
+def test_preferred_leader_is_restored_automatically() -> None:
     made = Machines(leader_imbalance_check_interval_seconds="5")
     made.start()
     made.create()
@@ -269,7 +274,7 @@ def test_preferred_leaders_are_given_back_by_themselves() -> None:
     made.until(lambda: made.partition().leader == 1)
 
 
-def test_unclean_elections_where_they_are_allowed_now(machines: Machines) -> None:
+def test_enabling_unclean_elections_elects_an_out_of_sync_replica(machines: Machines) -> None:
     """The only one in the ISR is away for good; whoever is there may lead once the topic allows it."""
     machines.create("u", (3, 2))
     machines[2].kill()
@@ -285,7 +290,7 @@ def test_unclean_elections_where_they_are_allowed_now(machines: Machines) -> Non
     assert machines.until(lambda: machines.partition("u").leader == 2) <= 1000
 
 
-def test_a_broker_that_is_forgotten_while_it_lives_comes_back(machines: Machines) -> None:
+def test_running_broker_that_is_unregistered_registers_again(machines: Machines) -> None:
     before = machines[3].registration
     assert machines.ask(1, UnregisterBrokerRequest(broker_id=3)).error_code == ErrorCode.NONE
     machines.wait_until_in_sync()
@@ -295,10 +300,10 @@ def test_a_broker_that_is_forgotten_while_it_lives_comes_back(machines: Machines
     assert after.epoch > before.epoch
 
 
-def test_a_follower_that_was_cut_off_is_back_soon_after(machines: Machines) -> None:
-    """A connection attempt that began while the way was cut does not keep it away."""
+def test_follower_rejoins_the_isr_soon_after_a_network_partition_heals(machines: Machines) -> None:
+    """A connection attempt that began during the partition must not delay it."""
     leader = machines.partition().leader
-    follower = next(one for one in IDS if one not in (leader, machines.controller))
+    follower = next(node_id for node_id in IDS if node_id not in (leader, machines.controller))
     for other in IDS:
         if other != follower:
             machines.wires.part(machines[follower].host, machines[other].host)
@@ -311,7 +316,7 @@ def test_a_follower_that_was_cut_off_is_back_soon_after(machines: Machines) -> N
 
 
 def test_a_full_disk_of_a_follower_holds_nobody_up_for_long(machines: Machines) -> None:
-    follower = next(one for one in IDS if one != machines.partition().leader)
+    follower = next(node_id for node_id in IDS if node_id != machines.partition().leader)
     storage = machines[follower].storage
     storage.capacity_bytes = storage.used_bytes
     codes = [machines.produce(timeout_ms=1000) for _ in range(3)]

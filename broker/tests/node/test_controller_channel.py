@@ -1,4 +1,4 @@
-"""The way to the active controller: from every broker, while it moves, and when there is none."""
+"""Tests of the channel through which brokers reach the active controller: normally, during a failover, and without one."""
 
 import pytest
 from tinykraft.node.controller_channel import _envelope, _opened
@@ -35,7 +35,7 @@ def create(name: str, timeout_ms: int = 10_000) -> CreateTopicsRequest:
 
 
 def submit(machines: Machines, node_id: int, request: Request, version: int) -> list[Outcome]:
-    """Where the response to what a broker's handler asks comes."""
+    """Submit a request through a broker's channel, and return the list that receives the response."""
     responses: list[Outcome] = []
     machines[node_id].broker.channel.submit(request, version, responses.append)
     return responses
@@ -60,7 +60,7 @@ def test_every_broker_finds_the_controller(started: Machines, node_id: int) -> N
     assert codes(again) == ["TOPIC_ALREADY_EXISTS"], "an old version of the request is answered in it"
 
 
-def test_what_a_broker_asks_for_itself(started: Machines) -> None:
+def test_each_broker_gets_its_own_block_of_producer_ids(started: Machines) -> None:
     starts = []
     for node_id in IDS:
         known = started[node_id].registration
@@ -75,9 +75,9 @@ def test_what_a_broker_asks_for_itself(started: Machines) -> None:
 @pytest.mark.parametrize(
     "gone", ["the broker's way to it", "the controller itself"], ids=["a connection that is cut", "a controller that dies"]
 )
-def test_a_request_outlives_the_move_of_the_controller(machines: Machines, gone: str) -> None:
+def test_request_is_retried_after_a_lost_connection_or_a_failover(machines: Machines, gone: str) -> None:
     controller = machines.controller
-    asking = next(one for one in IDS if one != controller)
+    asking = next(node_id for node_id in IDS if node_id != controller)
     machines.create("first")
     responses = submit(machines, asking, create("second"), 7)
     if gone == "the controller itself":
@@ -100,7 +100,7 @@ def test_a_request_outlives_the_move_of_the_controller(machines: Machines, gone:
     ],
     ids=lambda request: type(request).__name__,
 )
-def test_without_a_controller_the_requests_own_time_counts(machines: Machines, request_: Request) -> None:
+def test_without_a_controller_a_request_fails_after_its_own_timeout(machines: Machines, request_: Request) -> None:
     machines[2].kill()
     machines[3].kill()
     machines.run(5000)
@@ -112,11 +112,11 @@ def test_without_a_controller_the_requests_own_time_counts(machines: Machines, r
     parts = next(
         (getattr(response, name) for name in ("topics", "responses", "results") if getattr(response, name, None)), [response]
     )
-    assert [one.error_code for one in parts] == [ErrorCode.REQUEST_TIMED_OUT]
+    assert [part.error_code for part in parts] == [ErrorCode.REQUEST_TIMED_OUT]
 
 
 @pytest.mark.full
-def test_a_broker_hears_at_once_that_nobody_decides(machines: Machines) -> None:
+def test_brokers_own_request_gets_not_controller_without_a_controller(machines: Machines) -> None:
     machines[2].kill()
     machines[3].kill()
     machines.run(5000)
@@ -127,10 +127,10 @@ def test_a_broker_hears_at_once_that_nobody_decides(machines: Machines) -> None:
     assert response.error_code == ErrorCode.NOT_CONTROLLER
 
 
-def test_a_heartbeat_waits_for_nobody_elses_answer(machines: Machines) -> None:
-    """The controller's disk is slow, and so is one of the others': what clients ask for takes its time."""
+def test_heartbeat_does_not_wait_behind_a_slow_client_request(machines: Machines) -> None:
+    """Two of the three disks are slow, so requests that need a commit take seconds."""
     controller = machines.controller
-    asking, other = (one for one in IDS if one != controller)
+    asking, other = (node_id for node_id in IDS if node_id != controller)
     for slow in (controller, other):
         machines[slow].storage.fsync_delay_ms = 3000
     made = submit(machines, asking, create("t"), 7)
@@ -144,7 +144,7 @@ def test_a_heartbeat_waits_for_nobody_elses_answer(machines: Machines) -> None:
     assert codes(made) == ["NONE"]
 
 
-def test_a_refusal_of_a_later_release_is_a_response() -> None:
+def test_unknown_error_code_becomes_unknown_server_error() -> None:
     response = _opened(AllocateProducerIdsRequest(broker_id=1, broker_epoch=1), 0, EnvelopeResponse(error_code=30_000))
     assert isinstance(response, AllocateProducerIdsResponse)
     assert response.error_code == ErrorCode.UNKNOWN_SERVER_ERROR

@@ -1,4 +1,4 @@
-"""`__consumer_offsets` as the group coordinator sees it: its making, its partitions, what is written and read again."""
+"""Tests of `NodeCoordinatorLog`, through which the group coordinator creates, writes and reads `__consumer_offsets`."""
 
 import pytest
 from tinykraft.log.disk_reserve import RESERVE_FILE
@@ -27,25 +27,25 @@ def made(machine: Machine, **settings: str) -> tuple[Broker, NodeCoordinatorLog]
     return broker, log
 
 
-def test_a_topic_that_cannot_be_made_is_told_of_once(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
+def test_failure_to_create_the_topic_is_logged_once(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
     _, log = made(machine, offsets_topic_replication_factor="3")
     log.ensure_topic()
     machine.run()
-    (said,) = [message for message in caplog.messages if CONSUMER_OFFSETS in message]
-    assert "no group coordinator is available" in said
-    assert "only 1 broker(s) are registered" in said
-    assert said.endswith("(offsets.topic.replication.factor=3)")
+    (line,) = [message for message in caplog.messages if CONSUMER_OFFSETS in message]
+    assert "no group coordinator is available" in line
+    assert "only 1 broker(s) are registered" in line
+    assert line.endswith("(offsets.topic.replication.factor=3)")
 
 
 def append(log: NodeCoordinatorLog, *records: tuple[bytes, bytes | None], partition: int = 0, epoch: int = 0) -> ErrorCode:
-    """What becomes of it, alone in its partition: the only replica has committed it at once."""
+    """Append a batch and return the error code. With a single replica it is committed at once."""
     try:
         log.append(partition, epoch, build_batch(records))
     except KafkaError as error:
         return error.code
-    told: list[ErrorCode] = []
-    log.when_committed(partition, told.append)
-    (code,) = told
+    outcomes: list[ErrorCode] = []
+    log.when_committed(partition, outcomes.append)
+    (code,) = outcomes
     return code
 
 
@@ -70,7 +70,7 @@ def test_the_topic_is_made_once_with_its_settings(machine: Machine) -> None:
     assert broker.metadata.image.topics[CONSUMER_OFFSETS] is topic
 
 
-def test_a_topic_that_could_not_be_made_is_asked_for_again(machine: Machine) -> None:
+def test_topic_creation_is_retried_after_a_failure(machine: Machine) -> None:
     broker = machine.start()
     log = offsets_log(broker)
     machine.storage.remove(f"/data/{RESERVE_FILE}")
@@ -84,13 +84,13 @@ def test_a_topic_that_could_not_be_made_is_asked_for_again(machine: Machine) -> 
     assert log.partition_count() == 2
 
 
-def test_this_node_leads_its_partitions(machine: Machine) -> None:
+def test_single_node_leads_all_partitions(machine: Machine) -> None:
     _, log = made(machine)
     assert [log.leader_id(partition) for partition in (0, 1)] == [1, 1]
     assert log.is_leader(0)
 
 
-def test_what_is_appended_is_read_in_order_and_after_a_restart(machine: Machine) -> None:
+def test_appended_records_are_read_in_order_also_after_a_restart(machine: Machine) -> None:
     broker, log = made(machine)
     assert append(log, (b"k1", b"v1"), (b"k2", None)) is ErrorCode.NONE
     assert append(log, (b"k1", b"v2")) is ErrorCode.NONE
@@ -104,7 +104,7 @@ def test_what_is_appended_is_read_in_order_and_after_a_restart(machine: Machine)
     assert read(again, 1) == [(b"other", b"partition")]
 
 
-def test_more_than_one_read_is_needed_for_much(machine: Machine) -> None:
+def test_log_larger_than_one_read_is_read_completely(machine: Machine) -> None:
     _, log = made(machine)
     expected = []
     for number in range(8):
@@ -114,7 +114,7 @@ def test_more_than_one_read_is_needed_for_much(machine: Machine) -> None:
     assert read(log) == expected
 
 
-def test_an_append_that_fails_is_told_and_leaves_nothing(machine: Machine) -> None:
+def test_failed_append_returns_its_error_and_writes_nothing(machine: Machine) -> None:
     _, log = made(machine)
     append(log, (b"k", b"v"))
     assert append(log, (b"k", bytes(2 * READ_BYTES))) is ErrorCode.MESSAGE_TOO_LARGE
@@ -128,12 +128,12 @@ def test_an_append_that_fails_is_told_and_leaves_nothing(machine: Machine) -> No
     assert read(log) == [(b"k", b"v"), (b"k", b"v3")]
 
 
-def test_everything_that_is_there_is_committed_on_one_node(machine: Machine) -> None:
+def test_append_is_committed_at_once_on_a_single_node(machine: Machine) -> None:
     _, log = made(machine)
     append(log, (b"k", b"v"))
-    told: list[bool] = []
-    log.on_commit(0, lambda: told.append(True))
-    assert told == [True]
+    outcomes: list[bool] = []
+    log.on_commit(0, lambda: outcomes.append(True))
+    assert outcomes == [True]
 
 
 def test_a_log_that_an_earlier_release_has_pruned_is_read_from_its_start(machine: Machine) -> None:
@@ -147,7 +147,7 @@ def test_a_log_that_an_earlier_release_has_pruned_is_read_from_its_start(machine
 
 
 @pytest.mark.parametrize("place", [8, 80], ids=["length", "value"])
-def test_whoever_loads_a_damaged_log_takes_what_there_is(machine: Machine, place: int) -> None:
+def test_damaged_log_still_yields_the_records_before_the_damage(machine: Machine, place: int) -> None:
     broker, log = made(machine)
     for number in range(5):
         append(log, (b"k", b"%d" % number))

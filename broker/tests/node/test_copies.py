@@ -1,4 +1,4 @@
-"""Directories that were copied and started elsewhere: the copy and the cluster that it came from leave each other alone."""
+"""Tests that a node started from a copied data directory does not disturb the cluster that the copy came from."""
 
 import posixpath
 
@@ -13,21 +13,21 @@ from .machines import IDS, Machine, Machines
 
 
 def voters(**hosts: tuple[int, ...]) -> str:
-    """By the letter that their hosts begin with: b for the originals, c for copies."""
-    return ",".join(f"{one}@{letter}{one}:9093" for letter, node_ids in hosts.items() for one in node_ids)
+    """Build controller.quorum.voters. Each keyword is the first letter of the hosts: b for originals, c for copies."""
+    return ",".join(f"{node_id}@{letter}{node_id}:9093" for letter, node_ids in hosts.items() for node_id in node_ids)
 
 
 def copy_of(original: Machines, node_ids: tuple[int, ...], quorum: str, directory: str = "/copy") -> Machines:
-    """Machines on the same wires, with the files of these nodes."""
+    """Return new machines on the same network, with copies of the files of these nodes."""
     copies = Machines(controller_quorum_voters=quorum, log_dirs=directory)
     copies.time, copies.wires = original.time, original.wires
     copies.client = SimulatedNetwork(original.wires, "client-of-copies")
-    copies.machines = {one: Machine(copies, one) for one in node_ids}
-    for one, copy in copies.machines.items():
-        copy.host = f"c{one}"
+    copies.machines = {node_id: Machine(copies, node_id) for node_id in node_ids}
+    for node_id, copy in copies.machines.items():
+        copy.host = f"c{node_id}"
         copy.network = SimulatedNetwork(original.wires, copy.host)
         copy._incarnations = 100
-        for path, content in original[one].storage.files().items():
+        for path, content in original[node_id].storage.files().items():
             target = directory + path.removeprefix("/data")
             copy.storage.make_directory(posixpath.dirname(target))
             copy.storage.write_atomically(target, content)
@@ -36,7 +36,7 @@ def copy_of(original: Machines, node_ids: tuple[int, ...], quorum: str, director
 
 def registrations(machines: Machines) -> dict[int, tuple[int, bool]]:
     known = machines[machines.controller].broker.metadata.image.brokers
-    return {node_id: (one.epoch, one.fenced) for node_id, one in known.items()}
+    return {node_id: (broker.epoch, broker.fenced) for node_id, broker in known.items()}
 
 
 @pytest.mark.full
@@ -46,21 +46,21 @@ def test_copies_and_their_clients_never_reach_the_original(
     machines: Machines, started: tuple[int, ...], quorum: tuple[int, ...], *, is_running: bool
 ) -> None:
     machines.create("u", (3, 1, 2))
-    for one in () if is_running else IDS:
-        machines[one].stop()
+    for node_id in () if is_running else IDS:
+        machines[node_id].stop()
     copies = copy_of(machines, started, voters(c=quorum))
     if not is_running:
-        for one in IDS:
-            machines[one].kill()
+        for node_id in IDS:
+            machines[node_id].kill()
         machines.start()
     lines: list[str] = []
     machines.wires.watch = lines.append
-    for one in started:
-        copies[one].start()
-    assert copies.until(lambda: any(one.ready for one in copies.up)) < 4000
-    first = next(one.node_id for one in copies.up if one.ready)
-    assert {one.host[0] for one in copies.ask(first, MetadataRequest(topics=None)).brokers} == {"c"}
-    copies.until(lambda: all(one.ready for one in copies.up))
+    for node_id in started:
+        copies[node_id].start()
+    assert copies.until(lambda: any(machine.ready for machine in copies.up)) < 4000
+    first = next(machine.node_id for machine in copies.up if machine.ready)
+    assert {broker.host[0] for broker in copies.ask(first, MetadataRequest(topics=None)).brokers} == {"c"}
+    copies.until(lambda: all(machine.ready for machine in copies.up))
     machines.run(1000)
     if started == IDS:
         copies.wait_until_in_sync()
@@ -78,7 +78,7 @@ def test_a_copy_does_not_join_the_quorum_of_the_original(machines: Machines, quo
         copy.start()
 
 
-def test_a_copy_is_known_after_a_power_cut(machines: Machines) -> None:
+def test_copy_is_detected_after_a_power_cut(machines: Machines) -> None:
     machines[2].kill("torn")
     with pytest.raises(DirectoryError, match="is a copy of"):
         copy_of(machines, (2,), voters(b=IDS))[2].start()
@@ -94,7 +94,7 @@ def test_a_backup_is_restored_in_the_place_of_its_node(machines: Machines) -> No
 
 @pytest.mark.full
 @pytest.mark.parametrize("content", [b"", b"\0\xff", b"[]", b'{"directory": 1, "formatted_ms": 1, "own": 1, "others": 1}'])
-def test_a_damaged_file_is_written_again(machines: Machines, content: bytes) -> None:
+def test_damaged_location_file_is_rewritten(machines: Machines, content: bytes) -> None:
     path = f"/data/{last_location.FILE}"
     written = machines[2].storage.read(path)
     machines[2].kill()
@@ -105,9 +105,9 @@ def test_a_damaged_file_is_written_again(machines: Machines, content: bytes) -> 
 
 @pytest.mark.full
 def test_a_second_process_does_not_take_the_registration_of_a_live_broker(machines: Machines) -> None:
-    """Not when its connections end, which look like those of the broker, and not from a controller that is new."""
+    """Neither when its connections end, which look like the broker's, nor after a controller failover."""
     controller = machines.controller
-    node_id = next(one for one in IDS if one != controller)
+    node_id = next(candidate for candidate in IDS if candidate != controller)
     before = registrations(machines)
     second = copy_of(machines, (node_id,), voters(b=IDS))[node_id]
     second.storage.remove(f"/copy/{last_location.FILE}")

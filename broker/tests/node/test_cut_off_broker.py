@@ -1,4 +1,4 @@
-"""A broker that reaches no other node does not keep the clients that still reach it from finding the others."""
+"""Tests that a broker that is cut off from the other nodes does not keep its clients from finding them."""
 
 import pytest
 from tinykraft_wire.client.exchange import RequestFailed
@@ -18,7 +18,7 @@ def cut_off(machines: Machines, node_id: int, *others: int) -> None:
     machines.run(SESSION_MS)
 
 
-def test_it_disconnects_a_client_that_looks_for_a_coordinator_until_it_is_back(machines: Machines) -> None:
+def test_isolated_broker_disconnects_find_coordinator_until_it_is_back(machines: Machines) -> None:
     cut_off(machines, 1, 2, 3)
     assert isinstance(machines.ask(1, FIND), RequestFailed)
     assert isinstance(machines.ask(2, FIND), FindCoordinatorResponse)
@@ -27,7 +27,7 @@ def test_it_disconnects_a_client_that_looks_for_a_coordinator_until_it_is_back(m
     assert isinstance(machines.ask(1, FIND), FindCoordinatorResponse)
 
 
-def test_it_goes_on_naming_the_leaders_that_it_cannot_reach(machines: Machines) -> None:
+def test_isolated_broker_keeps_naming_leaders_that_it_cannot_reach(machines: Machines) -> None:
     machines.create("led-by-2", replicas=(2, 3, 1))
     cut_off(machines, 1, 2, 3)
     for _ in range(20):

@@ -1,6 +1,6 @@
-"""Orders of events that are easily got wrong: two of three die at once, and one comes back; ports close while others open.
+"""Tests of error-prone failure sequences in a simulated cluster, such as two of three brokers dying and one returning.
 
-Whatever the order: service returns within a bound, and nothing that was acknowledged is lost.
+In every order, service must resume within a time limit, and no acknowledged record may be lost.
 """
 
 from itertools import cycle, permutations
@@ -20,12 +20,12 @@ def end(machines: Machines, node_id: int) -> int:
     return int(log.log_end_offset)
 
 
-def cut_off(machines: Machines, one: int, *others: int) -> None:
-    """Nothing gets through between them, and what they had between them ends."""
+def cut_off(machines: Machines, node_id: int, *others: int) -> None:
+    """Partition a node from the others, and end their connections."""
     for other in others:
-        machines.wires.part(machines[one].host, machines[other].host)
-        machines.wires.part(machines[other].host, machines[one].host)
-        machines.wires.cut_connections(machines[one].host, machines[other].host)
+        machines.wires.part(machines[node_id].host, machines[other].host)
+        machines.wires.part(machines[other].host, machines[node_id].host)
+        machines.wires.cut_connections(machines[node_id].host, machines[other].host)
 
 
 # Two of three at once.
@@ -36,7 +36,7 @@ def cut_off(machines: Machines, one: int, *others: int) -> None:
 @pytest.mark.parametrize(
     ("survivor", "first", "last", "mode"), [(*order, mode) for order, mode in zip(permutations(IDS), cycle(["process", "torn"]))]
 )
-def test_two_of_three_die_in_the_same_moment_and_one_comes_back(
+def test_no_record_is_lost_when_two_of_three_die_and_one_returns(
     machines: Machines, survivor: int, first: int, last: int, mode: str
 ) -> None:
     """The survivor is no majority: it decides nothing, and may not know what the others have committed."""
@@ -53,8 +53,8 @@ def test_two_of_three_die_in_the_same_moment_and_one_comes_back(
         lambda: machines.partition().leader in (survivor, first) and sorted(machines.partition().isr) == sorted((survivor, first))
     )
     assert took <= SERVED_MS
-    # The leader hears of its new ISR last, when the other one has heard first. And the one that is back leaves the ISR once more
-    # when it registers: what is written right before that is appended, and said to be.
+    # The leader may learn of its new ISR last, and the restarted broker leaves the ISR once more when it registers. A write just
+    # before that is appended, and gets NOT_ENOUGH_REPLICAS_AFTER_APPEND.
     responses: list[ErrorCode] = []
 
     def is_taken() -> bool:
@@ -62,23 +62,23 @@ def test_two_of_three_die_in_the_same_moment_and_one_comes_back(
         return responses[-1] is ErrorCode.NONE
 
     assert machines.until(is_taken) <= SERVED_MS
-    written = acknowledged + sum(one in (ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND) for one in responses)
+    written = acknowledged + sum(code in (ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND) for code in responses)
     assert end(machines, machines.partition().leader) == written, "nothing acknowledged is lost, nothing is there twice"
     machines.start(last)
     assert machines.wait_until_in_sync() <= SERVED_MS
     machines.run(1000)
-    assert {end(machines, one) for one in IDS} == {written}
+    assert {end(machines, node_id) for node_id in IDS} == {written}
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("survivor", IDS)
-def test_what_was_asked_of_the_survivor_is_answered_when_another_one_is_back(machines: Machines, survivor: int) -> None:
-    """A commit of which it has not heard keeps nobody waiting for ever."""
-    others = [one for one in IDS if one != survivor]
+def test_survivor_accepts_writes_again_when_a_second_broker_returns(machines: Machines, survivor: int) -> None:
+    """A commit that the survivor has not heard of must not block requests forever."""
+    others = [node_id for node_id in IDS if node_id != survivor]
     machines.create("u", (survivor, *others))
     machines.wait_until_in_sync("u")
-    for one in others:
-        machines[one].kill()
+    for node_id in others:
+        machines[node_id].kill()
     assert machines.produce("u", timeout_ms=1000) is ErrorCode.REQUEST_TIMED_OUT
     machines.start(others[0])
     machines.until(lambda: len(machines.partition("u").isr) == 2)
@@ -88,12 +88,12 @@ def test_what_was_asked_of_the_survivor_is_answered_when_another_one_is_back(mac
 # FailureDetector.
 
 
-def test_it_comes_back_while_it_is_being_fenced(machines: Machines) -> None:
+def test_broker_can_restart_while_its_fencing_is_being_committed(machines: Machines) -> None:
     """Its fence is decided and not yet committed when its next incarnation registers."""
     controller = machines.controller
-    victim, other = (one for one in IDS if one != controller)
-    for one in (controller, other):
-        machines[one].storage.fsync_delay_ms = 400
+    victim, other = (node_id for node_id in IDS if node_id != controller)
+    for node_id in (controller, other):
+        machines[node_id].storage.fsync_delay_ms = 400
     machines[victim].kill()
     active = machines[controller].broker.controller
     machines.until(lambda: active._image.brokers[victim].fenced)
@@ -109,10 +109,10 @@ def test_it_comes_back_while_it_is_being_fenced(machines: Machines) -> None:
 
 
 @pytest.mark.full
-def test_a_node_that_only_the_controller_cannot_reach(machines: Machines) -> None:
-    """It is fenced, for who is not heard cannot be relied on; clients are served, and it is back when the way is."""
+def test_node_that_only_the_controller_cannot_reach_is_replaced_and_rejoins(machines: Machines) -> None:
+    """It is fenced because its heartbeats do not arrive. Clients are served meanwhile."""
     controller = machines.controller
-    victim, other = (one for one in IDS if one != controller)
+    victim, other = (node_id for node_id in IDS if node_id != controller)
     machines.create("u", (victim, other, controller))
     machines.wait_until_in_sync("u")
     assert machines.produce("u") is ErrorCode.NONE
@@ -124,16 +124,16 @@ def test_a_node_that_only_the_controller_cannot_reach(machines: Machines) -> Non
     assert machines.wait_until_in_sync("u") <= 2 * SERVED_MS
     assert machines.produce("u") is ErrorCode.NONE
     machines.run(1000)
-    logs = [machines[one].broker.services.replicas.find("u", 0).log.log_end_offset for one in IDS]
+    logs = [machines[node_id].broker.services.replicas.find("u", 0).log.log_end_offset for node_id in IDS]
     assert logs == [3, 3, 3]
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("again", [False, True], ids=["stays dead", "is back at once"])
-def test_the_dead_one_is_the_controller(machines: Machines, *, again: bool) -> None:
-    """Who fences has to be elected first; it leads the partition as well, and may be back before it is fenced."""
+def test_partition_fails_over_when_its_leader_was_the_active_controller(machines: Machines, *, again: bool) -> None:
+    """A new controller must be elected before it can fence the dead node, which may be back by then."""
     controller = machines.controller
-    others = [one for one in IDS if one != controller]
+    others = [node_id for node_id in IDS if node_id != controller]
     machines.create("u", (controller, *others))
     machines.wait_until_in_sync("u")
     assert machines.produce("u") is ErrorCode.NONE
@@ -150,7 +150,7 @@ def test_the_dead_one_is_the_controller(machines: Machines, *, again: bool) -> N
         machines.start(controller)
     assert machines.wait_until_in_sync("u") <= SERVED_MS
     machines.run(1000)
-    logs = [machines[one].broker.services.replicas.find("u", 0).log.log_end_offset for one in IDS]
+    logs = [machines[node_id].broker.services.replicas.find("u", 0).log.log_end_offset for node_id in IDS]
     assert logs == [2, 2, 2]
 
 
@@ -159,14 +159,14 @@ def test_the_dead_one_is_the_controller(machines: Machines, *, again: bool) -> N
 
 @pytest.mark.full
 @pytest.mark.parametrize("mode", ["process", "torn"])
-def test_a_stop_without_a_quorum_says_nothing_about_logs_that_nobody_has_opened(machines: Machines, mode: str) -> None:
-    """The next start must check them as if this one had not been."""
-    for one in IDS:
-        machines[one].broker.logs.flush_soon()
-        machines[one].broker.services.replicas.checkpoint_high_watermarks()
+def test_stop_before_the_logs_were_opened_keeps_them_marked_for_recovery(machines: Machines, mode: str) -> None:
+    """Without a quorum the node opens no logs, so the next start must still check them."""
+    for node_id in IDS:
+        machines[node_id].broker.logs.flush_soon()
+        machines[node_id].broker.services.replicas.checkpoint_high_watermarks()
     machines.run(1000)
-    for one in IDS:
-        machines[one].kill("torn" if mode == "torn" else "process")
+    for node_id in IDS:
+        machines[node_id].kill("torn" if mode == "torn" else "process")
     alone = machines[IDS[0]]
     before = checkpoints(alone)
     assert all(b"\nt 0 1\n" in content for content in before.values())
@@ -178,12 +178,12 @@ def test_a_stop_without_a_quorum_says_nothing_about_logs_that_nobody_has_opened(
 
 
 @pytest.mark.full
-def test_a_stop_without_a_quorum_leaves_a_clean_stop_as_clean(machines: Machines) -> None:
-    for one in IDS:
-        machines[one].broker.logs.flush_soon()
+def test_stop_before_the_logs_were_opened_keeps_the_clean_shutdown_marker(machines: Machines) -> None:
+    for node_id in IDS:
+        machines[node_id].broker.logs.flush_soon()
     machines.run(1000)
-    for one in IDS[1:]:
-        machines[one].kill()
+    for node_id in IDS[1:]:
+        machines[node_id].kill()
     alone = machines[IDS[0]]
     alone.stop()
     before = checkpoints(alone)
@@ -196,28 +196,28 @@ def test_a_stop_without_a_quorum_leaves_a_clean_stop_as_clean(machines: Machines
 
 
 def checkpoints(machine: Machine) -> dict[str, bytes]:
-    """What the last incarnation has noted of each partition."""
+    """Return the content of the recovery point and high watermark checkpoints."""
     return {name: machine.storage.read(f"/data/{name}") for name in (RECOVERY_POINTS, HIGH_WATERMARKS)}
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("intact", IDS)
 @pytest.mark.parametrize("away", ["cut off", "stopped"])
-def test_the_only_intact_replica_is_away_while_the_others_restart(machines: Machines, intact: int, away: str) -> None:
+def test_partition_waits_for_the_only_intact_replica_while_the_others_restart(machines: Machines, intact: int, away: str) -> None:
     """It must leave the ISR after one of the others: then it is an eligible leader replica, and the partition waits for it."""
-    first, second = restarted = [machines[one] for one in IDS if one != intact]
-    for one in restarted:
-        one.kill("torn")
+    first, second = restarted = [machines[node_id] for node_id in IDS if node_id != intact]
+    for machine in restarted:
+        machine.kill("torn")
     if away == "stopped":
         machines[intact].stop()
     else:
         cut_off(machines, intact, first.node_id, second.node_id)
     # No controller is elected until both consider the third one dead.
     cut_off(machines, first.node_id, second.node_id)
-    for one in restarted:
-        one.start()
-        one.broker.failure_detector.suspect(intact)
-    machines.until(lambda: all(intact in one.broker.failure_detector.recently_closed() for one in restarted))
+    for machine in restarted:
+        machine.start()
+        machine.broker.failure_detector.suspect(intact)
+    machines.until(lambda: all(intact in machine.broker.failure_detector.recently_closed() for machine in restarted))
     machines.wires.mend(first.host, second.host)
     machines.wires.mend(second.host, first.host)
     machines.until(lambda: first.ready and second.ready and intact not in machines.partition().isr)
@@ -226,4 +226,4 @@ def test_the_only_intact_replica_is_away_while_the_others_restart(machines: Mach
         machines[intact].start()
     machines.wires.heal()
     machines.wait_until_in_sync()
-    assert [end(machines, one) for one in IDS] == [1, 1, 1]
+    assert [end(machines, node_id) for node_id in IDS] == [1, 1, 1]

@@ -1,4 +1,4 @@
-"""DeleteRecords in a cluster: answered when every live replica begins there, and what was deleted does not come back."""
+"""Tests of DeleteRecords in a simulated cluster: it waits for every live replica, and deleted records do not come back."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -32,18 +32,18 @@ def pause(machines: Machines, node_id: int) -> None:
 
 
 def starts(machines: Machines) -> list[int]:
-    """Where the replicas begin that are up."""
-    return [one.broker.services.replicas.find("t", 0).log.log_start_offset for one in machines.up]
+    """Return the log start offset of each running replica."""
+    return [machine.broker.services.replicas.find("t", 0).log.log_start_offset for machine in machines.up]
 
 
-def test_every_replica_has_followed_when_it_is_answered(three: Machines) -> None:
+def test_response_comes_after_every_replica_has_deleted(three: Machines) -> None:
     assert delete(three, 3) == (ErrorCode.NONE, 3)
     assert starts(three) == [3, 3, 3]
 
 
 def test_a_replica_that_is_silent_is_waited_for_until_it_is_fenced(three: Machines) -> None:
     leader = three.partition().leader
-    silent = next(one for one in IDS if one not in (leader, three.controller))
+    silent = next(node_id for node_id in IDS if node_id not in (leader, three.controller))
     pause(three, silent)
     assert delete(three, 2, timeout_ms=300) == (ErrorCode.REQUEST_TIMED_OUT, 0)
     assert delete(three, 3, timeout_ms=50_000) == (ErrorCode.NONE, 3)
@@ -53,32 +53,32 @@ def test_a_replica_that_is_silent_is_waited_for_until_it_is_fenced(three: Machin
     three.until(lambda: starts(three) == [3, 3, 3])
 
 
-def test_another_leader_means_asking_again(three: Machines) -> None:
+def test_pending_deletion_fails_when_the_leader_changes(three: Machines) -> None:
     leader = three.partition().leader
-    for one in IDS:
-        if one != leader:
-            pause(three, one)
+    for node_id in IDS:
+        if node_id != leader:
+            pause(three, node_id)
     partition = three[leader].broker.services.replicas.find("t", 0)
-    told: list[ErrorCode] = []
+    codes: list[ErrorCode] = []
     three[leader].broker.services.replicas.delete_before(partition, 1)
-    three[leader].broker.services.replicas.when_deleted(partition, 10_000, told.append)
-    assert told == []
+    three[leader].broker.services.replicas.when_deleted(partition, 10_000, codes.append)
+    assert codes == []
     partition.follow(three.partition())
-    assert told == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert codes == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("others", ["asked", "idle"])
-def test_what_was_deleted_is_gone_after_all_have_died(three: Machines, others: str) -> None:
-    """The leader notes the start at once, its followers with their next flush."""
+def test_deleted_records_stay_deleted_after_all_brokers_crash(three: Machines, others: str) -> None:
+    """The leader stores the new start offset at once, and followers with their next flush."""
     assert delete(three, 3) == (ErrorCode.NONE, 3)
     if others == "idle":
         three.run(200_000)
     else:
         three.run(100)
     leader = three.partition().leader
-    for one in IDS:
-        three[one].kill()
+    for node_id in IDS:
+        three[node_id].kill()
     three.start()
     found = dict(zip(IDS, starts(three), strict=True))
     assert found[leader] == 3

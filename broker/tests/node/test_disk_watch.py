@@ -1,4 +1,4 @@
-"""A disk that hangs is noticed, one that is only slow is not taken for it."""
+"""Tests of `DiskWatch`, which fails the log directory when fsyncs hang, but not when they are merely slow."""
 
 import errno
 
@@ -35,14 +35,14 @@ def world() -> World:
     return World()
 
 
-def test_a_disk_that_nobody_uses_does_not_hang(world: World) -> None:
+def test_idle_disk_is_not_reported(world: World) -> None:
     world.run(10 * HANGS_MS)
     world.fsync(HANGS_MS - CHECK_MS)
     world.run(10 * HANGS_MS)
     assert world.failures == []
 
 
-def test_a_disk_that_never_answers(world: World) -> None:
+def test_hanging_fsync_is_reported_once(world: World) -> None:
     world.run(5 * HANGS_MS)
     world.fsync(100 * HANGS_MS)
     world.run(HANGS_MS - CHECK_MS)
@@ -55,8 +55,8 @@ def test_a_disk_that_never_answers(world: World) -> None:
     assert len(world.failures) == 1
 
 
-def test_a_disk_that_moves_slowly_has_its_time(world: World) -> None:
-    """A long line of slow fsyncs is none that hangs."""
+def test_queue_of_slow_fsyncs_is_not_reported(world: World) -> None:
+    """Each fsync completes within the limit, although the whole queue takes much longer."""
     for _ in range(20):
         world.fsync(HANGS_MS // 2)
     world.run(11 * HANGS_MS)
@@ -71,7 +71,7 @@ def test_a_lane_that_moves_does_not_hide_one_that_hangs(world: World) -> None:
     assert len(world.failures) == 1
 
 
-def test_stopped_it_says_nothing(world: World) -> None:
+def test_stopped_watch_reports_nothing(world: World) -> None:
     world.fsync(100 * HANGS_MS)
     world.watch.stop()
     world.run(10 * HANGS_MS)

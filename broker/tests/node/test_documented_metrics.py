@@ -1,4 +1,4 @@
-"""docs/metrics.md and the dashboard beside it name what brokers serve, and the page leaves nothing out."""
+"""Checks docs/metrics.md and the Grafana dashboard against the metrics that a simulated broker really serves."""
 
 import json
 import re
@@ -28,18 +28,18 @@ def names(served: ScrapedMetrics) -> set[str]:
     return {sample.partition("{")[0] for sample in served}
 
 
-def test_the_page_names_what_is_served(served: ScrapedMetrics) -> None:
+def test_docs_list_exactly_the_served_metrics(served: ScrapedMetrics) -> None:
     documented = set(NAME.findall((DOCS / "metrics.md").read_text()))
     summaries = {name for name, kind in served.families.items() if kind == "summary"}
     parts = {f"{name}{part}" for name in summaries for part in ("_sum", "_count")}
     assert documented == names(served) - parts
 
 
-def test_the_dashboard_asks_for_what_is_served(served: ScrapedMetrics) -> None:
+def test_dashboard_queries_only_served_metrics(served: ScrapedMetrics) -> None:
     dashboard = json.loads((DOCS / "grafana-brokers.json").read_text())
     asked = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
-    asked += [one["query"]["query"] for one in dashboard["templating"]["list"] if one["type"] == "query"]
-    assert all(NAME.search(one) for one in asked)
-    assert {name for one in asked for name in NAME.findall(one)} <= names(served)
-    for label, value in {found for one in asked for found in re.findall(r'(\w+)="([^"]+)"', one)}:
+    asked += [variable["query"]["query"] for variable in dashboard["templating"]["list"] if variable["type"] == "query"]
+    assert all(NAME.search(query) for query in asked)
+    assert {name for query in asked for name in NAME.findall(query)} <= names(served)
+    for label, value in {found for query in asked for found in re.findall(r'(\w+)="([^"]+)"', query)}:
         assert any(f"{label}={value}" in sample for sample in served), f"no sample has {label}={value}"

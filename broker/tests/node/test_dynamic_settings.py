@@ -1,4 +1,4 @@
-"""Broker settings that are changed at run time take effect, on the brokers that they are meant for, and after a restart."""
+"""Tests that broker settings changed at run time take effect on the intended brokers, also after a restart."""
 
 import pytest
 from tinykraft.client import ClientConnection
@@ -39,14 +39,14 @@ def described(machines: Machines, node_id: int, name: str) -> tuple[str, int]:
 
 
 @pytest.mark.full
-def test_the_backoff_of_the_cleaner(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cleaner_backoff_changes_per_broker_and_cluster_wide(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     cleaned: list[LogManager] = []
     monkeypatch.setattr(LogCleaner, "clean", lambda self, high_watermark_of: cleaned.append(self._logs))
 
     def rounds() -> list[int]:
         cleaned.clear()
         machines.run(1000)
-        return [cleaned.count(machines[one].broker.logs) for one in IDS]
+        return [cleaned.count(machines[node_id].broker.logs) for node_id in IDS]
 
     assert alter(machines, "", {BACKOFF: "500"}) is alter(machines, "2", {BACKOFF: "100"}) is ErrorCode.NONE
     assert rounds() == [2, 10, 2]
@@ -59,7 +59,7 @@ def test_the_backoff_of_the_cleaner(machines: Machines, monkeypatch: pytest.Monk
     assert rounds() == [0, 10, 0]
 
 
-def test_the_limit_of_connections(machines: Machines) -> None:
+def test_lowering_max_connections_closes_the_excess_connections(machines: Machines) -> None:
     lost: list[str] = []
     for _ in range(5):
         connection = ClientConnection(machines.client, machines.time, machines[3].host, 9092, "client", on_lost=lost.append)
@@ -69,7 +69,7 @@ def test_the_limit_of_connections(machines: Machines) -> None:
     assert len(lost) == 3
 
 
-def test_the_expiration_of_producers(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_changed_producer_id_expiration_is_used(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     ages: list[int] = []
     monkeypatch.setattr(LogManager, "expire_producers", lambda self, expiration_ms: ages.append(expiration_ms))
     monkeypatch.setattr("tinykraft.node.upkeep.PRODUCER_EXPIRATION_CHECK_MS", PRODUCER_EXPIRATION_CHECK_MS // 1000)
@@ -109,7 +109,9 @@ def test_settings_without_effect_are_logged_and_survive_a_restart(machines: Mach
         ({"log.cleaner.min.compaction.lag.ms": "9", "log.cleaner.max.compaction.lag.ms": "8"}, "INVALID_CONFIG"),
     ],
 )
-def test_what_is_accepted_is_described(machines: Machines, settings: dict[str, str], code: str) -> None:
+def test_accepted_settings_are_described_and_rejected_ones_are_not_stored(
+    machines: Machines, settings: dict[str, str], code: str
+) -> None:
     assert alter(machines, "1", {**settings}).name == code
     if code == "NONE":
         assert {name: described(machines, 1, name)[0] for name in settings} == settings

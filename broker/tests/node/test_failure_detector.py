@@ -1,4 +1,7 @@
-"""The failure detector: who has died is found out at once, who is only slow or there again is not taken for dead."""
+"""Tests of `FailureDetector`, which probes a node's port after its connections end, on a fake network.
+
+A dead node must be detected quickly, while a slow or restarted one must not be declared dead.
+"""
 
 import asyncio
 import errno
@@ -20,7 +23,7 @@ from tinykraft.node.failure_detector import (
     FailureDetector,
 )
 
-# How long a death takes to be found out at most, when the port refuses.
+# The longest time to detect a dead node whose port refuses connections.
 WITHIN_MS = SECOND_PROBE_AFTER_MS + SECOND_PROBE_MS
 Made = tuple[ProtocolFactory, Callable[[OSError], None]]
 
@@ -37,14 +40,14 @@ class Transport(asyncio.BaseTransport):
 
 
 class World:
-    """Node 2 has an address; what becomes of each probe the test says."""
+    """Acts as the detector's network: the test opens or refuses each probe. `closed` lists the nodes declared dead."""
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
         self.probes: list[Made] = []
         self.addresses: list[tuple[str, int]] = []
         self.closed: list[int] = []
-        # The names that are being looked up; none wait as a rule.
+        # If true, name lookups wait in `lookups` until the test completes them.
         self.names_are_slow = False
         self.lookups: list[Callable[[], None]] = []
         self.failure_detector = FailureDetector(self, self.clock, {2: ("b2", 9093), 3: ("b3", 9093)}, self.closed.append)  # type: ignore[arg-type]
@@ -90,7 +93,7 @@ def world() -> World:
     return World()
 
 
-def test_two_refusals_mean_dead(world: World) -> None:
+def test_two_refused_probes_declare_the_node_dead(world: World) -> None:
     world.failure_detector.suspect(2)
     assert world.addresses == [("b2", 9093)]
     world.refuse()
@@ -113,8 +116,8 @@ def test_a_broker_that_is_no_voter_is_probed_as_well(world: World) -> None:
     assert world.addresses == [("b4", 9092), ("c4", 9092)]
 
 
-def test_a_timeout_is_a_result(world: World) -> None:
-    """A machine that is gone refuses nothing. It takes longer than a lost packet does."""
+def test_probe_timeout_declares_the_node_dead(world: World) -> None:
+    """A machine that is gone refuses nothing. The timeout is long enough to allow for a lost packet."""
     world.failure_detector.suspect(2)
     world.turn(UNREACHABLE_AFTER_MS - 1)
     assert (len(world.probes), world.closed) == (2, [])
@@ -126,7 +129,7 @@ def test_a_timeout_is_a_result(world: World) -> None:
     assert world.closed == [2], "what comes late tells nothing more"
 
 
-def test_a_timeout_behind_a_refusal(world: World) -> None:
+def test_timeout_after_a_refusal_declares_the_node_dead(world: World) -> None:
     """A container that ends: its process is gone, then its address."""
     world.failure_detector.suspect(2)
     world.refuse()
@@ -134,8 +137,8 @@ def test_a_timeout_behind_a_refusal(world: World) -> None:
     assert world.closed == [2]
 
 
-def test_a_timeout_behind_a_connection_that_was_cut(world: World) -> None:
-    """The network has ended it, and not the node: a refusal it was not."""
+def test_connection_reset_by_the_network_does_not_shorten_the_timeout(world: World) -> None:
+    """The network ended the connection, so it does not count as a refusal by the node."""
     world.failure_detector.suspect(2)
     world.open().connection_lost(ConnectionResetError())
     world.turn(UNREACHABLE_AFTER_MS - SECOND_PROBE_MS)
@@ -156,7 +159,7 @@ def test_a_response_that_was_not_read_in_time_is_no_timeout(world: World) -> Non
 
 
 @pytest.mark.parametrize("answer", ["open", "refused", "silent"])
-def test_one_short_probe_confirms_what_was_found(world: World, answer: str) -> None:
+def test_confirm_decides_with_one_short_probe(world: World, answer: str) -> None:
     world.die()
     world.closed.clear()
     world.failure_detector.confirm(2)
@@ -169,7 +172,7 @@ def test_one_short_probe_confirms_what_was_found(world: World, answer: str) -> N
     assert world.closed == world.failure_detector.recently_closed() == ([] if answer == "open" else [2])
 
 
-def test_a_name_that_is_looked_up_is_no_timeout(world: World) -> None:
+def test_name_lookup_does_not_count_towards_the_timeout(world: World) -> None:
     world.names_are_slow = True
     world.failure_detector.suspect(2)
     world.turn(RESOLVE_MS - 1)
@@ -195,7 +198,7 @@ def test_a_name_that_is_not_found_in_time_proves_nothing(world: World, late: boo
 
 
 @pytest.mark.parametrize("number", [socket.EAI_AGAIN, socket.EAI_NONAME, errno.EMFILE, errno.ENETUNREACH])
-def test_other_errors_prove_nothing(world: World, number: int) -> None:
+def test_local_and_dns_errors_do_not_declare_the_node_dead(world: World, number: int) -> None:
     for _ in range(3):
         world.failure_detector.suspect(2)
         world.refuse(number)
@@ -235,7 +238,7 @@ def test_probes_that_are_reset_after_a_wait_prove_nothing(world: World, is_dead:
     assert world.closed == ([2] if is_dead else [])
 
 
-def test_an_open_port(world: World) -> None:
+def test_open_port_means_the_node_is_alive(world: World) -> None:
     world.failure_detector.suspect(2)
     world.open()
     world.turn(STAYS_OPEN_MS)
@@ -244,8 +247,8 @@ def test_an_open_port(world: World) -> None:
     assert (world.closed, world.probes, world.failure_detector.recently_closed()) == ([], [], [])
 
 
-def test_the_second_probe_may_be_answered(world: World) -> None:
-    """A process that starts again is no dead one."""
+def test_node_that_accepts_the_second_probe_is_alive(world: World) -> None:
+    """A process that is restarting is not dead."""
     world.failure_detector.suspect(2)
     world.refuse()
     world.turn(WITHIN_MS // 2)
@@ -254,7 +257,7 @@ def test_the_second_probe_may_be_answered(world: World) -> None:
     assert world.closed == []
 
 
-def test_a_connection_that_ends_at_once_is_somebody_elses(world: World) -> None:
+def test_connections_that_end_at_once_count_as_refusals(world: World) -> None:
     """A proxy, or a listener that its dying process still has."""
     world.failure_detector.suspect(2)
     for _ in range(2):
@@ -264,7 +267,7 @@ def test_a_connection_that_ends_at_once_is_somebody_elses(world: World) -> None:
     assert world.closed == [2]
 
 
-def test_one_probe_at_a_time(world: World) -> None:
+def test_each_node_has_one_probe_at_a_time(world: World) -> None:
     for _ in range(5):
         world.failure_detector.suspect(2)
     assert len(world.probes) == 1
@@ -274,21 +277,21 @@ def test_one_probe_at_a_time(world: World) -> None:
     assert len(world.probes) == 2, "nobody knows where 9 is"
 
 
-def test_what_was_found_is_forgotten_after_a_while(world: World) -> None:
+def test_dead_status_expires(world: World) -> None:
     world.die()
     assert world.failure_detector.recently_closed() == [2]
     world.turn(CONSIDERED_DEAD_MS + 1)
     assert world.failure_detector.recently_closed() == []
 
 
-def test_who_is_heard_is_there(world: World) -> None:
+def test_message_from_a_node_clears_its_dead_status(world: World) -> None:
     world.die()
     world.failure_detector.heard(2)
     assert world.failure_detector.recently_closed() == []
 
 
 @pytest.mark.parametrize("refused", [False, True], ids=["first probe", "second probe"])
-def test_a_probe_from_before_its_return_is_not_held_against_it(world: World, refused: bool) -> None:
+def test_probe_started_before_a_node_returned_is_ignored(world: World, refused: bool) -> None:
     """It has another address now: the old one stays silent."""
     world.failure_detector.suspect(2)
     if refused:
@@ -310,11 +313,11 @@ def test_an_old_message_does_not_hide_a_death(world: World) -> None:
     assert world.closed == [2]
 
 
-def test_it_is_in_doubt_until_it_is_heard(world: World) -> None:
-    """From the end of its connections on, and as long as nobody opens."""
+def test_node_is_in_doubt_until_it_is_heard_or_accepts_a_probe(world: World) -> None:
+    """The doubt begins when its connections end."""
     assert not world.failure_detector.in_doubt(2)
     world.failure_detector.suspect(2)
-    assert [world.failure_detector.in_doubt(one) for one in (2, 3)] == [True, False]
+    assert [world.failure_detector.in_doubt(node_id) for node_id in (2, 3)] == [True, False]
     world.turn(UNREACHABLE_AFTER_MS)
     assert world.closed == [2] and world.failure_detector.in_doubt(2)
     world.failure_detector.heard(2)
@@ -326,7 +329,7 @@ def test_it_is_in_doubt_until_it_is_heard(world: World) -> None:
     assert not world.failure_detector.in_doubt(2)
 
 
-def test_stopped_it_says_nothing(world: World) -> None:
+def test_stopped_detector_neither_probes_nor_reports(world: World) -> None:
     world.failure_detector.suspect(2)
     world.failure_detector.stop()
     world.refuse()
@@ -335,8 +338,8 @@ def test_stopped_it_says_nothing(world: World) -> None:
     assert (world.closed, world.probes) == ([], [])
 
 
-def test_a_death_is_told_once(world: World, caplog: pytest.LogCaptureFixture) -> None:
-    """Whoever waits for a node that is not up, or not yet, does not hear of it with every try."""
+def test_death_is_logged_once_but_reported_every_time(world: World, caplog: pytest.LogCaptureFixture) -> None:
+    """A node that waits for a peer that is down must not log every attempt."""
     caplog.set_level(logging.WARNING)
 
     def closed() -> None:

@@ -1,4 +1,4 @@
-"""Which exceptions end a node, as the loops report them."""
+"""Tests of `FaultHandler`, the event loop's exception handler: which uncaught exceptions stop the node."""
 
 import errno
 
@@ -28,7 +28,9 @@ FULL = OSError(errno.EMFILE, "Too many open files")
         "a remark",
     ],
 )
-def test_what_ends_a_node(context: dict[str, object], *, ends: bool) -> None:
+def test_uncaught_exception_stops_the_node_unless_it_is_a_socket_or_metrics_error(
+    context: dict[str, object], *, ends: bool
+) -> None:
     reasons: list[str] = []
     handler = FaultHandler(reasons.append)
     for _ in range(2):

@@ -1,4 +1,4 @@
-"""flush.messages and flush.ms in whole brokers: what waits for an fsync, what does not, and what survives a power cut."""
+"""Tests of flush.messages and flush.ms in a simulated cluster: which writes wait for an fsync, and survive a power cut."""
 
 import pytest
 from tinykraft.client import ClientConnection
@@ -34,7 +34,7 @@ def log_of(machines: Machines, node_id: int) -> PartitionLog:
 
 
 def unflushed(machines: Machines) -> list[int]:
-    return [log_of(machines, one).log_end_offset - log_of(machines, one).persisted_end_offset for one in IDS]
+    return [log_of(machines, node_id).log_end_offset - log_of(machines, node_id).persisted_end_offset for node_id in IDS]
 
 
 def time_of_produce(machines: Machines, name: str = "t", acks: int = -1) -> int:
@@ -52,7 +52,7 @@ def send(machines: Machines, answers: list[Outcome], acks: int) -> None:
 
 
 def codes(answers: list[Outcome]) -> list[int]:
-    return [one.responses[0].partition_responses[0].error_code for one in answers if isinstance(one, ProduceResponse)]
+    return [outcome.responses[0].partition_responses[0].error_code for outcome in answers if isinstance(outcome, ProduceResponse)]
 
 
 @pytest.mark.full
@@ -68,19 +68,19 @@ def test_a_record_is_acknowledged_after_the_fsyncs(machines: Machines, slow: int
 
 
 @pytest.mark.full
-def test_a_power_cut_of_all_loses_nothing_with_the_setting_of_the_broker() -> None:
+def test_power_cut_of_all_brokers_loses_nothing_when_every_message_is_flushed() -> None:
     machines = Machines(log_flush_interval_messages="1")
     machines.start()
     machines.create()
     for _ in range(20):
         assert machines.produce() is ErrorCode.NONE
         assert unflushed(machines) == [0, 0, 0]
-    for one in IDS:
-        machines[one].kill("torn")
+    for node_id in IDS:
+        machines[node_id].kill("torn")
     machines.start()
     machines.until(lambda: machines.partition().leader >= 0)
     machines.wait_until_in_sync()
-    assert [log_of(machines, one).log_end_offset for one in IDS] == [20, 20, 20]
+    assert [log_of(machines, node_id).log_end_offset for node_id in IDS] == [20, 20, 20]
 
 
 @pytest.mark.full
@@ -116,10 +116,10 @@ def test_a_topic_without_the_setting_does_not_wait_for_one_with_it(machines: Mac
     assert responses == []
 
 
-def test_those_who_wait_go_on_when_the_setting_is_taken_back(machines: Machines) -> None:
+def test_waiting_producers_are_released_when_flush_messages_is_reset(machines: Machines) -> None:
     configure(machines, "flush.messages", "1")
-    for one in IDS:
-        machines[one].storage.delay_fsyncs(8000)
+    for node_id in IDS:
+        machines[node_id].storage.delay_fsyncs(8000)
     responses: list[Outcome] = []
     send(machines, responses, -1)
     send(machines, responses, 1)
@@ -129,7 +129,7 @@ def test_those_who_wait_go_on_when_the_setting_is_taken_back(machines: Machines)
     assert codes(responses) == [ErrorCode.NONE] * 2
 
 
-def test_flush_ms_bounds_the_age_of_what_is_not_fsynced_and_delays_nobody(machines: Machines) -> None:
+def test_flush_ms_limits_the_age_of_unsynced_records_without_delaying_producers(machines: Machines) -> None:
     assert unflushed(machines) == [1, 1, 1]
     configure(machines, "flush.ms", "400")
     assert unflushed(machines) == [0, 0, 0]

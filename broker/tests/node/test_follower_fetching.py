@@ -1,4 +1,4 @@
-"""Consumers that fetch from the replica in their rack (KIP-392), in a cluster on the virtual clock."""
+"""Tests of consumers that fetch from the replica in their own rack (KIP-392), in a simulated cluster."""
 
 from typing import Any
 
@@ -105,4 +105,4 @@ def test_a_follower_hides_open_transactions_and_names_aborted_ones(cluster: Movi
     assert (len(data.records), data.last_stable_offset, data.high_watermark) == (0, 1, 2)
     cluster.replicas(1).append_marker(cluster.replica(1), TxnMarker(7, 0, 0, committed=False))
     data = fetch(cluster, 2, "r2", 1, isolation_level=1, max_wait_ms=100)
-    assert [(one.producer_id, one.first_offset) for one in data.aborted_transactions] == [(7, 1)]
+    assert [(aborted.producer_id, aborted.first_offset) for aborted in data.aborted_transactions] == [(7, 1)]

@@ -1,4 +1,7 @@
-"""Brokers whose disks are full: they hand over what they can, stay readable, follow the metadata, and recover by themselves."""
+"""Tests of brokers with full disks in a simulated cluster: they hand over leadership, stay readable, and recover.
+
+The reserve is a file that a broker shrinks on a full disk, so that it can still store metadata.
+"""
 
 import pytest
 from tinykraft.log.disk_reserve import HEADROOM_BYTES, MIN_BYTES, RESERVE_FILE

@@ -1,4 +1,4 @@
-"""What is frozen in a large heap, and that frozen cycles are collected in the end."""
+"""Tests of `Freezer`, which calls `gc.freeze` on a large heap to keep collections short, and unfreezes it now and then."""
 
 from types import SimpleNamespace
 
@@ -14,7 +14,7 @@ def freezer():
 
 @pytest.fixture
 def collect(monkeypatch, freezer):
-    """A collection that begins and ends with these numbers of blocks; what the freezer did around it."""
+    """Simulate a collection that starts and ends with these numbers of allocated blocks; returns the freezer's calls."""
 
     def collect(before, after, generation=2):
         done = []

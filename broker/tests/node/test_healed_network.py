@@ -1,4 +1,4 @@
-"""A broker that was merely out of reach is not fenced once the network is whole again; a dead one is fenced as early as ever."""
+"""Tests that no live broker is fenced after a network partition that separated all nodes has healed."""
 
 from itertools import permutations
 
@@ -9,8 +9,8 @@ from .machines import IDS, Machines
 
 
 def fenced(machines: Machines) -> set[int]:
-    """By the newest decisions of the active controller."""
-    images = [one.broker.controller._image for one in machines.up if one.broker.controller.active]
+    """Return the fenced brokers according to the active controller, including uncommitted decisions."""
+    images = [machine.broker.controller._image for machine in machines.up if machine.broker.controller.active]
     return {node_id for image in images for node_id, known in image.brokers.items() if known.fenced}
 
 
@@ -18,10 +18,10 @@ def fenced(machines: Machines) -> set[int]:
 @pytest.mark.parametrize("connections", ["hang", "end"])
 @pytest.mark.parametrize("apart_ms", soak_after(2, [1200, 5300, 4000, 6600, 8000]))
 def test_nobody_is_fenced_after_all_were_cut_off(machines: Machines, apart_ms: int, connections: str) -> None:
-    for one, other in permutations(IDS, 2):
-        machines.wires.part(machines[one].host, machines[other].host)
+    for node_id, other in permutations(IDS, 2):
+        machines.wires.part(machines[node_id].host, machines[other].host)
         if connections == "end":
-            machines.wires.cut_connections(machines[one].host, machines[other].host)
+            machines.wires.cut_connections(machines[node_id].host, machines[other].host)
     machines.run(apart_ms)
     machines.wires.heal()
     for _ in range(1000):

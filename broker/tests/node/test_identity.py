@@ -1,4 +1,4 @@
-"""Whose directory it is: formatting, finding again, and refusing what belongs to others."""
+"""Tests of a data directory's identity (`meta.properties`): formatting it, and rejecting one of another cluster or node."""
 
 import pytest
 from tinykraft.clock.randomness import Randomness
@@ -32,13 +32,13 @@ def again(storage: SimulatedStorage, logs: LogManager) -> LogManager:
     "cluster_id",
     [CLUSTER, "MkU3OEVBNTcwNTJENDM2Qk", "abcdefghijklmnopqrstuv", "1", "a+b/c==", "a b: #1", "a\\n", "게시판🙂"],
 )
-def test_any_text_is_an_id_as_in_kafka(storage: SimulatedStorage, cluster_id: str) -> None:
+def test_any_printable_text_is_a_valid_cluster_id(storage: SimulatedStorage, cluster_id: str) -> None:
     format_directory(claimed(storage), storage, cluster_id, 7, Randomness(1))
     assert MetaProperties.parse(storage.files(surviving=True)["/data/meta.properties"], "/data").cluster_id == cluster_id
 
 
 @pytest.mark.parametrize("wrong", ["", " ", "a\nb", "\udcff", "x" * 1001], ids=range(5))
-def test_an_id_that_cannot_be_shown_is_refused(wrong: str) -> None:
+def test_unprintable_or_overlong_cluster_id_is_rejected(wrong: str) -> None:
     with pytest.raises(DirectoryError, match="it takes 1 to 1000 printable characters; `tinykraft random-uuid` makes one"):
         check_cluster_id(wrong)
 
@@ -65,7 +65,7 @@ def test_a_formatted_directory_is_not_formatted_again(storage: SimulatedStorage)
         format_directory(logs, storage, OTHER, 1, Randomness(1))
 
 
-def test_what_lies_in_a_directory_is_not_taken_over(storage: SimulatedStorage) -> None:
+def test_non_empty_directory_is_not_formatted(storage: SimulatedStorage) -> None:
     logs = claimed(storage)
     storage.make_directory("/data/lost+found")
     storage.make_directory("/data/photos")
@@ -75,7 +75,7 @@ def test_what_lies_in_a_directory_is_not_taken_over(storage: SimulatedStorage) -
     assert identify(logs, storage, None, 1, Randomness(1), alone=True).node_id == 1
 
 
-def test_a_wrong_id_formats_nothing(storage: SimulatedStorage) -> None:
+def test_invalid_cluster_id_formats_nothing(storage: SimulatedStorage) -> None:
     logs = claimed(storage)
     with pytest.raises(DirectoryError, match="the cluster id ' ' is not"):
         identify(logs, storage, " ", 1, Randomness(1), alone=True)
@@ -83,7 +83,9 @@ def test_a_wrong_id_formats_nothing(storage: SimulatedStorage) -> None:
     assert not storage.exists("/data/meta.properties")
 
 
-def test_the_directory_says_which_cluster_and_node_it_is_of(storage: SimulatedStorage, caplog: pytest.LogCaptureFixture) -> None:
+def test_formatted_directory_rejects_another_cluster_id_or_node_id(
+    storage: SimulatedStorage, caplog: pytest.LogCaptureFixture
+) -> None:
     caplog.set_level("INFO", "tinykraft.node")
     logs = claimed(storage)
     made = identify(logs, storage, None, 1, Randomness(1), alone=True)
@@ -104,8 +106,8 @@ def test_the_directory_says_which_cluster_and_node_it_is_of(storage: SimulatedSt
         identify(logs, storage, None, 2, Randomness(1), alone=True)
 
 
-def test_several_nodes_have_to_be_told_which_cluster_they_are(storage: SimulatedStorage) -> None:
-    """Each would choose an id of its own."""
+def test_multi_node_cluster_requires_a_cluster_id(storage: SimulatedStorage) -> None:
+    """Otherwise each node would generate a different one."""
     logs = claimed(storage)
     for nothing in (None, ""):
         with pytest.raises(DirectoryError, match=r"the cluster has several nodes: set CLUSTER_ID to the same id"):
@@ -126,6 +128,6 @@ def test_a_damaged_identity_is_refused(storage: SimulatedStorage) -> None:
         claimed(storage)
 
 
-def test_the_file_reads_as_it_was_written() -> None:
+def test_meta_properties_survive_a_round_trip() -> None:
     meta = MetaProperties(CLUSTER, 3, Randomness(5).uuid4())
     assert MetaProperties.parse(meta.render(), "/data") == meta

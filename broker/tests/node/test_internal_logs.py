@@ -1,4 +1,4 @@
-"""The logs of coordinators stay short on every replica, and a new coordinator finds in them what the old one knew."""
+"""Tests that compaction keeps `__consumer_offsets` short on every replica, and that a new coordinator loses no offsets."""
 
 import pytest
 from tinykraft.coordinator.journal import NO_PRODUCER, Producer
@@ -90,7 +90,7 @@ def test_plain_commits_are_compacted_without_waiting_for_the_cleaners_turn(machi
 
 
 @pytest.mark.full
-def test_markers_and_aborted_offsets_go_too(machine: Machine) -> None:
+def test_markers_and_aborted_offsets_are_compacted_too(machine: Machine) -> None:
     broker = started(machine)
     for number in range(COMMITS):
         transaction(broker, number)
@@ -134,7 +134,7 @@ def test_a_log_with_one_large_segment_becomes_short(machine: Machine) -> None:
     assert offsets(started(machine)) == {0: COMMITS - 1, 1: 5}
 
 
-def test_so_does_one_that_nobody_commits_to(machine: Machine) -> None:
+def test_idle_log_with_one_large_segment_is_compacted_too(machine: Machine) -> None:
     broker = started(machine, offsets_load_buffer_size=str(2**30))
     for number in range(COMMITS):
         commit(broker, 0, number)
@@ -147,7 +147,7 @@ def test_so_does_one_that_nobody_commits_to(machine: Machine) -> None:
 
 
 @pytest.mark.full
-def test_markers_that_were_cleaned_with_a_retention_of_a_day_go_as_soon(machine: Machine) -> None:
+def test_markers_with_a_delete_horizon_of_a_day_are_removed_early_too(machine: Machine) -> None:
     """As Apache Kafka leaves them."""
     broker = started(machine, broker_session_timeout_ms=str(24 * 3600_000))
     for number in range(2 * COMMITS):
@@ -171,7 +171,7 @@ def test_a_marker_is_fsynced_within_seconds(machine: Machine) -> None:
 
 
 @pytest.mark.full
-def test_followers_compact_and_one_that_was_away_finds_its_marker() -> None:
+def test_followers_compact_and_a_returning_one_still_gets_its_abort_marker() -> None:
     three = Three(offsets_topic_replication_factor="3", **SETTINGS)
     three.nodes[1].services.groups.ensure_topic()
 
@@ -246,7 +246,7 @@ def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() 
 
 
 @pytest.mark.full
-def test_the_markers_of_an_outage_go_soon_after_it() -> None:
+def test_markers_kept_during_an_outage_are_removed_soon_after_it() -> None:
     """Not only when as much has been written again."""
     three, leader, away = coordinated_by_three()
     three.kill(away)

@@ -1,4 +1,4 @@
-"""Fetches that claim to be a follower's, and are old, repeated or of another process: replication goes on."""
+"""Tests that replication keeps working when a leader gets a follower's fetch that is late, repeated or from another process."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ def led(machines: Machines) -> Partition:
 
 
 def followers(machines: Machines) -> list[int]:
-    return [one for one in IDS if one != machines.partition().leader]
+    return [node_id for node_id in IDS if node_id != machines.partition().leader]
 
 
 def claim(
@@ -64,7 +64,9 @@ def assert_prompt(machines: Machines) -> None:
         (17, NO_SESSION, 1000),
     ],
 )
-def test_the_next_write_is_acknowledged_at_once(machines: Machines, version: int, session_epoch: int, later_by: int) -> None:
+def test_write_after_a_stale_fetch_is_acknowledged_at_once(
+    machines: Machines, version: int, session_epoch: int, later_by: int
+) -> None:
     for beyond_end in (0, -1, 5):
         for ending in ("is answered", "waits", "is closed"):
             machines.run(1200)
@@ -92,7 +94,7 @@ def test_an_old_offset_does_not_hold_the_high_watermark(machines: Machines) -> N
 
 @pytest.mark.full
 @pytest.mark.parametrize(("version", "later_by"), [(4, 0), (17, -1), (17, 1000)])
-def test_another_process_commits_nothing_for_a_follower(machines: Machines, version: int, later_by: int) -> None:
+def test_fetch_from_another_process_does_not_advance_the_high_watermark(machines: Machines, version: int, later_by: int) -> None:
     slow = followers(machines)[0]
     machines[slow].network.pause()
     assert machines.produce(acks=1) is ErrorCode.NONE
@@ -101,7 +103,7 @@ def test_another_process_commits_nothing_for_a_follower(machines: Machines, vers
     assert led(machines).high_watermark == 1
 
 
-def test_a_change_that_no_session_hears_of_is_found(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_periodic_recheck_finds_a_change_that_a_session_missed(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     machines.run(1200)
     monkeypatch.setattr("tinykraft.replication.follower_session.FollowerSession.changed", lambda session, keys: None)
     assert machines.produce(timeout_ms=RECHECK_MS + 1000) is ErrorCode.NONE

@@ -1,4 +1,4 @@
-"""The life of a broker as its controller sees it: registered, let in, fenced, forgotten, and leaving in order."""
+"""Tests of `Lifecycle`, a broker's side of registration, heartbeats, fencing and controlled shutdown, with a fake controller."""
 
 from collections.abc import Callable
 from typing import Any
@@ -18,7 +18,7 @@ OF_A_LATER_RELEASE: Any = 30_000
 
 
 class World:
-    """What the broker asks lies in `asked` until it is answered."""
+    """The fake controller: requests wait in `asked` until the test answers them. `heard` records the callbacks."""
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
@@ -82,7 +82,7 @@ def serving(world: World) -> World:
     return world
 
 
-def test_it_registers_and_asks_to_be_let_in(world: World) -> None:
+def test_broker_registers_and_sends_heartbeats_until_it_is_unfenced(world: World) -> None:
     world.register()
     assert (world.lifecycle.epoch, world.lifecycle.phase, world.heard) == (EPOCH, Phase.FENCED, ["registered"])
     beat = world.request()
@@ -94,7 +94,7 @@ def test_it_registers_and_asks_to_be_let_in(world: World) -> None:
     assert (world.lifecycle.phase, world.heard) == (Phase.SERVING, ["registered", "unfenced"])
 
 
-def test_a_broker_that_serves_is_heard_at_every_interval(serving: World) -> None:
+def test_serving_broker_sends_a_heartbeat_every_interval(serving: World) -> None:
     for _ in range(3):
         serving.turn(INTERVAL_MS - 1)
         assert serving.asked == []
@@ -103,7 +103,7 @@ def test_a_broker_that_serves_is_heard_at_every_interval(serving: World) -> None
     assert serving.heard == ["registered", "unfenced"]
 
 
-def test_an_error_of_a_later_release_is_tried_again(world: World) -> None:
+def test_request_is_retried_after_an_unknown_error_code(world: World) -> None:
     world.register(OF_A_LATER_RELEASE)
     world.turn(RETRY_MS)
     world.register()
@@ -113,7 +113,7 @@ def test_an_error_of_a_later_release_is_tried_again(world: World) -> None:
     assert world.heard == ["registered", "unfenced"]
 
 
-def test_one_request_is_under_way(world: World) -> None:
+def test_only_one_request_is_in_flight(world: World) -> None:
     world.lifecycle.hurry()
     world.turn(60_000)
     assert len(world.asked) == 1
@@ -122,7 +122,7 @@ def test_one_request_is_under_way(world: World) -> None:
 @pytest.mark.parametrize(
     "code", [ErrorCode.NOT_CONTROLLER, ErrorCode.DUPLICATE_BROKER_REGISTRATION, ErrorCode.KAFKA_STORAGE_ERROR]
 )
-def test_a_registration_that_is_refused_for_now_is_tried_again(world: World, code: ErrorCode) -> None:
+def test_registration_is_retried_after_a_retriable_error(world: World, code: ErrorCode) -> None:
     world.register(code)
     world.turn(RETRY_MS)
     world.register()
@@ -130,7 +130,7 @@ def test_a_registration_that_is_refused_for_now_is_tried_again(world: World, cod
 
 
 @pytest.mark.parametrize("code", sorted(FATAL))
-def test_a_registration_that_is_refused_for_good_ends_the_broker(world: World, code: ErrorCode) -> None:
+def test_fatal_registration_error_stops_the_broker(world: World, code: ErrorCode) -> None:
     world.register(code)
     world.turn(60_000)
     assert (world.asked, world.heard) == (
@@ -139,8 +139,8 @@ def test_a_registration_that_is_refused_for_good_ends_the_broker(world: World, c
     )
 
 
-def test_two_brokers_with_one_id(world: World) -> None:
-    """A former incarnation is forgotten when its session ends; another broker stays, and somebody has to be told."""
+def test_lasting_duplicate_registration_stops_the_broker(world: World) -> None:
+    """A previous incarnation's session expires, so a duplicate that lasts longer must be another broker."""
     while world.clock.now_ms < DUPLICATE_MS:
         world.register(ErrorCode.DUPLICATE_BROKER_REGISTRATION)
         assert world.heard == []
@@ -151,7 +151,7 @@ def test_two_brokers_with_one_id(world: World) -> None:
     assert world.asked == []
 
 
-def test_a_broker_that_was_forgotten_registers_again(serving: World) -> None:
+def test_broker_registers_again_after_a_stale_epoch_error(serving: World) -> None:
     serving.turn(INTERVAL_MS)
     serving.beat(ErrorCode.STALE_BROKER_EPOCH)
     assert serving.lifecycle.phase is Phase.REGISTERING
@@ -161,7 +161,7 @@ def test_a_broker_that_was_forgotten_registers_again(serving: World) -> None:
     assert serving.heard == ["registered", "unfenced"] * 2
 
 
-def test_a_broker_that_was_fenced_asks_to_be_let_in_at_once(serving: World) -> None:
+def test_fenced_broker_sends_its_next_heartbeat_early(serving: World) -> None:
     serving.turn(INTERVAL_MS)
     serving.beat(fenced=True)
     assert serving.lifecycle.phase is Phase.FENCED
@@ -170,7 +170,7 @@ def test_a_broker_that_was_fenced_asks_to_be_let_in_at_once(serving: World) -> N
     assert (serving.lifecycle.phase, serving.heard[2:]) == (Phase.SERVING, ["unfenced"])
 
 
-def test_without_a_controller_it_tries_again_soon(serving: World) -> None:
+def test_heartbeat_is_retried_soon_without_a_controller(serving: World) -> None:
     serving.turn(INTERVAL_MS)
     serving.beat(ErrorCode.NOT_CONTROLLER)
     assert serving.lifecycle.phase is Phase.SERVING
@@ -178,13 +178,13 @@ def test_without_a_controller_it_tries_again_soon(serving: World) -> None:
     assert isinstance(serving.request(), BrokerHeartbeatRequest)
 
 
-def test_a_new_controller_hears_at_once(serving: World) -> None:
+def test_hurry_sends_a_heartbeat_at_once(serving: World) -> None:
     serving.lifecycle.hurry()
     serving.turn()
     assert isinstance(serving.request(), BrokerHeartbeatRequest)
 
 
-def test_leaving_waits_for_the_leaders_to_move(serving: World) -> None:
+def test_shutdown_waits_for_the_controllers_approval(serving: World) -> None:
     serving.leave()
     assert serving.request().want_shut_down
     serving.beat()
@@ -197,7 +197,7 @@ def test_leaving_waits_for_the_leaders_to_move(serving: World) -> None:
     assert (serving.asked, serving.heard[2:]) == ([], ["left"])
 
 
-def test_leaving_while_a_heartbeat_is_under_way(serving: World) -> None:
+def test_shutdown_during_a_heartbeat_is_requested_in_the_next_one(serving: World) -> None:
     serving.turn(INTERVAL_MS)
     serving.leave()
     assert not serving.request().want_shut_down
@@ -208,7 +208,7 @@ def test_leaving_while_a_heartbeat_is_under_way(serving: World) -> None:
     assert serving.heard[2:] == ["left"]
 
 
-def test_leaving_has_its_time(serving: World) -> None:
+def test_shutdown_proceeds_after_its_timeout(serving: World) -> None:
     serving.leave(1000)
     for _ in range(3):
         serving.beat()
@@ -219,7 +219,7 @@ def test_leaving_has_its_time(serving: World) -> None:
     assert serving.heard[2:] == ["left"], "told once"
 
 
-def test_nobody_gives_leave_when_there_is_no_controller(serving: World) -> None:
+def test_shutdown_proceeds_early_when_there_is_no_controller(serving: World) -> None:
     serving.leave(60_000)
     for _ in range(NOBODY_MS // RETRY_MS + 1):
         assert serving.heard[2:] == []
@@ -229,13 +229,13 @@ def test_nobody_gives_leave_when_there_is_no_controller(serving: World) -> None:
     assert serving.heard[2:] == ["left"]
 
 
-def test_leaving_when_the_controller_has_forgotten_this_broker(serving: World) -> None:
+def test_shutdown_proceeds_after_a_stale_epoch_error(serving: World) -> None:
     serving.leave()
     serving.beat(ErrorCode.STALE_BROKER_EPOCH)
     assert serving.heard[2:] == ["left"]
 
 
-def test_who_does_not_serve_leaves_at_once(world: World) -> None:
+def test_unregistered_broker_shuts_down_at_once(world: World) -> None:
     world.leave()
     assert world.heard == ["left"]
     world.answer(BrokerRegistrationResponse(broker_epoch=EPOCH))

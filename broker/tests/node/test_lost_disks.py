@@ -1,4 +1,8 @@
-"""Voters that lose their disks: one heals by itself and elects nobody who lacks metadata; beyond that, a node stops."""
+"""Tests of voters that lose their disks in a simulated cluster.
+
+A voter with an empty disk recovers by itself, and never elects a node that lacks committed metadata. If too much was lost, a node
+stops instead of overwriting its own log.
+"""
 
 import posixpath
 import random
@@ -26,7 +30,7 @@ def replace_disk(machine: Machine, files: dict[str, bytes] | None = None) -> Non
 
 
 def who_knows(machines: Machines, topic: str) -> list[int]:
-    return [one.node_id for one in machines.up if topic in one.broker.metadata.image.topics]
+    return [machine.node_id for machine in machines.up if topic in machine.broker.metadata.image.topics]
 
 
 def records(machine: Machine) -> dict[str, bytes]:
@@ -50,17 +54,17 @@ def test_a_disk_that_is_replaced_while_the_others_are_up_heals(machines: Machine
     machines.wait_until_in_sync()
     assert machines[node_id].broker.logs.logs["t", 0].log_end_offset == 1
     # Its vote counts again, also after a restart.
-    for one in machines.up:
-        one.kill()
+    for machine in machines.up:
+        machine.kill()
     machines.start(node_id, node_id % 3 + 1)
 
 
-def test_so_does_one_of_two_voters() -> None:
+def test_one_of_two_voters_recovers_from_a_replaced_disk() -> None:
     machines = Machines(controller_quorum_voters="1@b1:9093,2@b2:9093")
     machines.start(1, 2)
     machines.create("t", (1, 2))
     replace_disk(machines[machines.controller])
-    machines.start(*(one for one in (1, 2) if not machines[one].up))
+    machines.start(*(node_id for node_id in (1, 2) if not machines[node_id].up))
     assert who_knows(machines, "t") == [1, 2]
 
 
@@ -76,12 +80,12 @@ def test_a_new_cluster_does_not_wait_for_all_voters() -> None:
 def test_a_power_cut_right_after_the_first_vote_does_not_leave_an_empty_voter(seed: int) -> None:
     """Node 3 is never started, so a voter that had lost its vote would wait for it for ever."""
     machines = Machines()
-    for one in (1, 2):
-        machines[one].start()
-    machines.until(lambda: any(one.broker.driver.is_leader for one in machines.up))
-    voter = next(one for one in machines.up if not one.broker.driver.is_leader)
-    for one in machines.up:
-        one.kill()
+    for node_id in (1, 2):
+        machines[node_id].start()
+    machines.until(lambda: any(machine.broker.driver.is_leader for machine in machines.up))
+    voter = next(machine for machine in machines.up if not machine.broker.driver.is_leader)
+    for machine in machines.up:
+        machine.kill()
     voter.storage.crash(random.Random(seed), "torn")
     assert voter.storage.exists(f"{METADATA}/quorum-state")
     machines.start(1, 2)
@@ -100,10 +104,10 @@ def test_an_empty_voter_elects_nobody_who_may_lack_metadata(
         machines[2].kill()
         machines[2].start()
         machines.run(ELECTIONS_MS)
-    assert not any(one.broker.driver.is_leader for one in machines.up)
+    assert not any(machine.broker.driver.is_leader for machine in machines.up)
     assert "node 2 started on an empty directory in a cluster that has metadata, and does not vote yet: node 1 may" in caplog.text
     machines[1].start()
-    machines.until(lambda: all(one.ready for one in machines.up))
+    machines.until(lambda: all(machine.ready for machine in machines.up))
     assert who_knows(machines, "kept") == [1, 2, 3]
 
 
@@ -112,8 +116,8 @@ def test_two_empty_voters_elect_the_one_that_runs(seed: int) -> None:
     machines = Machines(seed)
     machines.start()
     machines.create()
-    for one in (2, 3):
-        replace_disk(machines[one])
+    for node_id in (2, 3):
+        replace_disk(machines[node_id])
     machines.start(2, 3)
     assert who_knows(machines, "t") == [1, 2, 3]
 
@@ -135,11 +139,11 @@ def restart_controller(machines: Machines) -> None:
 def test_a_node_stops_rather_than_follow_another_history(machines: Machines, elections: int, topics: int) -> None:
     """Two voters have lost their disks while the third was down, and founded the cluster anew."""
     survivor = machines[machines.controller]
-    others = [one for one in IDS if one != survivor.node_id]
+    others = [node_id for node_id in IDS if node_id != survivor.node_id]
     survivor.kill()
     before = records(survivor)
-    for one in others:
-        replace_disk(machines[one])
+    for node_id in others:
+        replace_disk(machines[node_id])
     machines.start(*others)
     for number in range(topics):
         machines.create(f"new-{number}", tuple(others))
@@ -152,13 +156,13 @@ def test_a_node_stops_rather_than_follow_another_history(machines: Machines, ele
         assert "The voters have different histories of the metadata" in survivor.fatal[-1]
         survivor.kill()
         assert records(survivor) == before
-    # What the message says to do.
-    for one in others:
-        replace_disk(machines[one])
+    # Follow the advice in the error message.
+    for node_id in others:
+        replace_disk(machines[node_id])
     machines.start()
     assert who_knows(machines, "t") == [1, 2, 3]
     machines.wait_until_in_sync()
-    assert [one.broker.logs.logs["t", 0].log_end_offset for one in machines.up] == [1, 1, 1]
+    assert [machine.broker.logs.logs["t", 0].log_end_offset for machine in machines.up] == [1, 1, 1]
 
 
 def test_a_node_stops_rather_than_cut_what_a_restored_voter_has_forgotten(machines: Machines) -> None:
@@ -176,7 +180,7 @@ def test_a_node_stops_rather_than_cut_what_a_restored_voter_has_forgotten(machin
 
 
 @pytest.mark.parametrize("content", [b"", b"torn", b"\x7f" * 24])
-def test_a_damaged_note_of_the_committed_offset_is_ignored(machines: Machines, content: bytes) -> None:
+def test_damaged_committed_offset_file_is_ignored(machines: Machines, content: bytes) -> None:
     machines[1].kill()
     assert machines[1].storage.exists(f"{METADATA}/committed-offset")
     machines[1].storage.write_atomically(f"{METADATA}/committed-offset", content)
@@ -199,7 +203,7 @@ def test_a_node_that_was_configured_as_a_quorum_of_its_own_stops_nobody(caplog: 
     machines.settings = alone
     machines.start(3)
     machines.run(ELECTIONS_MS)
-    assert [one.fatal for one in machines.up] == [[], [], []]
+    assert [machine.fatal for machine in machines.up] == [[], [], []]
     assert machines[1].broker.driver.leader_id in (1, 2)
     assert machines.produce() is ErrorCode.NONE
     assert "node 3 at b3:9093 responded with INCONSISTENT_VOTER_SET" in caplog.text

@@ -1,4 +1,4 @@
-"""The metrics of a cluster: a dead broker, a busy loop and a slow disk are seen in them."""
+"""Tests that a simulated cluster's metrics show a dead broker, a leader change, a blocked event loop and a slow disk."""
 
 import math
 
@@ -18,16 +18,16 @@ class Monitors:
     def __init__(self) -> None:
         self.machines = Machines()
         self.machines.start()
-        self.by_id = {one: Monitor(self.machines[one].broker, (self.machines[one].host, PORT)) for one in IDS}
+        self.by_id = {node_id: Monitor(self.machines[node_id].broker, (self.machines[node_id].host, PORT)) for node_id in IDS}
         for monitor in self.by_id.values():
             monitor.start()
 
     def metrics(self, node_id: int) -> ScrapedMetrics:
-        self.machines.run(1000)  # Longer than a text is kept.
+        self.machines.run(1000)  # Wait until the cached metrics page has expired.
         return ScrapedMetrics(self.by_id[node_id].listener.text())
 
     def all(self, name: str) -> list[float]:
-        return [self.metrics(one.node_id)[name] for one in self.machines.up]
+        return [self.metrics(machine.node_id)[name] for machine in self.machines.up]
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ def monitors() -> Monitors:
 
 
 @pytest.mark.full
-def test_a_quiet_cluster(monitors: Monitors) -> None:
+def test_metrics_of_a_healthy_cluster_match_its_state(monitors: Monitors) -> None:
     monitors.machines.create()
     assert monitors.machines.produce() is ErrorCode.NONE
     assert sum(monitors.all("kafka_controller_kafkacontroller_activecontrollercount")) == 1
@@ -59,11 +59,11 @@ def test_a_quiet_cluster(monitors: Monitors) -> None:
     assert found["process_open_fds"] > 2
 
 
-def test_a_broker_dies_and_comes_back(monitors: Monitors) -> None:
+def test_metrics_show_a_broker_dying_and_returning(monitors: Monitors) -> None:
     machines = monitors.machines
     machines.create()
     leader = machines.partition().leader
-    victim = next(one for one in IDS if one not in (leader, machines.controller))
+    victim = next(node_id for node_id in IDS if node_id not in (leader, machines.controller))
     machines[victim].kill()
     machines.until(lambda: len(machines.partition().isr) == 2)
     assert machines.produce() is ErrorCode.NONE
@@ -80,17 +80,17 @@ def test_a_broker_dies_and_comes_back(monitors: Monitors) -> None:
     assert found[f"tinykraft_follower_lag_ms{{follower={victim}}}"] == 0
 
 
-def test_another_leader_is_counted(monitors: Monitors) -> None:
+def test_leader_election_is_counted(monitors: Monitors) -> None:
     machines = monitors.machines
     machines.create()
     assert monitors.all("tinykraft_leader_elections_total") == [0, 0, 0]
     machines[machines.partition().leader].kill()
-    machines.until(lambda: machines.partition().leader in [one.node_id for one in machines.up])
+    machines.until(lambda: machines.partition().leader in [machine.node_id for machine in machines.up])
     assert sorted(monitors.all("tinykraft_leader_elections_total")) == [0, 1]
 
 
 @pytest.mark.full
-def test_a_loop_that_was_held_up(monitors: Monitors) -> None:
+def test_blocked_event_loop_shows_in_the_loop_delay(monitors: Monitors) -> None:
     machine = monitors.machines[1]
     machine.clock.pause()
     monitors.machines.run(3000)
@@ -103,7 +103,7 @@ def test_a_loop_that_was_held_up(monitors: Monitors) -> None:
 
 
 @pytest.mark.full
-def test_a_slow_disk(monitors: Monitors) -> None:
+def test_slow_disk_shows_in_the_flush_time(monitors: Monitors) -> None:
     machines = monitors.machines
     name = "kafka_log_logflushstats_logflushrateandtimems{lane=quorum,quantile=0.99}"
     machines[2].storage.fsync_delay_ms = 700

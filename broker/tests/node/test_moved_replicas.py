@@ -1,4 +1,4 @@
-"""Replicas that are added and removed in a running cluster: what the new one holds, and that the old one goes."""
+"""Tests of partition reassignment in a simulated cluster: what a new replica holds, and that the old one is deleted."""
 
 import pytest
 from tinykraft.log.transactions import TxnMarker
@@ -48,8 +48,8 @@ def test_a_cancelled_move_leaves_no_log(cluster: Moving) -> None:
     assert directories(cluster, 3) == []
 
 
-def test_the_metrics_tell_a_move_from_a_missing_replica(cluster: Moving) -> None:
-    monitors = {one.node_id: Monitor(one.broker, (one.host, 9404)) for one in cluster.up}
+def test_metrics_distinguish_a_move_from_a_missing_replica(cluster: Moving) -> None:
+    monitors = {machine.node_id: Monitor(machine.broker, (machine.host, 9404)) for machine in cluster.up}
 
     def metric(node_id: int, name: str) -> float:
         return ScrapedMetrics(monitors[node_id].listener.text())[f"kafka_server_{name}"]
@@ -63,8 +63,8 @@ def test_the_metrics_tell_a_move_from_a_missing_replica(cluster: Moving) -> None
     size = cluster.replica(1).log.size_bytes
     assert metric(1, "replicamanager_reassigningpartitions") == metric(1, "replicamanager_isrshrinks_total") == 0
     assert metric(1, "brokertopicmetrics_reassignmentbytesout_total") == size
-    assert [metric(one, "brokertopicmetrics_reassignmentbytesin_total") for one in (2, 3)] == [0, size]
-    assert [metric(one, "brokertopicmetrics_replicationbytesin_total") for one in (2, 3)] == [size, size]
+    assert [metric(node_id, "brokertopicmetrics_reassignmentbytesin_total") for node_id in (2, 3)] == [0, size]
+    assert [metric(node_id, "brokertopicmetrics_replicationbytesin_total") for node_id in (2, 3)] == [size, size]
     cluster.move(t=[1, 2, 3])
     assert metric(1, "replicamanager_reassigningpartitions") == 0
 
@@ -79,7 +79,7 @@ def test_a_transaction_stays_open_on_a_new_replica_that_lacks_its_beginning(clus
     assert (moved.log.log_start_offset, moved.last_stable_offset, moved.high_watermark) == (2, 2, 4)
     cluster.replicas(3).append_marker(moved, TxnMarker(7, 0, 0, committed=False))
     assert moved.last_stable_offset == 5
-    assert [one.producer_id for one in moved.log.aborted_among(range(2, 5))] == [7]
+    assert [aborted.producer_id for aborted in moved.log.aborted_among(range(2, 5))] == [7]
     assert directories(cluster, 1) == directories(cluster, 2) == []
 
 
@@ -128,7 +128,7 @@ def test_committed_offsets_follow_their_partition_through_new_epochs_and_leaders
         topic = OffsetCommitRequestTopic(name="t", topic_id=cluster.replica(1).topic_id, partitions=[partition])
         cluster.ask(cluster.partition(CONSUMER_OFFSETS).leader, OffsetCommitRequest(group_id="g", topics=[topic]))
         cluster.move(**{CONSUMER_OFFSETS: target})
-        groups = {one: cluster.ask(one, fetch).groups[0] for one in cluster.machines}
+        groups = {node_id: cluster.ask(node_id, fetch).groups[0] for node_id in cluster.machines}
         assert groups.pop(cluster.partition(CONSUMER_OFFSETS).leader).topics[0].partitions[0].committed_offset == offset
         assert {group.error_code for group in groups.values()} == {ErrorCode.NOT_COORDINATOR}
 

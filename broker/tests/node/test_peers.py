@@ -1,4 +1,4 @@
-"""Requests between brokers: merged, answered to the right sender, and failed when the other broker is gone."""
+"""Tests of requests between brokers, such as WriteTxnMarkers: merging, routing of responses, and failures of the peer."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -35,12 +35,12 @@ class Held:
         self.contexts: list[RequestContext] = []
 
     def __call__(self, request: WriteTxnMarkersRequest, context: RequestContext, broker: object) -> object:
-        self.producers.append([one.producer_id for one in request.markers])
+        self.producers.append([marker.producer_id for marker in request.markers])
         self.contexts.append(context)
         return DEFERRED
 
     def answer(self) -> None:
-        results = [WritableTxnMarkerResult(producer_id=one) for one in reversed(self.producers[-1])]
+        results = [WritableTxnMarkerResult(producer_id=producer_id) for producer_id in reversed(self.producers[-1])]
         self.contexts[-1].respond(WriteTxnMarkersResponse(markers=results))
 
 
@@ -60,7 +60,7 @@ def held(monkeypatch: pytest.MonkeyPatch) -> Held:
 def three() -> Machines:
     machines = Machines()
     machines.start()
-    machines.until(lambda: sum(not one.fenced for one in machines[1].broker.metadata.image.brokers.values()) == 3)
+    machines.until(lambda: sum(not broker.fenced for broker in machines[1].broker.metadata.image.brokers.values()) == 3)
     return machines
 
 
@@ -81,20 +81,21 @@ def test_a_request_reaches_the_handler_of_its_broker(three: Machines, node_id: i
     assert outcomes[0].markers[0].topics[0].partitions[0].error_code == ErrorCode.NONE
     assert three[node_id].broker.services.replicas.find("t", 0).high_watermark == 1
     assert any(
-        one.listener_name == "PLAINTEXT" and one.client_host != "client" for one in three[node_id].broker.acceptor.connections
+        connection.listener_name == "PLAINTEXT" and connection.client_host != "client"
+        for connection in three[node_id].broker.acceptor.connections
     ) == (node_id != 1)
 
 
-def test_those_that_queue_up_leave_as_one_and_get_their_own_results(three: Machines, held: Held) -> None:
+def test_queued_requests_are_merged_and_each_gets_its_own_result(three: Machines, held: Held) -> None:
     outcomes = [send(three, 2, 1)]
     three.until(lambda: bool(held.producers))
-    outcomes += [send(three, 2, one) for one in (2, 3, 2, 4)]
+    outcomes += [send(three, 2, producer_id) for producer_id in (2, 3, 2, 4)]
     for count in (1, 2, 3):
         three.until(lambda count=count: len(held.producers) == count)
         held.answer()
     three.until(lambda: all(outcomes))
     assert held.producers == [[1], [2, 3], [2, 4]], "a producer is in a request once"
-    assert [[one.producer_id for one in response.markers] for (response,) in outcomes] == [[1], [2], [3], [2], [4]]
+    assert [[marker.producer_id for marker in response.markers] for (response,) in outcomes] == [[1], [2], [3], [2], [4]]
 
 
 def test_a_waiting_marker_holds_up_no_verification(three: Machines, held: Held) -> None:
@@ -108,7 +109,7 @@ def test_a_waiting_marker_holds_up_no_verification(three: Machines, held: Held) 
     assert marker == []
 
 
-def test_the_version_is_one_that_both_know(three: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_request_uses_a_version_that_both_brokers_support(three: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     older = Held()
     serve(monkeypatch, older, last=1)
     monkeypatch.setattr("tinykraft.server.api_table.TABLE", tuple(BY_KEY.values()))
@@ -117,7 +118,7 @@ def test_the_version_is_one_that_both_know(three: Machines, monkeypatch: pytest.
     assert older.contexts[0].api_version == 1
 
 
-def test_all_fail_when_the_broker_dies_and_the_next_reaches_its_next_incarnation(three: Machines, held: Held) -> None:
+def test_pending_requests_fail_when_the_peer_dies_and_later_ones_reach_its_restart(three: Machines, held: Held) -> None:
     outcomes = [send(three, 2, 1)]
     three.until(lambda: bool(held.producers))
     outcomes.append(send(three, 2, 2))
@@ -142,7 +143,7 @@ def test_nobody_waits_for_a_silent_broker_once_it_is_fenced(three: Machines, hel
     for node_id in (2, 99):
         refused = send(three, node_id, 1)
         three.run(1)
-        assert [str(one) for one in refused] == [f"broker {node_id} is not alive"]
+        assert [str(failure) for failure in refused] == [f"broker {node_id} is not alive"]
 
 
 @pytest.mark.full
@@ -152,15 +153,19 @@ def test_a_request_without_a_response_times_out(three: Machines, held: Held) -> 
     assert (held.producers, str(outcomes[0])) == ([[1]], "no response in time")
 
 
-def test_the_queue_has_a_bound(three: Machines, held: Held, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_request_fails_when_the_queue_is_full(three: Machines, held: Held, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(peers, "WAITING_MAX", 2)
-    outcomes = [send(three, 2, one) for one in range(3)]
+    outcomes = [send(three, 2, producer_id) for producer_id in range(3)]
     three.until(lambda: bool(held.producers))
     assert held.producers == [[0, 1]]
-    assert [[str(one) for one in each] for each in outcomes] == [[], [], ["2 requests are already waiting for this broker"]]
+    assert [[str(outcome) for outcome in per_request] for per_request in outcomes] == [
+        [],
+        [],
+        ["2 requests are already waiting for this broker"],
+    ]
 
 
-def test_a_defect_in_the_own_handler_fails_the_request_alone(three: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_exception_in_a_local_handler_fails_only_that_request(three: Machines, monkeypatch: pytest.MonkeyPatch) -> None:
     serve(monkeypatch, lambda *arguments: 1 / 0)
     outcomes = send(three, 1, 1)
     three.until(lambda: bool(outcomes))

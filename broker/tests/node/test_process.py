@@ -1,4 +1,4 @@
-"""What the system says of a process."""
+"""Tests of the process statistics behind the metrics: open files and resident memory."""
 
 import errno
 import os
@@ -16,7 +16,7 @@ def test_open_files_are_counted(tmp_path: Path) -> None:
     assert process.open_files() == before
 
 
-def test_when_no_file_can_be_opened_all_are_open(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_open_files_equals_the_limit_when_no_descriptor_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(path: Path) -> list[str]:
         raise OSError(errno.EMFILE, "Too many open files")
 
@@ -24,7 +24,7 @@ def test_when_no_file_can_be_opened_all_are_open(monkeypatch: pytest.MonkeyPatch
     assert process.open_files() == descriptor_limit()
 
 
-def test_memory_is_said_where_the_system_says_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_resident_memory_is_zero_where_the_system_does_not_report_it(monkeypatch: pytest.MonkeyPatch) -> None:
     if process.MEMORY.exists():
         assert process.resident_bytes() > 1_000_000
     monkeypatch.setattr(process, "MEMORY", Path("/no/such/file"))

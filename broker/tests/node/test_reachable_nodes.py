@@ -1,6 +1,6 @@
-"""Nodes that are alive stay in the cluster: while clients fill them, and while names cannot be looked up.
+"""Tests that live nodes are not fenced when clients exhaust their connections, or when DNS is slow or failing.
 
-The fault is always there first; then every connection between nodes is cut, so that all of them look for each other.
+Each test injects its fault first, and then cuts all connections between the nodes so that they must reconnect.
 """
 
 import asyncio
@@ -38,12 +38,12 @@ class Idle(asyncio.BufferedProtocol):
 
 
 def cut_everything(machines: Machines) -> None:
-    for one, other in permutations(IDS, 2):
-        machines.wires.cut_connections(machines[one].host, machines[other].host)
+    for node_id, other in permutations(IDS, 2):
+        machines.wires.cut_connections(machines[node_id].host, machines[other].host)
 
 
 def assert_nobody_is_fenced(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
-    """Cut again and again, and look for longer than a session lasts."""
+    """Cut all connections repeatedly for longer than a session, and check that the cluster is unchanged."""
     controller = machines.controller
     for _ in range(10):
         cut_everything(machines)
@@ -57,7 +57,7 @@ def assert_nobody_is_fenced(machines: Machines, caplog: pytest.LogCaptureFixture
 
 @pytest.mark.full
 @pytest.mark.parametrize("ports", [PORTS, PORTS[:1], PORTS[1:]], ids=["both", "clients", "controller"])
-def test_a_broker_full_of_clients(ports: tuple[int, ...], caplog: pytest.LogCaptureFixture) -> None:
+def test_broker_at_its_connection_limit_is_not_fenced(ports: tuple[int, ...], caplog: pytest.LogCaptureFixture) -> None:
     """One more client than max.connections on every listener; the oldest makes room, and nodes always have some."""
     caplog.set_level(logging.WARNING)
     machines = Machines(max_connections="3")
@@ -75,7 +75,7 @@ def test_a_broker_full_of_clients(ports: tuple[int, ...], caplog: pytest.LogCapt
 
 @pytest.mark.full
 @pytest.mark.parametrize("lookup_ms", [100, 1000, 30_000])
-def test_slow_names(machines: Machines, lookup_ms: int, caplog: pytest.LogCaptureFixture) -> None:
+def test_slow_dns_fences_no_broker(machines: Machines, lookup_ms: int, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.WARNING)
     for machine in machines.up:
         machine.network.lookup_ms = lookup_ms
@@ -85,7 +85,7 @@ def test_slow_names(machines: Machines, lookup_ms: int, caplog: pytest.LogCaptur
 @pytest.mark.full
 @pytest.mark.parametrize("error", [AGAIN, UNKNOWN], ids=["again", "unknown"])
 @pytest.mark.parametrize("lookup_ms", [0, 5000])
-def test_names_that_cannot_be_looked_up(
+def test_failing_dns_fences_no_broker(
     machines: Machines, error: socket.gaierror, lookup_ms: int, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.WARNING)

@@ -1,4 +1,7 @@
-"""A node can learn of several changes with one image, as when it catches up from a snapshot of the metadata."""
+"""Tests committed offsets when a node learns of a topic's deletion, its recreation and its own election in one metadata image.
+
+This happens when the node catches up from a metadata snapshot.
+"""
 
 import pytest
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
@@ -34,7 +37,7 @@ def test_a_coordinator_that_is_elected_with_the_update_of_a_recreated_topic_keep
     with monkeypatch.context() as held_back:
         held_back.setattr(successor.metadata, "_tell", lambda: None)
         machines.ask(1, DeleteTopicsRequest(topics=[DeleteTopicState(name="t")], timeout_ms=10_000))
-        machines.until(lambda: all("t" not in one.broker.metadata.image.topics for one in machines.up))
+        machines.until(lambda: all("t" not in machine.broker.metadata.image.topics for machine in machines.up))
         machines.create("t", (1, 3))
         commit(machines, "new", 7)
         machines.run(1000)
@@ -46,6 +49,6 @@ def test_a_coordinator_that_is_elected_with_the_update_of_a_recreated_topic_keep
 
     def fetched(group_id: str) -> list[int]:
         found = successor.services.groups.offset_fetch(OffsetFetchRequestGroup(group_id=group_id, topics=None))
-        return [one.committed_offset for topic in found.topics for one in topic.partitions]
+        return [partition.committed_offset for topic in found.topics for partition in topic.partitions]
 
     assert (fetched("old"), fetched("new")) == ([], [7])

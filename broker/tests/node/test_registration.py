@@ -1,4 +1,4 @@
-"""What a node says of itself as a broker and as a controller: endpoints as others reach them, features, its directory."""
+"""Tests of the registration requests of brokers and controllers: advertised endpoints, features, directory and retries."""
 
 import uuid
 from collections.abc import Callable
@@ -44,22 +44,22 @@ def test_controller_listeners_are_not_advertised() -> None:
 
 
 @pytest.mark.parametrize("host", ["", "0.0.0.0", "[::]"])
-def test_every_address_is_advertised_as_this_machine(host: str) -> None:
+def test_wildcard_address_is_advertised_as_localhost(host: str) -> None:
     assert endpoints(register(listeners=f"PLAINTEXT://{host}:9092,CONTROLLER://:9093")) == [("PLAINTEXT", "localhost", 9092)]
 
 
-def test_in_a_cluster_every_address_is_advertised_as_the_other_nodes_know_it() -> None:
+def test_in_a_cluster_a_wildcard_address_is_advertised_as_the_voters_host() -> None:
     """As in Bitnami's files, which leave the host to the name of the container."""
     request = register(advertised_listeners="PLAINTEXT://:9092", controller_quorum_voters="0@kafka-0:9093,1@kafka-1:9093")
     assert endpoints(request) == [("PLAINTEXT", "kafka-1", 9092)]
 
 
-def test_any_free_port_is_advertised_as_the_one_that_was_got() -> None:
+def test_port_zero_is_advertised_as_the_bound_port() -> None:
     request = register(listeners="PLAINTEXT://127.0.0.1:0,CONTROLLER://:0")
     assert endpoints(request) == [("PLAINTEXT", "127.0.0.1", 40_001)]
 
 
-def test_what_is_advertised_wins_over_what_is_bound() -> None:
+def test_advertised_listeners_override_the_bound_addresses() -> None:
     request = register(
         listeners="PLAINTEXT://:9092,INTERNAL://127.0.0.1:0,CONTROLLER://:9093",
         listener_security_protocol_map="PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -68,23 +68,23 @@ def test_what_is_advertised_wins_over_what_is_bound() -> None:
     assert endpoints(request) == [("PLAINTEXT", "broker.example", 19_092), ("INTERNAL", "inside.example", 40_002)]
 
 
-def test_who_it_is() -> None:
+def test_registration_has_the_brokers_ids_rack_directory_and_features() -> None:
     request = register(listeners="PLAINTEXT://h:9092,CONTROLLER://:9093", broker_rack="r1")
     assert (request.broker_id, request.cluster_id, request.incarnation_id) == (1, META.cluster_id, INCARNATION)
     assert (request.rack, request.log_dirs) == ("r1", [META.directory_id])
-    ranges = {one.name: (one.min_supported_version, one.max_supported_version) for one in request.features}
+    ranges = {feature.name: (feature.min_supported_version, feature.max_supported_version) for feature in request.features}
     assert ranges == SUPPORTED_FEATURES
     assert ranges["metadata.version"] == (7, METADATA_VERSION)
     assert ranges["eligible.leader.replicas.version"] == (0, ELR_VERSION)
     assert register(listeners="PLAINTEXT://h:9092,CONTROLLER://:9093").rack is None
 
 
-def test_which_incarnation_ended_cleanly_before() -> None:
+def test_registration_has_the_epoch_of_the_last_clean_shutdown() -> None:
     assert register(listeners="PLAINTEXT://h:9092,CONTROLLER://:9093").previous_broker_epoch == -1
     assert register(77, listeners="PLAINTEXT://h:9092,CONTROLLER://:9093").previous_broker_epoch == 77
 
 
-def test_it_can_be_sent() -> None:
+def test_registration_survives_encoding_in_every_version_from_2() -> None:
     request = register(listeners="PLAINTEXT://h:9092,CONTROLLER://:9093")
     for version in range(2, BrokerRegistrationRequest.VERSIONS[1] + 1):
         assert decode(BrokerRegistrationRequest, version, b"".join(encode(request, version))) == request
@@ -98,24 +98,26 @@ def controller(**settings: str) -> ControllerRegistrationRequest:
     return controller_registration_request(config, PORTS, INCARNATION)
 
 
-def test_a_controller_tells_of_its_controller_listeners_alone() -> None:
+def test_controller_registers_only_its_controller_listeners() -> None:
     request = controller(listeners="PLAINTEXT://10.0.0.1:9092,CONTROLLER://10.0.0.1:9093")
     assert (request.controller_id, request.incarnation_id) == (1, INCARNATION)
-    assert [(one.name, one.host, one.port) for one in request.listeners] == [("CONTROLLER", "10.0.0.1", 9093)]
-    assert {one.name: (one.min_supported_version, one.max_supported_version) for one in request.features} == SUPPORTED_FEATURES
+    assert [(listener.name, listener.host, listener.port) for listener in request.listeners] == [("CONTROLLER", "10.0.0.1", 9093)]
+    assert {
+        feature.name: (feature.min_supported_version, feature.max_supported_version) for feature in request.features
+    } == SUPPORTED_FEATURES
 
 
-def test_a_controller_on_every_address_is_where_the_voters_say_it_is() -> None:
+def test_controller_on_a_wildcard_address_registers_its_voter_host() -> None:
     request = controller(
         controller_quorum_voters="1@broker-1:29093,2@broker-2:29093", listeners="PLAINTEXT://:9092,CONTROLLER://:0"
     )
-    assert [(one.host, one.port) for one in request.listeners] == [("broker-1", 40_003)]
+    assert [(listener.host, listener.port) for listener in request.listeners] == [("broker-1", 40_003)]
     named = controller(advertised_listeners="PLAINTEXT://b.example:9092,CONTROLLER://c.example:19093")
-    assert [(one.host, one.port) for one in named.listeners] == [("c.example", 19_093)]
+    assert [(listener.host, listener.port) for listener in named.listeners] == [("c.example", 19_093)]
 
 
 class Asking:
-    """A controller that keeps what it is asked."""
+    """A fake active controller that holds requests until the test answers them."""
 
     def __init__(self) -> None:
         self.clock = SimulatedClock()
@@ -168,7 +170,7 @@ def test_a_controller_with_other_voters_says_so_once_and_asks_slowly(caplog: pyt
     assert caplog.messages == ["the registration of this node's controller was rejected: node 1 is not among the voters"]
 
 
-def test_a_controller_that_is_known_does_not_ask() -> None:
+def test_registered_controller_does_not_register_again() -> None:
     world = Asking()
     world.registration.follow(MetadataImage(), image(INCARNATION))
     assert world.asked == []

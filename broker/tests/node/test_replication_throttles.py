@@ -1,4 +1,4 @@
-"""Replication throttles in a cluster on the virtual clock: the rate holds, and only replicas that are catching up wait."""
+"""Tests of replication throttles in a simulated cluster: the rate is respected, and only out-of-sync replicas are slowed."""
 
 import pytest
 from tinykraft_wire.protocol.errors import ErrorCode
@@ -81,7 +81,7 @@ def test_in_sync_replicas_use_up_the_rate_but_starve_nobody(sides: str, in_sync_
 
 @on_each_side
 @pytest.mark.parametrize("change", ["raised", "deleted", "another replica listed"])
-def test_a_change_frees_a_move_that_stands_still(sides: str, change: str) -> None:
+def test_changing_the_throttle_resumes_a_stalled_move(sides: str, change: str) -> None:
     cluster = throttled(sides, rate=0, t=(1, 3))
     cluster.reassign(t=[1, 2])
     cluster.run(2000)

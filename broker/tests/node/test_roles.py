@@ -1,4 +1,4 @@
-"""Broker-only and controller-only nodes in one simulated world."""
+"""Tests of simulated clusters with separate roles: broker-only, controller-only and combined nodes."""
 
 from pathlib import Path
 
@@ -27,13 +27,17 @@ SESSION_MS = 9000
 
 
 def shaped(shape: str, seed: int = 1, **settings: str) -> Machines:
-    """One letter of `ROLES` for each node, from node 1 on. None is started."""
-    voters = ",".join(f"{one}@b{one}:9093" for one, letter in enumerate(shape, 1) if letter != "b")
+    """Build a cluster without starting it. `shape` has one letter of `ROLES` per node, from node 1 on."""
+    voters = ",".join(f"{node_id}@b{node_id}:9093" for node_id, letter in enumerate(shape, 1) if letter != "b")
     machines = Machines(seed, controller_quorum_voters=voters, **settings)
-    machines.machines = {one: Machine(machines, one) for one in range(1, len(shape) + 1)}
-    for one, letter in enumerate(shape, 1):
-        listeners = [f"PLAINTEXT://b{one}:9092"] * (letter != "c") + [f"CONTROLLER://b{one}:9093"] * (letter != "b")
-        machines[one].settings = {"process.roles": ROLES[letter], "listeners": ",".join(listeners), "advertised.listeners": ""}
+    machines.machines = {node_id: Machine(machines, node_id) for node_id in range(1, len(shape) + 1)}
+    for node_id, letter in enumerate(shape, 1):
+        listeners = [f"PLAINTEXT://b{node_id}:9092"] * (letter != "c") + [f"CONTROLLER://b{node_id}:9093"] * (letter != "b")
+        machines[node_id].settings = {
+            "process.roles": ROLES[letter],
+            "listeners": ",".join(listeners),
+            "advertised.listeners": "",
+        }
     return machines
 
 
@@ -48,8 +52,8 @@ def running(machines: Machines) -> Machines:
 
 def failover_ms(machines: Machines, *victims: int) -> int:
     began = machines.time.now_ms
-    for one in victims:
-        machines[one].kill()
+    for node_id in victims:
+        machines[node_id].kill()
     machines.until(lambda: not set(victims) & set(machines.partition().isr))
     assert machines.produce() is ErrorCode.NONE
     return machines.time.now_ms - began
@@ -64,7 +68,7 @@ def test_writes_resume_at_once_after_the_leader_is_killed(shape: str) -> None:
 
 
 @pytest.mark.parametrize("seed", soak_after(2, range(4)))
-def test_the_leader_and_the_active_controller_die_together(seed: int) -> None:
+def test_failover_is_fast_when_leader_and_active_controller_die_together(seed: int) -> None:
     machines = running(shaped("bbbccc", seed))
     assert failover_ms(machines, 1, machines.controller) < 1000
 
@@ -74,7 +78,7 @@ def test_each_node_registers_and_reports_only_its_role() -> None:
     image = machines[4].broker.metadata.image
     assert (sorted(image.brokers), sorted(image.controllers)) == ([1, 2, 3], [4])
     assert machines[4].broker.bootstrap_servers == "b4:9093"
-    broker, controller = (page_of(machines[one].broker, Summary(), 0).text() for one in (1, 4))
+    broker, controller = (page_of(machines[node_id].broker, Summary(), 0).text() for node_id in (1, 4))
     assert ("replicamanager_leadercount" in broker, "activecontrollercount" in broker) == (True, False)
     assert ("replicamanager_leadercount" in controller, "activecontrollercount" in controller) == (False, True)
     assert 'state="observer"' in broker
@@ -93,7 +97,7 @@ def test_brokers_serve_while_the_only_controller_is_away() -> None:
     assert failover_ms(machines, 1) < 800
 
 
-def test_an_address_that_was_never_reached_proves_nothing() -> None:
+def test_broker_at_an_address_never_reached_is_not_fenced_by_a_probe() -> None:
     machines = shaped("bbbc")
     machines[3].settings["advertised.listeners"] = "PLAINTEXT://b3:1"
     assert failover_ms(running(machines), 3) > SESSION_MS / 2
@@ -123,8 +127,8 @@ def test_a_broker_that_was_cut_off_at_the_start_of_the_controller_is_reached_lat
 
 def test_a_restarted_controller_lets_crashed_brokers_leave_the_isr_before_the_intact_one() -> None:
     machines = running(shaped("bbbc"))
-    for one in (4, 2, 3):
-        machines[one].kill("torn")
+    for node_id in (4, 2, 3):
+        machines[node_id].kill("torn")
     machines[1].stop()
     machines.start(4)
     machines.run(3000)
@@ -174,7 +178,7 @@ def test_a_cordon_reaches_the_controller_and_outlasts_a_restart() -> None:
         machines.run(200)
         return code, machines[1].registration.is_cordoned
 
-    assert [cordon(one) for one in ("/other", "/data", "", "*")] == [
+    assert [cordon(value) for value in ("/other", "/data", "", "*")] == [
         (ErrorCode.INVALID_REQUEST, False),
         (0, True),
         (0, False),

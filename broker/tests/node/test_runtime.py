@@ -1,4 +1,4 @@
-"""A broker on this machine: what `serve` promises to those who run it, and the signals that end a process."""
+"""Tests of running a broker on real sockets and disks: `serve`, startup errors, uncaught exceptions and signals."""
 
 import asyncio
 import contextlib
@@ -52,7 +52,7 @@ def serve_until_ready(directory: Path, then: Callable[[Broker, asyncio.Event], N
     run(main())
 
 
-def test_it_serves_until_it_is_told_to_stop(tmp_path: Path) -> None:
+def test_broker_serves_until_the_stop_event_is_set(tmp_path: Path) -> None:
     responded: list[bool] = []
 
     def then(broker: Broker, stop: asyncio.Event) -> None:
@@ -67,13 +67,13 @@ def test_it_serves_until_it_is_told_to_stop(tmp_path: Path) -> None:
     serve_until_ready(tmp_path / "data", lambda broker, stop: stop.set())
 
 
-def test_without_uvloop_it_serves_as_well(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broker_serves_without_uvloop(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runtime, "uvloop", None)
     with BrokerThread() as broker:
         assert AdminClient({"bootstrap.servers": broker.bootstrap_servers}).list_topics(timeout=TIMEOUT_S).topics == {}
 
 
-def test_what_hinders_a_start_is_one_line(tmp_path: Path) -> None:
+def test_startup_problems_raise_start_error_with_the_cause(tmp_path: Path) -> None:
     (tmp_path / "notes.txt").write_text("mine")
     with pytest.raises(StartError, match=r"has no meta\.properties and is not empty \(it holds notes\.txt\)"):
         serve_until_ready(tmp_path, lambda broker, stop: pytest.fail("it started"))
@@ -91,8 +91,8 @@ def test_what_hinders_a_start_is_one_line(tmp_path: Path) -> None:
             run(main())
 
 
-def test_a_start_that_failed_holds_on_to_nothing(tmp_path: Path) -> None:
-    """Neither the directory nor an address: the next start, even in this process, has both."""
+def test_failed_start_releases_the_directory_and_its_ports(tmp_path: Path) -> None:
+    """The next start, even in the same process, can use both."""
     with socket.create_server((HOST, 0)) as taken:
         port = taken.getsockname()[1]
         listeners = {"listeners": f"PLAINTEXT://{HOST}:0,CONTROLLER://{HOST}:{port}", "log.dirs": str(tmp_path / "data")}
@@ -105,7 +105,7 @@ def test_a_start_that_failed_holds_on_to_nothing(tmp_path: Path) -> None:
     serve_until_ready(tmp_path / "data", lambda broker, stop: stop.set())
 
 
-def test_a_failure_ends_it_with_the_reason_and_without_the_clean_marker(tmp_path: Path) -> None:
+def test_fatal_error_ends_the_broker_without_a_clean_shutdown_marker(tmp_path: Path) -> None:
     def then(broker: Broker, stop: asyncio.Event) -> None:
         client = socket.create_connection((HOST, int(broker.bootstrap_servers.rpartition(":")[2])), TIMEOUT_S)
         clients.append(client)
@@ -152,7 +152,7 @@ def while_it_stops(broker: Broker, stop: asyncio.Event) -> None:
     ids=lambda value: getattr(value, "__name__", ""),
 )
 @pytest.mark.full
-def test_an_unexpected_exception_ends_it_and_says_where(
+def test_unexpected_exception_ends_the_broker_and_names_its_location(
     tmp_path: Path, failing: Callable[[Broker, asyncio.Event], None], place: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     with pytest.raises(StartError, match=rf"^unexpected {place}: .*not foreseen; .* start the broker again"):
@@ -195,8 +195,8 @@ def process(directory: Path, how: str, stderr: int | None = None) -> "subprocess
     return started
 
 
-def test_it_may_have_as_many_open_files_as_the_system_grants(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Most shells begin with fewer. What of them is for logs is decided when the world is made, in the loop."""
+def test_limit_of_open_files_is_raised_before_the_loop_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Most shells start with a low limit, and the share for logs is computed inside the loop."""
     limits: list[int] = []
 
     def run_loop(main: Coroutine[Any, Any, None]) -> None:
@@ -216,7 +216,7 @@ def test_it_may_have_as_many_open_files_as_the_system_grants(tmp_path: Path, mon
 
 @pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_signal_stops_it_cleanly(tmp_path: Path, number: signal.Signals) -> None:
+def test_signal_stops_the_broker_cleanly(tmp_path: Path, number: signal.Signals) -> None:
     with process(tmp_path / "data", "stop") as running:
         running.send_signal(number)
         output, _ = running.communicate(timeout=TIMEOUT_S)

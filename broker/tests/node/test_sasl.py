@@ -1,4 +1,7 @@
-"""Whole nodes with SASL listeners, on the virtual clock: among themselves, and with clients."""
+"""Tests of whole simulated nodes with SASL listeners: logins between nodes and from clients.
+
+A stranger is a connection that has not logged in yet.
+"""
 
 import logging
 from collections.abc import Callable
@@ -51,13 +54,13 @@ def scram(user: str, password: str) -> ScramLogin:
 
 def cluster(**settings: str) -> Machines:
     machines = Machines(**CLUSTER | settings)
-    for one in IDS:
-        logs = LogManager(machines[one].storage, machines[one].clock, "/data", lambda failure: None)
+    for node_id in IDS:
+        logs = LogManager(machines[node_id].storage, machines[node_id].clock, "/data", lambda failure: None)
         logs.claim()
         users = [record_of(upsertion(SCRAM, "name=node,password=n"))]
-        format_directory(logs, machines[one].storage, CLUSTER_ID, one, Randomness(one), users=users)
+        format_directory(logs, machines[node_id].storage, CLUSTER_ID, node_id, Randomness(node_id), users=users)
         logs.release()
-        log_in(machines, one, scram("node", "n"))
+        log_in(machines, node_id, scram("node", "n"))
     machines.start()
     return machines
 
@@ -69,7 +72,7 @@ def log_in(machines: Machines, node_id: int, login: SaslLogin) -> None:
 
 
 def counted(machines: Machines, event: str) -> int:
-    return sum(listener.counts[event] for one in machines.up for listener in one.broker.acceptor.sasl.values())
+    return sum(listener.counts[event] for machine in machines.up for listener in machine.broker.acceptor.sasl.values())
 
 
 @pytest.mark.full
@@ -91,17 +94,17 @@ def test_nodes_log_in_renew_their_sessions_and_survive_a_death() -> None:
 
 def test_a_changed_password_holds_on_every_node_and_after_a_restart_of_all() -> None:
     machines = cluster(sasl_mechanism_inter_broker_protocol="PLAIN")
-    follower = next(one for one in IDS if one != machines.controller)
+    follower = next(node_id for node_id in IDS if node_id != machines.controller)
     request = AlterUserScramCredentialsRequest(upsertions=[upsertion(SCRAM, "name=node,password=new")])
     assert machines.ask(follower, request).results[0].error_code == ErrorCode.NONE
-    for one in IDS:
-        machines[one].kill()
+    for node_id in IDS:
+        machines[node_id].kill()
     machines.start()
-    for one in IDS:
-        log_in(machines, one, scram("node", "n"))
-        assert isinstance(machines.ask(one, MetadataRequest()), LoginFailed), "bootstrap.checkpoint counts once"
-        log_in(machines, one, scram("node", "new"))
-        assert isinstance(machines.ask(one, MetadataRequest()), MetadataResponse)
+    for node_id in IDS:
+        log_in(machines, node_id, scram("node", "n"))
+        assert isinstance(machines.ask(node_id, MetadataRequest()), LoginFailed), "bootstrap.checkpoint counts once"
+        log_in(machines, node_id, scram("node", "new"))
+        assert isinstance(machines.ask(node_id, MetadataRequest()), MetadataResponse)
 
 
 @pytest.mark.full
@@ -132,7 +135,7 @@ def test_a_node_with_a_wrong_password_stays_out_and_says_why(caplog: pytest.LogC
         ({"sasl.server.callback.handler.class": "my.Handler"}, "my.Handler is not allowed"),
     ],
 )
-def test_settings_that_cannot_work_end_the_start(settings: dict[str, str], words: str) -> None:
+def test_invalid_sasl_settings_prevent_the_start(settings: dict[str, str], words: str) -> None:
     with pytest.raises(ConfigError, match=words) as raised:
         Machines(**CLUSTER | settings)[1].start()
     assert "s3cret" not in str(raised.value)
@@ -161,7 +164,7 @@ def only_connection(machine: Machine, broker: Broker) -> Connection:
 
 
 @pytest.mark.parametrize(("user", "logged"), [("bob", "a wrong password for user 'bob'"), ("s3cret", "an unknown user")])
-def test_a_failure_is_delayed_logged_and_counted(
+def test_failed_login_is_delayed_logged_and_counted(
     machine: Machine, caplog: pytest.LogCaptureFixture, user: str, logged: str
 ) -> None:
     broker = machine.start(**ALONE, connection_failed_authentication_delay_ms="700")
@@ -182,11 +185,11 @@ def test_a_request_behind_a_failed_login_is_never_run(machine: Machine) -> None:
     client.submit(SaslAuthenticateRequest(auth_bytes=b"\0bob\0b-s3cret"), 30_000, outcomes.append)
     client.submit(MetadataRequest(), 30_000, outcomes.append)
     until(machine, lambda: len(outcomes) == 4)
-    assert [type(one).__name__ for one in outcomes[2:]] == ["ConnectionFailed"] * 2
+    assert [type(outcome).__name__ for outcome in outcomes[2:]] == ["ConnectionFailed"] * 2
     assert broker.acceptor.budget.used_bytes == broker.acceptor.sasl["PLAINTEXT"].budget.used_bytes == 0
 
 
-def test_a_stranger_gets_little_memory_and_time(machine: Machine) -> None:
+def test_unauthenticated_connection_gets_little_memory_and_time(machine: Machine) -> None:
     broker = machine.start(**ALONE)
     client_of(machine, None).submit(SaslHandshakeRequest(mechanism="PLAIN"), 30_000, lambda outcome: None)
     connection = only_connection(machine, broker)
@@ -199,7 +202,7 @@ def test_a_stranger_gets_little_memory_and_time(machine: Machine) -> None:
     assert broker.acceptor.sasl["PLAINTEXT"].budget.used_bytes == 0
 
 
-def test_a_large_request_of_a_stranger_is_not_decoded(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
+def test_large_request_before_login_is_not_decoded(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
     machine.start(**ALONE)
     outcomes: list[Outcome] = []
     client_of(machine, None).submit(SaslHandshakeRequest(mechanism="P" * 20_000), 1000, outcomes.append)
@@ -208,7 +211,7 @@ def test_a_large_request_of_a_stranger_is_not_decoded(machine: Machine, caplog: 
     assert caplog.text.count("bytes beside its token") == caplog.text.count("a wrong password for user 'bob'") == 1
 
 
-def test_strangers_displace_nobody_who_has_logged_in(machine: Machine) -> None:
+def test_unauthenticated_connections_do_not_displace_authenticated_ones(machine: Machine) -> None:
     broker = machine.start(**ALONE, max_connections="2")
     client_of(machine, PlainLogin("bob", "b-s3cret")).submit(MetadataRequest(), 1000, lambda outcome: None)
     bob = only_connection(machine, broker)
@@ -230,12 +233,12 @@ def test_a_client_that_does_not_renew_its_session_is_cut_off(machine: Machine) -
         assert str(only_connection(machine, broker).principal) == "User:bob"
         client.submit(MetadataRequest(), 1000, outcomes.append)
     machine.run()
-    assert [type(one).__name__ for one in outcomes[2:]] == ["MetadataResponse", "ConnectionFailed"]
+    assert [type(outcome).__name__ for outcome in outcomes[2:]] == ["MetadataResponse", "ConnectionFailed"]
     assert broker.acceptor.sasl["PLAINTEXT"].counts["expired_connections_killed"] == 1
 
 
 @pytest.mark.full
-def test_a_crowd_logs_in_a_few_at_a_time(machine: Machine) -> None:
+def test_many_simultaneous_logins_are_checked_a_few_per_turn(machine: Machine) -> None:
     """However many tokens arrive together, a turn of the loop checks few, and then reads the requests of others."""
     broker = machine.start(**ALONE)
     clients = [client_of(machine, None) for _ in range(500)]

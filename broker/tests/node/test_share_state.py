@@ -1,4 +1,4 @@
-"""Three whole brokers: the share coordinator and its persister, while the log is trimmed and brokers die."""
+"""Tests of the share coordinator and its client, the persister, in a simulated cluster with log trimming and crashes."""
 
 from typing import Any
 
@@ -31,7 +31,7 @@ class Scene:
         self.keys = [SharePartitionKey("g", topic_id, index) for index in range(partitions)]
         self.asker = 1
         assert set(self.call("initialize", "g", 1, {key[1:]: -1 for key in self.keys})[0].values()) == {NONE}
-        self.asker = next(one for one in IDS if one != self.coordinator)
+        self.asker = next(node_id for node_id in IDS if node_id != self.coordinator)
 
     @property
     def coordinator(self) -> int:
@@ -59,7 +59,7 @@ class Scene:
 
 @pytest.mark.parametrize("is_local", [False, True])
 @pytest.mark.full
-def test_writes_that_queue_up_become_one_and_end_in_order(is_local: bool) -> None:
+def test_queued_writes_are_merged_and_complete_in_order(is_local: bool) -> None:
     scene, ended = Scene(), []
     scene.asker = scene.coordinator if is_local else scene.asker
     before = scene.log().log_end_offset
@@ -71,7 +71,7 @@ def test_writes_that_queue_up_become_one_and_end_in_order(is_local: bool) -> Non
 
 
 @pytest.mark.full
-def test_the_partitions_of_a_group_leave_in_few_requests() -> None:
+def test_partitions_of_a_group_are_batched_into_few_requests() -> None:
     scene = Scene(partitions=persister.KEYS_AT_ONCE + 10)
     outcomes = scene.call("summarize", "g", [key[1:] for key in scene.keys])[0]
     assert [(code, state.state_epoch) for code, state in outcomes.values()] == [(NONE, 1)] * len(scene.keys)
@@ -91,10 +91,10 @@ def test_a_write_outlives_the_death_of_its_coordinator() -> None:
 
 
 @pytest.mark.full
-def test_without_a_coordinator_every_call_ends() -> None:
+def test_without_a_coordinator_every_call_eventually_fails() -> None:
     scene, ended = Scene(), []
-    for one in set(IDS) - {scene.asker}:
-        scene.machines[one].kill()
+    for node_id in set(IDS) - {scene.asker}:
+        scene.machines[node_id].kill()
     for epoch in range(persister.QUEUE_MAX + 1):
         scene.persister.read(scene.keys[0], epoch, lambda code, _: ended.append(code))
     scene.machines.run(1)
@@ -103,7 +103,7 @@ def test_without_a_coordinator_every_call_ends() -> None:
     assert ended == [ErrorCode.COORDINATOR_NOT_AVAILABLE] * (persister.QUEUE_MAX + 1)
 
 
-def test_requests_that_come_late_take_nothing_back() -> None:
+def test_late_requests_do_not_undo_newer_state() -> None:
     scene = Scene()
     key = scene.keys[0]
     scene.call("write", key, ShareState(1, 0, 10, 1, [StoredBatch(12, 12, 2, 1)]))

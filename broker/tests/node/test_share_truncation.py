@@ -1,4 +1,7 @@
-"""Three whole brokers on one machine: a power cut takes records that a share group has finished, and others get their offsets."""
+"""Tests of share groups when a power cut of all brokers loses records that the group has already acknowledged.
+
+New records then reuse those offsets, and must still be delivered.
+"""
 
 import random
 from typing import Any
@@ -50,17 +53,17 @@ class Queue:
         self.machines.run(500)
 
     def cut_power(self) -> None:
-        """The share state happens to be on disk."""
+        """Cut the power of all brokers after flushing only the share state, and restart them."""
         self._flush(SHARE_GROUP_STATE)
-        for one in IDS:
-            self.machines[one].kill()
-            self.machines[one].storage.crash(Unlucky(), "torn")
+        for node_id in IDS:
+            self.machines[node_id].kill()
+            self.machines[node_id].storage.crash(Unlucky(), "torn")
         self.machines.start()
         self.machines.run(5000)
         self.machines.wait_until_in_sync()
 
     def work(self, *accepted: int) -> list[int]:
-        """One session, which accepts these offsets. Those that it has got."""
+        """Run one share session that accepts these offsets; returns the offsets that it acquired."""
 
         def fetch(epoch: int, offsets: tuple[int, ...]) -> Any:
             acks = [
@@ -76,11 +79,11 @@ class Queue:
         ranges = fetch(0, ()).acquired_records
         if accepted:
             fetch(FINAL_EPOCH, accepted)
-        return [offset for one in ranges for offset in range(one.first_offset, one.last_offset + 1)]
+        return [offset for acquired in ranges for offset in range(acquired.first_offset, acquired.last_offset + 1)]
 
 
 def after_a_cut(*accepted: int, restarts: int = 0) -> Queue:
-    """Of six records three are left."""
+    """Return a queue in which a power cut has lost the last three of six delivered records."""
     queue = Queue(restarts)
     queue.produce(3)
     queue.produce(3, flushed=False)
@@ -109,7 +112,7 @@ def test_records_written_after_the_first_fetch_are_delivered() -> None:
 
 
 @pytest.mark.full
-def test_what_was_accepted_before_the_cut_stays_so() -> None:
+def test_records_accepted_before_the_truncation_point_stay_accepted() -> None:
     queue = after_a_cut(1, 2, 3, 5)
     queue.produce(3)
     assert queue.work() == [0, 3, 4, 5]
@@ -117,7 +120,7 @@ def test_what_was_accepted_before_the_cut_stays_so() -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize(("restarts", "written"), [(0, 2), (1, 4)])
-def test_the_cut_is_found_behind_later_leaders(restarts: int, written: int) -> None:
+def test_truncation_is_detected_after_further_leader_changes(restarts: int, written: int) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=restarts)
     queue.produce(written)
     queue.cut_power()
@@ -125,7 +128,7 @@ def test_the_cut_is_found_behind_later_leaders(restarts: int, written: int) -> N
 
 
 @pytest.mark.full
-def test_a_leader_that_dies_before_it_has_mended_the_state_hides_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_records_are_delivered_if_a_leader_dies_before_repairing_the_state(monkeypatch: pytest.MonkeyPatch) -> None:
     queue = after_a_cut(0, 1, 2, 3, 4, 5, restarts=1)
     queue.produce(4)
     with monkeypatch.context() as patch:
@@ -136,7 +139,7 @@ def test_a_leader_that_dies_before_it_has_mended_the_state_hides_nothing(monkeyp
 
 
 @pytest.mark.full
-def test_a_group_that_was_moved_is_not_taken_for_a_cut() -> None:
+def test_reset_start_offset_is_not_mistaken_for_a_truncation() -> None:
     queue = Queue(restarts=0)
     queue.produce(2)
     queue.cut_power()

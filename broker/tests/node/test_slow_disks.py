@@ -1,4 +1,4 @@
-"""Disks slower than a session: nobody is fenced for them, everything is served; one that hangs for good is found out."""
+"""Tests of simulated brokers whose fsyncs take longer than a session: none is fenced, but one whose disk hangs is stopped."""
 
 import logging
 
@@ -26,8 +26,8 @@ def make(machines: Machines, node_id: int, name: str, timeout_ms: int = 20_000) 
     return ErrorCode(response.topics[0].error_code)
 
 
-def test_a_broker_alone_starts_and_stays(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
-    """What it asks of its own controller waits for the disk, and it says nothing more meanwhile."""
+def test_single_broker_with_a_slow_disk_starts_and_is_not_fenced(machine: Machine, caplog: pytest.LogCaptureFixture) -> None:
+    """Its requests to its own controller wait for the disk, and it sends no heartbeat meanwhile."""
     caplog.set_level(logging.WARNING)
     machine.storage.fsync_delay_ms = SLOW_MS
     broker = machine.node()
@@ -44,7 +44,7 @@ def test_one_slow_disk_holds_nobody_up(machines: Machines, slow: int, caplog: py
     caplog.set_level(logging.WARNING)
     controller = machines.controller
     machines[slow].storage.fsync_delay_ms = SLOW_MS
-    asked = next(one for one in IDS if one != slow)
+    asked = next(node_id for node_id in IDS if node_id != slow)
     began = machines.time.now_ms
     number = 0
     while machines.time.now_ms - began < 4 * SLOW_MS:
@@ -57,11 +57,11 @@ def test_one_slow_disk_holds_nobody_up(machines: Machines, slow: int, caplog: py
 
 
 @pytest.mark.full
-def test_slow_disks_of_a_majority_with_the_controller(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
+def test_slow_disks_of_a_majority_fence_no_broker(machines: Machines, caplog: pytest.LogCaptureFixture) -> None:
     """Metadata waits for the second of two slow disks; records are acknowledged, and nobody is fenced."""
     caplog.set_level(logging.WARNING)
     controller = machines.controller
-    other = next(one for one in IDS if one != controller)
+    other = next(node_id for node_id in IDS if node_id != controller)
     for slow in (controller, other):
         machines[slow].storage.fsync_delay_ms = SLOW_MS
     for number in range(3):
@@ -73,15 +73,15 @@ def test_slow_disks_of_a_majority_with_the_controller(machines: Machines, caplog
 
 @pytest.mark.full
 @pytest.mark.parametrize("quick", IDS)
-def test_when_disks_are_quick_again_all_is_served(machines: Machines, quick: int) -> None:
-    """Without a majority that follows nobody leads for long; what was there is there afterwards."""
-    for one in IDS:
-        if one != quick:
-            machines[one].storage.fsync_delay_ms = SLOW_MS
+def test_cluster_recovers_when_slow_disks_are_fast_again(machines: Machines, quick: int) -> None:
+    """While a majority is slow, no quorum leader lasts long."""
+    for node_id in IDS:
+        if node_id != quick:
+            machines[node_id].storage.fsync_delay_ms = SLOW_MS
     for number in range(20):
         make(machines, quick, f"t{number}", timeout_ms=2000)
-    for one in IDS:
-        machines[one].storage.fsync_delay_ms = 2
+    for node_id in IDS:
+        machines[node_id].storage.fsync_delay_ms = 2
     machines.run(2 * SLOW_MS)
     assert machines.until(lambda: machines.partition().leader >= 0 and machines.partition().isr == IDS) <= 5000
     assert machines.produce() is ErrorCode.NONE
@@ -91,7 +91,7 @@ def test_when_disks_are_quick_again_all_is_served(machines: Machines, quick: int
 def test_a_disk_that_hangs_for_good_ends_its_broker(machines: Machines) -> None:
     slow = machines.partition().leader
     machines[slow].storage.fsync_delay_ms = FOREVER_MS
-    make(machines, next(one for one in IDS if one != slow), "u")
+    make(machines, next(node_id for node_id in IDS if node_id != slow), "u")
     machines.until(lambda: machines[slow].storage.fsyncs(Lane.QUORUM).waiting > 0)
     machines.run(HANGS_MS - CHECK_MS)
     assert machines[slow].fatal == []

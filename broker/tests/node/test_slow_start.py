@@ -1,4 +1,4 @@
-"""A node recovers its logs in slices: it answers in the meantime, and the cluster may change or stop it."""
+"""Tests of a node whose log recovery takes long: it follows the quorum meanwhile, and handles topic changes and a stop."""
 
 import pytest
 from tinykraft.clock import slices
@@ -31,11 +31,11 @@ class Recovery:
             self.checked += loader._directory.endswith("/t-0")
             note(loader, header)
 
-        def delayed(one):
-            if self.is_slow and self.checked and one is self.node.broker._slices:
-                one.clock.call_at(one.clock.monotonic_ms() + 1000, lambda: next_turn(one))
+        def delayed(scheduler):
+            if self.is_slow and self.checked and scheduler is self.node.broker._slices:
+                scheduler.clock.call_at(scheduler.clock.monotonic_ms() + 1000, lambda: next_turn(scheduler))
             else:
-                next_turn(one)
+                next_turn(scheduler)
 
         monkeypatch.setattr(segment, "BATCHES_PER_STEP", 1)
         monkeypatch.setattr(slices, "STEPS_PER_TURN", 1)
@@ -56,7 +56,7 @@ def recovery(monkeypatch):
     return Recovery(monkeypatch)
 
 
-def test_it_follows_the_quorum_and_stays_fenced_until_its_logs_are_recovered(recovery):
+def test_node_follows_the_quorum_but_stays_fenced_until_its_logs_are_recovered(recovery):
     recovery.machines.create("other", (1, 2))
     assert recovery.checked < RECORDS
     assert (recovery.node.ready, recovery.node.registration.fenced) == (False, True)
@@ -65,13 +65,13 @@ def test_it_follows_the_quorum_and_stays_fenced_until_its_logs_are_recovered(rec
 
 def test_a_topic_that_is_created_again_meanwhile_gets_none_of_the_old_records(recovery):
     recovery.machines.ask(1, DeleteTopicsRequest(topics=[DeleteTopicState(name="t")], timeout_ms=10_000))
-    recovery.machines.until(lambda: all("t" not in one.broker.metadata.image.topics for one in recovery.machines.up))
+    recovery.machines.until(lambda: all("t" not in machine.broker.metadata.image.topics for machine in recovery.machines.up))
     recovery.machines.create()
     assert recovery.checked < RECORDS
     assert recovery.finish().log_end_offset == 0
 
 
-def test_a_stop_meanwhile_is_no_clean_one_and_loses_nothing(recovery):
+def test_stop_during_recovery_is_not_clean_and_loses_nothing(recovery):
     recovery.node.stop()
     assert recovery.checked < RECORDS
     assert not recovery.node.storage.exists(f"{recovery.node.broker.logs.directory}/{CLEAN_SHUTDOWN}")

@@ -1,4 +1,4 @@
-"""A replica that hears nothing from the quorum does not know its ISRs, so its cleaner keeps tombstones and markers."""
+"""Tests that a replica that is cut off from the quorum keeps tombstones and markers, because it cannot know the current ISR."""
 
 import pytest
 from tinykraft.coordinator.journal import Producer
@@ -44,11 +44,11 @@ def tombstones(broker: Broker, topic: str) -> int:
     directory = broker.logs.logs[topic, 0].directory
     files = broker.world.storage.files().items()
     segments = [content for path, content in files if path.startswith(directory) and path.endswith(".log")]
-    batches = (one for content in segments for one in iter_batches(content))
+    batches = (batch for content in segments for batch in iter_batches(content))
     return sum(record.value is None for header, batch in batches for record in iter_records(batch, header))
 
 
-def test_markers_and_tombstones_of_a_coordinator_stay() -> None:
+def test_cut_off_replica_keeps_markers_and_tombstones_of_the_offsets_topic() -> None:
     three, leader, stale = with_topic(CONSUMER_OFFSETS)
 
     def work() -> None:
@@ -69,7 +69,7 @@ def test_markers_and_tombstones_of_a_coordinator_stay() -> None:
     assert (markers(stale), tombstones(stale, CONSUMER_OFFSETS)) == ([3], 0)
 
 
-def test_tombstones_of_other_topics_stay() -> None:
+def test_cut_off_replica_keeps_tombstones_of_an_ordinary_topic() -> None:
     three, leader, stale = with_topic("t")
     replicas = leader.services.replicas
 

@@ -1,4 +1,4 @@
-"""Three brokers with TLS everywhere, on the simulated network: what it carries, who gets in, failover, and renewals."""
+"""Tests of three simulated brokers with TLS on all listeners: encryption, client certificates, failover and renewal."""
 
 import asyncio
 import logging
@@ -50,9 +50,9 @@ class Secured(Machines):
             KEY_STORE: STORE,
             **(settings or {}),
         }
-        for one in IDS:
-            self.install(one, self.authority.issue(f"b{one}", [f"b{one}"]))
-            self._connections[one] = self.connect(one, self.alice)
+        for node_id in IDS:
+            self.install(node_id, self.authority.issue(f"b{node_id}", [f"b{node_id}"]))
+            self._connections[node_id] = self.connect(node_id, self.alice)
         # The certificates that listeners have shown, and why clients have failed.
         self.shown: list[bytes | None] = []
         self.failures: list[str] = []
@@ -79,13 +79,13 @@ class Secured(Machines):
         return not isinstance(responses[0], RequestFailed)
 
     def certificate(self) -> bytes | None:
-        """That which broker 1 shows a moment from now."""
+        """Wait for the next check of the key store, and return the certificate that broker 1 then presents."""
         self.run(CHECK_MS)
         assert self.gets_in(self.alice)
         return self.shown[-1]
 
     def principals(self) -> set[str]:
-        return {str(one.principal) for one in self[1].broker.acceptor.connections}
+        return {str(connection.principal) for connection in self[1].broker.acceptor.connections}
 
     def alter(self, settings: dict[str, str | None], broker: str = "1") -> Any:
         items = [AlterableConfig(name=name, value=text, config_operation=int(text is None)) for name, text in settings.items()]
@@ -113,7 +113,9 @@ def test_nothing_is_carried_in_clear_text(tmp_path: Path) -> None:
     data = PartitionProduceData(index=0, records=build_batch([(b"k", b"secret record" * 20_000)], 1_700_000_000_000))
     topic = TopicProduceData(topic_id=cluster[1].broker.metadata.image.topics["secret-topic"].topic_id, partition_data=[data])
     cluster.ask(cluster.partition("secret-topic").leader, ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[topic]))
-    cluster.until(lambda: all(any(b"secret record" in file for file in one.storage.files().values()) for one in cluster.up))
+    cluster.until(
+        lambda: all(any(b"secret record" in file for file in machine.storage.files().values()) for machine in cluster.up)
+    )
     assert len(carried) > 3 * len(data.records or b""), "a file has gone past the transport"
     assert not any(word in carried for word in (b"secret", b"raft-client", b"broker-"))
     image = cluster[1].broker.metadata.image
@@ -158,7 +160,7 @@ def test_a_node_with_a_certificate_for_another_host_is_not_taken_for_dead(
 
 
 @pytest.mark.full
-def test_clients_that_do_not_get_in_are_logged_once(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
+def test_rejected_clients_are_logged_once_per_reason(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     trusting = {TRUST_STORE: str(cluster.authority.path)}
     refused = {
         NO_TLS: None,
@@ -166,13 +168,13 @@ def test_clients_that_do_not_get_in_are_logged_once(cluster: Secured, caplog: py
         "lacks its issuer": CertificateAuthority(cluster.directory / "other", "other").issue("alice").settings | trusting,
         "certificate has expired": cluster.authority.issue("old", days=-1).settings,
     }
-    for said, settings in refused.items():
+    for message, settings in refused.items():
         assert [cluster.gets_in(settings), cluster.gets_in(settings)] == [False, False]
-        assert caplog.text.count(said) == 1
+        assert caplog.text.count(message) == 1
 
 
 @pytest.mark.full
-def test_principals(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_principal_is_mapped_from_the_certificate_subject(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     rules = {f"{PREFIX}ssl.principal.mapping.rules": "RULE:CN=(.*),OU=shop/$1/L", f"{PREFIX}ssl.client.auth": "requested"}
     cluster = Secured(tmp_path, rules)
     cluster.start()
@@ -182,7 +184,10 @@ def test_principals(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     assert "no rule of ssl.principal.mapping.rules applies to the subject 'CN=bob'" in caplog.text
     assert cluster.gets_in({TRUST_STORE: str(cluster.authority.path)})
     assert "User:ANONYMOUS" in cluster.principals()
-    assert {one.principal.name for machine in cluster.up for one in machine.broker.acceptor.connections} & {"CN=b1", "CN=b2"}
+    assert {connection.principal.name for machine in cluster.up for connection in machine.broker.acceptor.connections} & {
+        "CN=b1",
+        "CN=b2",
+    }
 
 
 @pytest.mark.full
@@ -222,14 +227,14 @@ def test_a_node_whose_certificate_has_expired_starts_and_takes_a_new_one(
 def test_with_sasl_certificates_are_asked_for_only_by_the_listeners_own_setting() -> None:
     settings = SHIPPED | {"listener.security.protocol.map": "PLAINTEXT:SASL_SSL,CONTROLLER:SSL", "ssl.client.auth": "required"}
     own = settings | {f"{PREFIX}ssl.client.auth": "requested"}
-    asked = [tls_settings(BrokerConfig(one), name) for one in (settings, own) for name in ("PLAINTEXT", "CONTROLLER")]
-    assert [one["ssl.client.auth"] for one in asked] == ["none", "required", "requested", "required"]
+    asked = [tls_settings(BrokerConfig(given), name) for given in (settings, own) for name in ("PLAINTEXT", "CONTROLLER")]
+    assert [tls["ssl.client.auth"] for tls in asked] == ["none", "required", "requested", "required"]
 
 
 @pytest.mark.full
-def test_files_that_change_are_taken_and_open_connections_go_on(cluster: Secured) -> None:
+def test_changed_key_store_is_reloaded_and_open_connections_stay(cluster: Secured) -> None:
     before = cluster.certificate()
-    open_before = [one for one in cluster[1].broker.acceptor.connections if one.client_host == "client"]
+    open_before = [connection for connection in cluster[1].broker.acceptor.connections if connection.client_host == "client"]
     assert cluster.certificate() == before
     cluster.install(1, cluster.authority.issue("b1", ["b1", "more"]))
     assert cluster.certificate() != before
@@ -247,10 +252,10 @@ def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplo
         "ssl.allow.san.changes": issue("b1", ["other"]).path.read_bytes(),
         "nodes with this trust store": CertificateAuthority(cluster.directory / "x", "x").issue("b1", ["b1"]).path.read_bytes(),
     }
-    for said, content in bad.items():
+    for message, content in bad.items():
         cluster[1].storage.write_atomically(STORE, content)
         assert cluster.certificate() == cluster.certificate() == before
-        assert sum(said in line and "PLAINTEXT keeps its certificates" in line for line in caplog.messages) == 1
+        assert sum(message in line and "PLAINTEXT keeps its certificates" in line for line in caplog.messages) == 1
     cluster[1].storage.write_atomically(STORE, bytes(FILE_BYTES_MAX + 1))
     assert cluster.certificate() == before
     assert f"cannot be read: it has more than {FILE_BYTES_MAX} bytes" in caplog.text
@@ -273,8 +278,8 @@ def test_stores_are_changed_as_kafka_configs_does_it(cluster: Secured, caplog: p
         "Cannot update these configs dynamically": cluster.alter({"ssl.allow.dn.changes": "true"}),
         "trust store cannot be removed": cluster.alter({f"{PREFIX}ssl.truststore.certificates": ""}),
     }
-    for said, response in refusals.items():
-        assert (response.error_code, said in response.error_message) == (ErrorCode.INVALID_REQUEST, True), response
+    for message, response in refusals.items():
+        assert (response.error_code, message in response.error_message) == (ErrorCode.INVALID_REQUEST, True), response
     assert cluster.certificate() == before
     assert cluster.alter(change).error_code == ErrorCode.NONE
     cluster.until(lambda: bool(cluster[1].broker.metadata.image.config(4, "1")))
@@ -296,7 +301,7 @@ def test_sockets_without_a_handshake_displace_nobody_who_has_shown_a_certificate
         cluster.client.connect("b1", 9092, End, lambda error: None)
     cluster.run(2000)
     assert "User:CN=Alice,OU=shop" in cluster.principals()
-    assert sum(one.is_stranger for one in cluster[1].broker.acceptor.connections) == NEWCOMERS_MAX
+    assert sum(connection.is_stranger for connection in cluster[1].broker.acceptor.connections) == NEWCOMERS_MAX
 
 
 @pytest.mark.full
@@ -307,7 +312,7 @@ def test_the_time_for_a_login_begins_with_the_end_of_the_handshake(tmp_path: Pat
     cluster = Secured(tmp_path, {"listener.security.protocol.map": protocols, **sasl})
     cluster.start()
     connections = cluster[1].broker.acceptor.connections
-    # Its greeting comes late, and then it says nothing.
+    # The client starts its handshake late, and then sends nothing.
     side = Side(
         cluster.time,
         memoryview(bytearray(1 << 17)),
@@ -317,5 +322,5 @@ def test_the_time_for_a_login_begins_with_the_end_of_the_handshake(tmp_path: Pat
     layer = TlsLayer(End(), side, cluster.failures.append, on_secured=cluster.shown.append, host="b1")
     cluster.client.connect("b1", 9092, lambda: layer, lambda error: None)
     cluster.until(lambda: bool(cluster.shown))
-    (stranger,) = (one for one in connections if one.is_stranger)
+    (stranger,) = (connection for connection in connections if connection.is_stranger)
     assert LOGIN_MS <= cluster.until(lambda: stranger not in connections) < LOGIN_MS + 100

@@ -1,4 +1,4 @@
-"""Three whole brokers: a commit that was answered reaches its partition, whichever of them dies right then."""
+"""Tests that an acknowledged transaction commit reaches its partition even if the coordinator or the leader dies at once."""
 
 from typing import Any
 
@@ -19,7 +19,9 @@ def shard_of(machines: Machines) -> tuple[int, Any]:
 
     def serving() -> list[tuple[int, Any]]:
         return [
-            (one.node_id, shard) for one in machines.up for shard in one.broker.services.transactions.runtime.machines.values()
+            (machine.node_id, shard)
+            for machine in machines.up
+            for shard in machine.broker.services.transactions.runtime.machines.values()
         ]
 
     machines.until(lambda: bool(serving()))
@@ -27,12 +29,12 @@ def shard_of(machines: Machines) -> tuple[int, Any]:
 
 
 @pytest.mark.parametrize("victim", ["coordinator", "leader"])
-def test_a_commit_survives_the_death_of(victim: str) -> None:
+def test_acknowledged_commit_survives_the_death_of_coordinator_or_leader(victim: str) -> None:
     machines = Machines(transaction_state_log_num_partitions="1")
     machines.start()
     machines.ask(1, FindCoordinatorRequest(coordinator_keys=["a"], key_type=1))
     coordinator, _ = shard_of(machines)
-    leader, third = (one for one in IDS if one != coordinator)
+    leader, third = (node_id for node_id in IDS if node_id != coordinator)
     machines.create(replicas=(leader, third, coordinator))
     begun = machines.ask(coordinator, InitProducerIdRequest(transactional_id="a", transaction_timeout_ms=60_000))
     producer = {"producer_id": begun.producer_id, "producer_epoch": begun.producer_epoch}

@@ -1,4 +1,4 @@
-"""What a node does from time to time, and that it stops when the node does."""
+"""Tests of `Upkeep`, which runs a node's periodic tasks: flushing, checkpoints, retention, compaction and producer expiry."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -11,7 +11,7 @@ from tinykraft.node.upkeep import PRODUCER_EXPIRATION_CHECK_MS, Upkeep
 
 
 class Parts:
-    """Counts what is done, for the logs, the replicas and the cleaner."""
+    """Stands in for the log manager, the replica manager and the cleaner, and counts the calls."""
 
     def __init__(self) -> None:
         self.done: Counter[str] = Counter()
@@ -53,7 +53,7 @@ def upkeep() -> tuple[SimulatedClock, Parts, Upkeep]:
     return clock, parts, Upkeep(config, clock, all_parts, all_parts, all_parts)
 
 
-def test_nothing_is_done_before_it_starts() -> None:
+def test_no_task_runs_before_the_start() -> None:
     clock, parts, _ = upkeep()
     clock.run_until(PRODUCER_EXPIRATION_CHECK_MS * 2)
     assert parts.done == {}
@@ -71,7 +71,7 @@ def test_each_task_has_an_interval_of_its_own() -> None:
     assert parts.done["flush"] == PRODUCER_EXPIRATION_CHECK_MS // 1000
 
 
-def test_nothing_is_done_after_it_has_stopped() -> None:
+def test_no_task_runs_after_the_stop() -> None:
     clock, parts, tasks = upkeep()
     tasks.start()
     clock.run_until(5000)

@@ -1,4 +1,4 @@
-"""Whole nodes with a dynamic quorum (KIP-853), on simulated machines."""
+"""Tests of dynamic quorums (KIP-853) with whole simulated nodes: adding and removing voters, lost disks and new addresses."""
 
 import contextlib
 import json
@@ -31,7 +31,7 @@ from .machines import CLUSTER_ID, Machine, Machines
 METADATA = "/data/__cluster_metadata-0"
 FIRST_SNAPSHOT = f"{METADATA}/{0:020}-{0:010}.checkpoint"
 ALL = range(1, 7)
-DYNAMIC = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers": ",".join(f"b{one}:9093" for one in ALL)}
+DYNAMIC = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers": ",".join(f"b{node_id}:9093" for node_id in ALL)}
 AUTO_JOIN = {"controller.quorum.auto.join.enable": "true"}
 SNAPSHOTS = {"metadata.log.max.snapshot.interval.ms": "1000", "metadata.max.retention.bytes": "1"}
 # What `kafka-storage.sh format --standalone` of Apache Kafka 4.3.1 wrote for node 1 at 127.0.0.1:41193.
@@ -46,7 +46,9 @@ pytestmark = pytest.mark.full
 
 
 def first_voters(*ids: int) -> VoterSet:
-    return VoterSet.of(Voter(one, UUID(int=1000 + one), (Endpoint("CONTROLLER", f"b{one}", 9093),)) for one in ids)
+    return VoterSet.of(
+        Voter(node_id, UUID(int=1000 + node_id), (Endpoint("CONTROLLER", f"b{node_id}", 9093),)) for node_id in ids
+    )
 
 
 def outcome(response: Any) -> str:
@@ -58,11 +60,11 @@ class Nodes(Machines):
 
     def __init__(self, *voters: int, seed: int = 1, **settings: str) -> None:
         super().__init__(seed, **settings)
-        self.machines = {one: Machine(self, one) for one in ALL}
-        for one in ALL if voters else (4, 5, 6):
-            self[one].settings = dict(DYNAMIC)
-        for one in voters:
-            format_voter(self[one].storage, "/data", CLUSTER_ID, one, first_voters(*voters))
+        self.machines = {node_id: Machine(self, node_id) for node_id in ALL}
+        for node_id in ALL if voters else (4, 5, 6):
+            self[node_id].settings = dict(DYNAMIC)
+        for node_id in voters:
+            format_voter(self[node_id].storage, "/data", CLUSTER_ID, node_id, first_voters(*voters))
         self.start(*voters)
 
     def directory(self, node_id: int) -> UUID:
@@ -95,26 +97,26 @@ class Nodes(Machines):
 
     def wait_for_voters(self, *ids: int) -> None:
         """Wait until all running nodes have committed these voters, with their present directories, and follow one of them."""
-        expected = {one: self.directory(one) for one in ids}
+        expected = {node_id: self.directory(node_id) for node_id in ids}
 
         def agrees(machine: Machine) -> bool:
             core = machine.broker.driver.core
-            found = {one: voter.directory_id for one, voter in core.voter_set.voters.items()}
+            found = {node_id: voter.directory_id for node_id, voter in core.voter_set.voters.items()}
             return found == expected and core.voters_are_committed and core.leader_id in ids and self[core.leader_id].up
 
         self.until(lambda: all(map(agrees, self.up)))
         self.run(500)
-        assert not any(one.fatal for one in self.machines.values())
+        assert not any(machine.fatal for machine in self.machines.values())
 
 
 @pytest.mark.quick
 @pytest.mark.parametrize("settings", [{}, SNAPSHOTS], ids=["log", "snapshots"])
 def test_a_quorum_of_one_grows_and_loses_its_first_voter(settings: dict[str, str]) -> None:
     nodes = Nodes(1, **settings)
-    for one in (2, 3):
+    for node_id in (2, 3):
         nodes.run(3000)
-        nodes.start(one)
-        assert nodes.add(one) is ErrorCode.NONE
+        nodes.start(node_id)
+        assert nodes.add(node_id) is ErrorCode.NONE
     assert nodes.remove(1) is ErrorCode.NONE
     nodes.wait_for_voters(2, 3)
     nodes.run(3000)
@@ -211,11 +213,11 @@ def test_only_a_known_voter_in_the_leaders_epoch_can_update_its_entry() -> None:
     assert (update(lowest=1, highest=2), driver.voter_set.voters[1].levels) == ("NONE", (1, 2))
 
 
-def test_one_change_at_a_time() -> None:
+def test_second_voter_change_is_rejected_while_one_is_pending() -> None:
     nodes = Nodes(1, 2, 3)
     responses = []
-    for one in (1, 2):
-        nodes[nodes.controller].broker.driver.voter_changes.submit(nodes.removal(one), responses.append)
+    for node_id in (1, 2):
+        nodes[nodes.controller].broker.driver.voter_changes.submit(nodes.removal(node_id), responses.append)
     nodes.wait_for_voters(2, 3)
     assert list(map(outcome, responses)) == [
         "REQUEST_TIMED_OUT: the previous change of the voters is not complete yet",
@@ -280,8 +282,8 @@ def test_truncation_undoes_a_change_and_no_snapshot_has_it() -> None:
     nodes = Nodes(1, 2, 3, **SNAPSHOTS)
     leader = nodes.controller
     others = sorted({1, 2, 3} - {leader})
-    for one in others:
-        nodes[one].kill()
+    for node_id in others:
+        nodes[node_id].kill()
     driver = nodes[leader].broker.driver
     driver.voter_changes.submit(nodes.removal(others[0]), lambda response: None)
     nodes.run(2000)
@@ -325,13 +327,13 @@ def test_a_voter_whose_peers_are_all_gone_finds_the_leader_through_the_bootstrap
 @pytest.mark.parametrize("moved", [(3,), (1, 2, 3)])
 def test_voters_record_their_new_addresses(moved: tuple[int, ...]) -> None:
     nodes = Nodes(1, 2, 3)
-    for one in moved:
-        nodes[one].kill()
-        nodes[one].settings["listeners"] = f"PLAINTEXT://b{one}:9092,CONTROLLER://b{one}:9099"
+    for node_id in moved:
+        nodes[node_id].kill()
+        nodes[node_id].settings["listeners"] = f"PLAINTEXT://b{node_id}:9092,CONTROLLER://b{node_id}:9099"
         if len(moved) > 1:
-            nodes[one].settings["controller.quorum.voters"] = "1@b1:9099,2@b2:9099,3@b3:9099"
+            nodes[node_id].settings["controller.quorum.voters"] = "1@b1:9099,2@b2:9099,3@b3:9099"
     nodes.start(*moved)
-    nodes.until(lambda: all(nodes[1].broker.driver.voter_set.voters[one].endpoints[0].port == 9099 for one in moved))
+    nodes.until(lambda: all(nodes[1].broker.driver.voter_set.voters[node_id].endpoints[0].port == 9099 for node_id in moved))
 
 
 def test_a_copy_at_another_address_does_not_contact_the_recorded_voters() -> None:
@@ -466,10 +468,10 @@ def test_leftover_static_voters_do_not_replace_addresses_that_changed_one_by_one
     nodes.run(1000)
     assert nodes.set_level(1) is None
     nodes.wait_for_voters(1, 2, 3)
-    for one in (1, 2, 3):
-        nodes[one].kill()
-        nodes[one].settings["listeners"] = f"PLAINTEXT://b{one}:9092,CONTROLLER://b{one}:9099"
-        nodes.start(one)
+    for node_id in (1, 2, 3):
+        nodes[node_id].kill()
+        nodes[node_id].settings["listeners"] = f"PLAINTEXT://b{node_id}:9092,CONTROLLER://b{node_id}:9099"
+        nodes.start(node_id)
         nodes.run(2000)
     for machine in nodes.up:
         machine.kill()
@@ -541,8 +543,8 @@ def test_an_observer_without_a_quorum_asks_slowly_and_writes_nothing(monkeypatch
     nodes[4].settings |= {"process.roles": "broker", "listeners": "PLAINTEXT://b4:9092"}
     nodes.start(4)
     leader = nodes.controller
-    for one in (leader, leader % 3 + 1):
-        nodes[one].kill()
+    for node_id in (leader, leader % 3 + 1):
+        nodes[node_id].kill()
     nodes.run(3000)
     peers, asked = nodes[4].broker.driver.peers, []
     ask, written_ms = peers.ask, nodes[4].storage.modified_ms(f"{METADATA}/quorum-state")
@@ -597,23 +599,23 @@ def test_an_unknown_level_is_refused_from_a_leader_and_in_a_directory() -> None:
 
 
 @pytest.mark.parametrize("seed", soak_after(1, range(10)))
-def test_crashes_in_the_middle_of_changes(seed: int) -> None:
+def test_voters_converge_despite_crashes_during_changes(seed: int) -> None:
     """A node stops if it meets a second leader of an epoch, or a leader that lacks committed records."""
     rng, nodes = random.Random(seed), Nodes(1, 2, 3, seed=seed, **(SNAPSHOTS if seed % 2 else {}))
     nodes.start(4, 5)
     for _ in range(25):
         for machine in nodes.up:
-            driver, one = machine.broker.driver, rng.randint(1, 5)
+            driver, target_id = machine.broker.driver, rng.randint(1, 5)
             driver.voter_changes.submit(
-                nodes.removal(one) if one in driver.voters else nodes.addition(one), lambda response: None
+                nodes.removal(target_id) if target_id in driver.voters else nodes.addition(target_id), lambda response: None
             )
         nodes.run(rng.choice([0, 1, 2, 5, 10, 150]))
-        for machine in (nodes[one] for one in range(1, 6)):
+        for machine in (nodes[node_id] for node_id in range(1, 6)):
             if machine.up and rng.random() < 0.2:
                 machine.kill(rng.choice(["process", "torn"]))
             elif not machine.up and rng.random() < 0.7:
                 machine.start()
         nodes.run(rng.choice([10, 500, 2500]))
-    nodes.start(6, *(one for one in range(1, 6) if not nodes[one].up))
+    nodes.start(6, *(node_id for node_id in range(1, 6) if not nodes[node_id].up))
     nodes.run(3000)
     nodes.wait_for_voters(*nodes[nodes.controller].broker.driver.voters)

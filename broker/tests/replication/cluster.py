@@ -1,7 +1,7 @@
-"""What the tests of several replicas share: brokers with real logs and handlers, whose fetches and wishes a test lets through.
+"""Test harness for replication: brokers with real logs and fetch handlers, whose messages the test delivers one by one.
 
-Nothing moves by itself: a fetch lies on its way until `Cluster.fetch` hands it to the leader, a wish for another ISR until
-`Cluster.decide` lets the controller's own decision be made, a commit is heard by everybody who is up and not deaf.
+A follower's fetch waits until `Cluster.fetch` hands it to the leader. A leader's AlterPartition request (a "wish") waits until
+`Cluster.decide` passes it to the controller. Committed metadata reaches every running broker that is not in `Cluster.deaf`.
 """
 
 import random
@@ -62,7 +62,7 @@ class Carried:
 
 
 class Line:
-    """A connection to a leader: what is asked lies here until it is carried over."""
+    """A fake connection to a leader, which holds requests until the test delivers them."""
 
     def __init__(self, owner: "Replica", leader_id: int) -> None:
         self._owner, self.leader_id = owner, leader_id
@@ -81,7 +81,7 @@ class Line:
 
 
 class Replica:
-    """One broker: its disk outlives it."""
+    """One broker. Its disk survives restarts."""
 
     def __init__(self, cluster: "Cluster", node_id: int) -> None:
         self._cluster = cluster
@@ -90,7 +90,7 @@ class Replica:
         self.storage = SimulatedStorage(self.clock)
         self.storage.make_directory(ROOT)
         self.storage.fsync_directory("/")
-        voters = ",".join(f"{one}@b{one}:9093" for one in cluster.node_ids)
+        voters = ",".join(f"{voter_id}@b{voter_id}:9093" for voter_id in cluster.node_ids)
         settings = SHIPPED | {"node.id": str(node_id), "controller.quorum.voters": voters} | cluster.settings
         self.config = BrokerConfig(settings)
         self.failures: list[LogDirFailure] = []
@@ -99,7 +99,7 @@ class Replica:
         self.up = False
 
     def start(self, agreed: Sequence[Sequence[bytes]]) -> None:
-        """A new incarnation that knows the first of what was agreed on."""
+        """Start a new incarnation that has replayed these batches of metadata."""
         self.fetches: list[Carried] = []
         self.wishes: list[tuple[AlterPartitionRequest, Callable[[Any], None]]] = []
         self.logs = LogManager(self.storage, self.clock, ROOT, self.failures.append)
@@ -148,7 +148,7 @@ class Replica:
         self.heard += 1
 
     def submit(self, request: Request, version: int, on_done: Callable[[Any], None]) -> None:
-        """The way to the controller: a wish lies here until it is decided on."""
+        """Act as the controller channel: hold an AlterPartition request until `Cluster.decide`."""
         assert isinstance(request, AlterPartitionRequest)
         decoded = codec.decode(AlterPartitionRequest, version, b"".join(codec.encode(request, version)))
         self.wishes.append((decoded, on_done))
@@ -208,7 +208,7 @@ class Cluster:
         return DecisionContext(self.image, self.image.offset + 1, config, Randomness(1), self.sessions, CLUSTER_ID, now)
 
     def agree(self, *records: Record) -> None:
-        """Commit records together: everybody hears of it who is up and not deaf."""
+        """Commit records as one batch, and apply it on every running broker that is not in `deaf`."""
         if not records:
             return
         self.image = self.image.apply(records, self.image.offset + len(records))
@@ -218,14 +218,14 @@ class Cluster:
                 self.hear(replica.node_id)
 
     def hear(self, node_id: int) -> None:
-        """Tell a node of everything it has not heard of."""
+        """Apply all committed metadata that a node has missed."""
         replica = self.replicas[node_id]
         if replica.up:
             for batch in self.agreed[replica.heard :]:
                 replica.hear(batch)
 
     def register(self, node_id: int, *, clean: bool = True) -> None:
-        """A new incarnation of a broker, fenced until it is let in."""
+        """Register a new incarnation of a broker, which stays fenced until `unfence`."""
         known = self.image.brokers.get(node_id)
         records = changes_without(self.context, node_id, unclean_shutdown=not clean) if known is not None else []
         epoch = self.image.offset + 1
@@ -257,7 +257,7 @@ class Cluster:
         self.agree(*changes_with(self.context, None))
 
     def decide(self, node_id: int, *, drop: str = "") -> AlterPartitionResponse | None:
-        """Let the controller decide on a broker's oldest wish, if any. `drop`: what is lost, `wish` or `answer`."""
+        """Let the controller handle a broker's oldest AlterPartition request. `drop` loses the `wish` (request) or `answer`."""
         self.turn()
         replica = self.replicas[node_id]
         if not replica.wishes:

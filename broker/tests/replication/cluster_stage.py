@@ -1,9 +1,9 @@
-"""The stage of the stories of several replicas: three brokers whose fetches and wishes move only when the story says so.
+"""Implements the commands of replication scenario files on three brokers, whose messages are delivered only on command.
 
 Commands: `create replicas=1,2,3 isr=1,2`, `set min.insync.replicas=2`, `append 3 acks=1 sequence=0 at=2`, `fetch 2 times=2
 drop=answer`, `decide 1 drop=wish`, `catch-up 2 3`, `fence 1`, `unfence 1`, `restart 2 unclean torn`, `crash 2`, `elect 2 isr=2`,
-`deaf 1`, `hear 1`, `full 2`, `room 2`, `retain 1`, `tick 10s`, `read 1 0`, `log 2`, `report`, `state`. A story has one topic,
-`t`, with one partition. What producers are told stands in the trace as soon as it is.
+`deaf 1`, `hear 1`, `full 2`, `room 2`, `retain 1`, `tick 10s`, `read 1 0`, `log 2`, `report`, `state`. A scenario has one topic,
+`t`, with one partition. Responses to producers appear in the output as they arrive. A "wish" is an AlterPartition request.
 """
 
 from collections.abc import Iterator, Mapping
@@ -25,7 +25,7 @@ ACKS = {"all": -1, "1": 1, "0": 0}
 
 
 def listed(values: object) -> str:
-    return ",".join(str(one) for one in values) or "nobody"  # type: ignore[attr-defined]
+    return ",".join(str(value) for value in values) or "nobody"  # type: ignore[attr-defined]
 
 
 class ClusterStage:
@@ -33,15 +33,15 @@ class ClusterStage:
 
     def __init__(self) -> None:
         self.cluster = Cluster(min_insync_replicas="2", replica_lag_time_max_ms="10000", replica_fetch_backoff_ms="1000")
-        self.told: list[str] = []
+        self.responses: list[str] = []
 
     def _tell(self) -> list[str]:
-        """What producers were told meanwhile."""
+        """Return and clear the responses that producers have received since the last call."""
         self.cluster.turn()
-        told, self.told = self.told, []
-        return told
+        produced, self.responses = self.responses, []
+        return produced
 
-    # What is agreed on.
+    # Metadata changes.
 
     def do_create(self, command: Command) -> None:
         replicas = numbers(command.options.get("replicas", "1,2,3"))
@@ -61,7 +61,7 @@ class ClusterStage:
             self.cluster.agree(ConfigRecord(resource_type=2, resource_name="t", name=name, value=value))
 
     def do_elect(self, command: Command) -> list[str]:
-        """By a decree that asks nobody: `isr` is what it makes of the ISR."""
+        """Make a broker the leader directly, bypassing the controller's rules. `isr=` sets the ISR."""
         isr = numbers(command.options["isr"]) if "isr" in command.options else None
         self.cluster.agree(PartitionChangeRecord(partition_id=0, topic_id=TOPIC, leader=command.number(0), isr=isr))
         return self._tell()
@@ -80,17 +80,17 @@ class ClusterStage:
 
     def do_decide(self, command: Command) -> list[str]:
         response = self.cluster.decide(command.number(0), drop=command.options.get("drop", ""))
-        told = self._tell()
+        produced = self._tell()
         if response is None:
-            return told
+            return produced
         if response.error_code:
-            return [f"decided: {ErrorCode(response.error_code).name}", *told]
+            return [f"decided: {ErrorCode(response.error_code).name}", *produced]
         (data,) = response.topics[0].partitions
         what = ErrorCode(data.error_code).name if data.error_code else f"ISR {listed(data.isr)}"
-        return [f"decided: {what}", *told]
+        return [f"decided: {what}", *produced]
 
     def do_deaf(self, command: Command) -> None:
-        """A broker that does not hear what is agreed on."""
+        """Stop delivering metadata to a broker until `hear`."""
         self.cluster.deaf.add(command.number(0))
 
     def do_hear(self, command: Command) -> list[str]:
@@ -120,7 +120,7 @@ class ClusterStage:
         if acks == -1:
             timeout_ms = command.milliseconds("timeout", 30_000)
             replicas.when_committed(
-                partition, info, timeout_ms, lambda code: self.told.append(f"the producer of {name} is told {code.name}")
+                partition, info, timeout_ms, lambda code: self.responses.append(f"the producer of {name} is told {code.name}")
             )
         return [line, *self._tell()]
 
@@ -149,7 +149,7 @@ class ClusterStage:
         self.cluster[command.number(0)].crash("torn" if command.flag("torn") else "process")
 
     def do_restart(self, command: Command) -> list[str]:
-        """A new incarnation, registered and not let in yet: `unclean` without the marker of an orderly stop."""
+        """Restart and register a broker, which stays fenced. `unclean` registers it as after a crash."""
         node_id = command.number(0)
         replica = self.cluster[node_id]
         if replica.up:
@@ -170,7 +170,7 @@ class ClusterStage:
         self.cluster[command.number(0)].storage.capacity_bytes = None
 
     def do_retain(self, command: Command) -> None:
-        """Everything that may go has gone."""
+        """Apply retention on a broker."""
         self.cluster[command.number(0)].replicas.apply_retention()
 
     def do_log(self, command: Command) -> str:
@@ -199,7 +199,7 @@ class ClusterStage:
 
 
 def _fetched(node_id: int, request: FetchRequest, response: FetchResponse | None) -> list[str]:
-    """What was asked and answered, of the partition of the story."""
+    """Describe a fetch and its response as a line of output."""
     asked = [(data.fetch_offset, data.last_fetched_epoch) for topic in request.topics for data in topic.partitions]
     words = f"{node_id} asks from {asked[0][0]} behind epoch {asked[0][1]}" if asked else f"{node_id} asks as before"
     if response is None:

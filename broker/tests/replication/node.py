@@ -1,4 +1,4 @@
-"""What the tests of replication share: one node's replica manager on a simulated disk, and metadata that changes."""
+"""Helpers for the replication tests: one node's `ReplicaManager` on a simulated disk, fed with metadata records."""
 
 import random
 import uuid
@@ -35,7 +35,7 @@ def batch(count: int = 1, **settings: Any) -> bytes:
 
 
 class NoController:
-    """Nobody asks for an ISR of one."""
+    """Fails the test if used: a single replica never changes its ISR."""
 
     def submit(self, request: Request, version: int, on_done: Callable[[Any], None]) -> None:
         raise AssertionError(f"{type(request).__name__} is not expected")
@@ -46,7 +46,7 @@ def no_fetcher(leader_id: int, host: str, port: int) -> ReplicaFetcher:
 
 
 class Node:
-    """A node without a network: its disk and what was agreed on outlive it."""
+    """A node without a network. Its disk and the committed metadata (`agreed`) survive crashes."""
 
     def __init__(self, disk: type[SimulatedStorage] = SimulatedStorage, **settings: str) -> None:
         self.clock = SimulatedClock()
@@ -59,7 +59,7 @@ class Node:
         self.start()
 
     def start(self) -> None:
-        """A new incarnation on the same disk, that learns what was agreed on."""
+        """Start a new incarnation on the same disk, and replay the committed metadata."""
         self.logs = LogManager(self.storage, self.clock, ROOT, self.failures.append)
         self.logs.claim()
         if self.logs.meta is None:

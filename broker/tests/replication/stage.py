@@ -1,4 +1,4 @@
-"""The stage of replication's scenarios: one node's partitions as the metadata and its clients make them.
+"""Implements the commands of replication scenario files on the partitions of a single node.
 
 Commands: `create t id=1 partitions=2 replicas=1,2 isr=1,2 leader=1`, `delete t`, `set t retention.ms=10`, `leader t 0 1`,
 `isr t 0 1,2`, `append t 0 5 acks=-1`, `read t 0 3`, `wait t 0`, `turn`, `tick 10s`, `crash`, `retain`, `full`, `room`,

@@ -1,4 +1,4 @@
-"""A partition that compaction has left gaps in, as Apache Kafka leaves it behind, on a broker that has nothing of it yet."""
+"""Tests that an empty follower can replicate a compacted partition, whose offsets have gaps."""
 
 from tinykraft_wire.protocol.messages.metadata_records import ConfigRecord, PartitionRecord, TopicRecord
 
@@ -8,7 +8,7 @@ from .node import batch, topic_id
 OFFSETS = (3, 4, 9, 30, 31, 2**31 + 40)
 
 
-def test_it_is_copied_whole() -> None:
+def test_partition_with_offset_gaps_is_replicated_completely() -> None:
     cluster = Cluster((1, 2))
     cluster.agree(
         TopicRecord(name="t", topic_id=topic_id(1)),

@@ -1,4 +1,4 @@
-"""Fetching from one leader: what is asked in a session, what a response may do, and when a partition rests."""
+"""Tests of `ReplicaFetcher`, with which a follower fetches from one leader: fetch sessions, responses and back-off."""
 
 from collections.abc import Callable
 from typing import Any
@@ -65,7 +65,7 @@ class World:
         on_done(outcome)
 
     def request(self) -> FetchRequest:
-        """The one that is under way."""
+        """The request that is in flight."""
         ((request, _, _),) = self.asked
         return request
 
@@ -96,7 +96,7 @@ def nothing(index: int, **settings: Any) -> PartitionData:
     return PartitionData(partition_index=index, **(defaults | settings))
 
 
-def test_the_first_fetch_says_everything(world: World) -> None:
+def test_first_fetch_lists_all_partitions_and_limits(world: World) -> None:
     request = world.request()
     assert (request.replica_state.replica_id, request.replica_state.replica_epoch) == (1, EPOCH)
     assert (request.session_id, request.session_epoch) == (0, 0)
@@ -107,13 +107,13 @@ def test_the_first_fetch_says_everything(world: World) -> None:
     assert world.asked[0][1] == 500 + REQUEST_SLACK_MS
 
 
-def test_one_request_is_under_way(world: World) -> None:
+def test_only_one_fetch_is_in_flight(world: World) -> None:
     world.follow(0, 1)
     world.turn(10_000)
     assert len(world.asked) == 1
 
 
-def test_in_a_session_only_what_changed_is_said(world: World) -> None:
+def test_incremental_fetch_lists_only_changed_partitions(world: World) -> None:
     world.answer(records(0, count=2), nothing(1))
     request = world.request()
     assert (request.session_id, request.session_epoch) == (SESSION, 1)
@@ -122,7 +122,7 @@ def test_in_a_session_only_what_changed_is_said(world: World) -> None:
     assert (world.named(), world.request().session_epoch) == ([], 2)
 
 
-def test_the_epoch_of_a_session_begins_anew_at_one(world: World) -> None:
+def test_session_epoch_wraps_around_to_one(world: World) -> None:
     world.answer()
     world.fetcher._session_epoch = EPOCH_MAX
     world.answer()
@@ -130,7 +130,7 @@ def test_the_epoch_of_a_session_begins_anew_at_one(world: World) -> None:
 
 
 @pytest.mark.parametrize("code", [ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.INVALID_FETCH_SESSION_EPOCH])
-def test_a_lost_session_begins_anew_at_once(world: World, code: ErrorCode) -> None:
+def test_lost_session_is_recreated_at_once(world: World, code: ErrorCode) -> None:
     world.answer()
     world.answer(code=code)
     world.turn()
@@ -139,7 +139,7 @@ def test_a_lost_session_begins_anew_at_once(world: World, code: ErrorCode) -> No
 
 
 @pytest.mark.parametrize("outcome", [RequestFailed("gone"), FetchResponse(error_code=ErrorCode.UNKNOWN_SERVER_ERROR)])
-def test_after_a_failure_it_waits_and_begins_anew(world: World, outcome: object) -> None:
+def test_failed_fetch_backs_off_and_starts_a_new_session(world: World, outcome: object) -> None:
     world.answer()
     world.reply(outcome)
     world.turn(LIMITS.backoff_ms - 1)
@@ -149,13 +149,13 @@ def test_after_a_failure_it_waits_and_begins_anew(world: World, outcome: object)
     assert len(world.named()) == 2
 
 
-def test_a_leader_without_room_for_a_session(world: World) -> None:
+def test_full_fetches_continue_if_the_leader_creates_no_session(world: World) -> None:
     world.answer(records(0), nothing(1), session_id=0)
     assert world.request().session_epoch == 0
     assert world.named() == [(0, 1, 3), (1, 0, -1)]
 
 
-def test_what_is_followed_no_more_is_forgotten(world: World) -> None:
+def test_removed_partition_is_sent_as_forgotten(world: World) -> None:
     world.answer()
     world.fetcher.remove(world.partitions[1])
     world.answer()
@@ -164,7 +164,7 @@ def test_what_is_followed_no_more_is_forgotten(world: World) -> None:
     assert world.forgotten() == []
 
 
-def test_a_response_for_what_is_followed_no_more_does_nothing(world: World) -> None:
+def test_response_for_a_removed_partition_is_ignored(world: World) -> None:
     world.fetcher.remove(world.partitions[1])
     world.answer(records(0), records(1))
     assert ends(world) == [1, 0]
@@ -174,7 +174,7 @@ def ends(world: World) -> list[int]:
     return [partition.log.log_end_offset for partition in world.partitions]
 
 
-def test_a_response_of_another_epoch_does_nothing(world: World) -> None:
+def test_response_from_an_earlier_leader_epoch_is_ignored(world: World) -> None:
     """The leader has changed while the fetch was under way: what it brings may not be what the new one has."""
     world.node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=2))
     world.fetcher.remove(world.partitions[0])
@@ -185,7 +185,7 @@ def test_a_response_of_another_epoch_does_nothing(world: World) -> None:
     assert asked == {0: (0, 4), 1: (1, 3)}
 
 
-def test_a_response_after_this_node_began_to_lead_does_nothing(world: World) -> None:
+def test_response_is_ignored_after_this_node_became_the_leader(world: World) -> None:
     world.node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=NODE, isr=[1]))
     world.answer(records(0), records(1))
     assert ends(world) == [0, 1]
@@ -198,7 +198,7 @@ def test_the_high_watermark_and_the_start_follow_the_leader(world: World) -> Non
     assert (world.partitions[0].high_watermark, world.partitions[0].log.log_start_offset) == (4, 3)
 
 
-def test_where_the_logs_part_it_is_cut_and_asks_from_there(world: World) -> None:
+def test_diverging_epoch_truncates_the_log_and_fetches_from_there(world: World) -> None:
     world.answer(records(0, count=2, epoch=1), nothing(1))
     world.answer(records(0, offset=2, count=2, epoch=2))
     world.answer(nothing(0, diverging_epoch=EpochEndOffset(epoch=1, end_offset=2)))
@@ -216,7 +216,7 @@ def test_where_the_logs_part_it_is_cut_and_asks_from_there(world: World) -> None
         OF_A_LATER_RELEASE,
     ],
 )
-def test_a_partition_with_an_error_rests_alone(world: World, code: ErrorCode) -> None:
+def test_only_the_partition_with_an_error_backs_off(world: World, code: ErrorCode) -> None:
     world.answer(nothing(0, error_code=code), nothing(1))
     assert world.forgotten() == [0]
     world.answer(records(1))
@@ -229,7 +229,7 @@ def test_a_partition_with_an_error_rests_alone(world: World, code: ErrorCode) ->
 @pytest.mark.parametrize(
     "code", [ErrorCode.UNKNOWN_LEADER_EPOCH, ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.NOT_LEADER_OR_FOLLOWER]
 )
-def test_what_only_one_side_has_heard_of_is_asked_again_soon(world: World, code: ErrorCode) -> None:
+def test_stale_metadata_errors_back_off_exponentially_from_10_ms(world: World, code: ErrorCode) -> None:
     """Metadata comes to a leader and its follower at different moments."""
     rests = []
     for _ in range(9):
@@ -246,7 +246,7 @@ def test_what_only_one_side_has_heard_of_is_asked_again_soon(world: World, code:
     assert [index for index, _, _ in world.named()] == [0], "what went well begins again with the shortest"
 
 
-def test_when_all_rest_nothing_is_asked_until_one_wakes(world: World) -> None:
+def test_no_fetch_is_sent_while_all_partitions_back_off(world: World) -> None:
     world.answer(*(nothing(index, error_code=ErrorCode.NOT_LEADER_OR_FOLLOWER) for index in (0, 1)))
     assert world.asked == []
     world.turn(LIMITS.backoff_ms)
@@ -254,7 +254,7 @@ def test_when_all_rest_nothing_is_asked_until_one_wakes(world: World) -> None:
     assert world.forgotten() == [], "they are asked for again, as before"
 
 
-def test_a_new_epoch_ends_the_rest(world: World) -> None:
+def test_new_leader_epoch_ends_the_backoff(world: World) -> None:
     world.answer(nothing(0, error_code=ErrorCode.FENCED_LEADER_EPOCH), nothing(1))
     world.fetcher.remove(world.partitions[0])
     world.fetcher.follow([world.partitions[0]])
@@ -262,7 +262,7 @@ def test_a_new_epoch_ends_the_rest(world: World) -> None:
     assert world.named() == [(0, 0, -1)]
 
 
-def test_a_batch_that_does_not_fit_is_not_written(world: World) -> None:
+def test_batches_with_decreasing_offsets_are_not_written(world: World) -> None:
     backwards = records(0, offset=7)
     backwards.records = bytes(backwards.records) + bytes(records(0, offset=3).records)  # type: ignore[arg-type]
     world.answer(backwards, records(1))
@@ -281,7 +281,7 @@ def test_a_broken_batch_is_not_written(world: World) -> None:
     assert ends(world) == [1, 1]
 
 
-def test_a_full_disk_lets_a_partition_rest_and_go_on(world: World) -> None:
+def test_partition_backs_off_on_a_full_disk_and_resumes_later(world: World) -> None:
     storage = world.node.storage
     storage.capacity_bytes = storage.used_bytes
     world.answer(records(0), nothing(1))
@@ -295,7 +295,7 @@ def test_a_full_disk_lets_a_partition_rest_and_go_on(world: World) -> None:
     assert world.node.failures == []
 
 
-def test_a_leader_that_begins_later_is_begun_with(world: World) -> None:
+def test_follower_behind_the_leaders_log_start_restarts_there(world: World) -> None:
     world.answer(records(0, count=3, high_watermark=3), nothing(1))
     world.answer(nothing(0, error_code=ErrorCode.OFFSET_OUT_OF_RANGE, high_watermark=-1, log_start_offset=8))
     partition = world.partitions[0]
@@ -314,7 +314,7 @@ def test_a_leader_may_begin_within_a_batch(world: World) -> None:
     assert world.named() == [(0, 10, 3)]
 
 
-def test_a_leader_that_ends_earlier_is_followed_there(world: World) -> None:
+def test_follower_ahead_of_the_leaders_log_end_restarts_there(world: World) -> None:
     """It was elected although it lacked records; this log begins behind its end and knows no epoch to compare."""
     world.partitions[0].restart_at(8)
     world.answer()
@@ -328,7 +328,7 @@ def test_a_leader_that_ends_earlier_is_followed_there(world: World) -> None:
     assert world.named() == [(0, 5, -1)]
 
 
-def test_closed_it_asks_nothing_more(world: World) -> None:
+def test_closed_fetcher_sends_no_more_requests(world: World) -> None:
     world.fetcher.close()
     assert world.closed
     world.asked.clear()
@@ -390,8 +390,8 @@ def test_a_partition_is_not_fetched_while_it_rebuilds_its_producers() -> None:
         log.append_as_leader(batch(producer_id=1, producer_epoch=0, base_sequence=sequence), 3, world.node.clock.wall_ms())
     world.partitions[0].truncate_to(299)
     world.follow(0, 1)
-    assert [one.partition for one in world.asked[-1][0].topics[0].partitions] == [1]
+    assert [partition.partition for partition in world.asked[-1][0].topics[0].partitions] == [1]
     world.node.turn()
     world.turn(LIMITS.backoff_ms)
     world.answer()
-    assert [(one.partition, one.fetch_offset) for one in world.asked[-1][0].topics[0].partitions] == [(0, 299)]
+    assert [(partition.partition, partition.fetch_offset) for partition in world.asked[-1][0].topics[0].partitions] == [(0, 299)]

@@ -1,4 +1,7 @@
-"""What a follower has not been told yet: a fetch looks at what has changed, and a quiet follower is no slow one."""
+"""Tests of `FollowerSession`, a leader's record of which partitions have news for a follower.
+
+A fetch reads only changed partitions, and a follower of an idle partition still counts as caught up.
+"""
 
 import weakref
 
@@ -54,7 +57,7 @@ def append(cluster: Cluster, index: int = 0, acks: int = 1) -> None:
     replicas.append(replicas.find("t", index), batch(), acks)
 
 
-def said(carried: tuple[FetchRequest, FetchResponse | None] | None) -> tuple[list[int], list[int]]:
+def partitions_in(carried: tuple[FetchRequest, FetchResponse | None] | None) -> tuple[list[int], list[int]]:
     """The partitions that are named in the request, and in the response."""
     assert carried is not None
     request, response = carried
@@ -63,27 +66,27 @@ def said(carried: tuple[FetchRequest, FetchResponse | None] | None) -> tuple[lis
     return asked, [data.partition_index for topic in responses for data in topic.partitions]
 
 
-def test_only_what_changed_is_looked_at(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fetch_reads_only_changed_partitions(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     append(cluster, 3)
     assert [key[2] for key in session(cluster).unread] == [3]
-    looked_at: list[int] = []
+    read_partitions: list[int] = []
     read = cluster[1].replicas.read_as_follower
 
     def watch(partition, *args, **settings):  # type: ignore[no-untyped-def]
-        looked_at.append(partition.index)
+        read_partitions.append(partition.index)
         return read(partition, *args, **settings)
 
     monkeypatch.setattr(cluster[1].replicas, "read_as_follower", watch)
-    assert said(cluster.fetch(2)) == ([], [3])
-    assert said(cluster.fetch(2))[0] == [3]
+    assert partitions_in(cluster.fetch(2)) == ([], [3])
+    assert partitions_in(cluster.fetch(2))[0] == [3]
     cluster.tick(500)
     rounds(cluster, 3)
-    assert set(looked_at) == {3}
+    assert set(read_partitions) == {3}
     assert session(cluster).unread == {}
     assert cluster[2].partition(index=3).high_watermark == 1
 
 
-def test_a_waiting_fetch_is_woken(cluster: Cluster) -> None:
+def test_append_wakes_a_waiting_fetch(cluster: Cluster) -> None:
     cluster.fetch(2)
     assert session(cluster).is_waiting
     append(cluster, 5)
@@ -100,7 +103,7 @@ def test_many_appends_of_one_turn_wake_once(cluster: Cluster) -> None:
     assert [cluster[2].partition(index=index).log.log_end_offset for index in (4, 5, 6, 7)] == [0, 1, 1, 1]
 
 
-def test_a_quiet_follower_is_caught_up_as_long_as_it_fetches(cluster: Cluster) -> None:
+def test_follower_of_an_idle_partition_stays_caught_up_while_it_fetches(cluster: Cluster) -> None:
     """The partition is idle for long; the first record that comes then throws nobody out of the ISR."""
     rounds(cluster, 10 * LAG_MAX_MS // 500)
     append(cluster)
@@ -112,7 +115,7 @@ def test_a_quiet_follower_is_caught_up_as_long_as_it_fetches(cluster: Cluster) -
     assert leader.pending_isr is None
 
 
-def test_a_quiet_follower_that_has_died_falls_behind(cluster: Cluster) -> None:
+def test_dead_follower_of_an_idle_partition_falls_behind_after_an_append(cluster: Cluster) -> None:
     cluster.tick(LAG_MAX_MS // 2)
     append(cluster)
     leader = cluster[1].partition().leader
@@ -134,7 +137,7 @@ def test_a_follower_that_fetches_others_only_falls_behind(cluster: Cluster) -> N
     assert leader.pending_isr == (1,)
 
 
-def test_what_does_not_fit_is_not_forgotten() -> None:
+def test_partitions_that_exceed_the_response_limit_are_sent_later() -> None:
     """Each response takes one batch; the others have their turn, none is lost."""
     made = Cluster((1, 2), replica_fetch_response_max_bytes="1")
     for number in (1, 2, 3):
@@ -155,7 +158,7 @@ def test_what_does_not_fit_is_not_forgotten() -> None:
     assert [made[2].partition(f"t{number}").log.log_end_offset for number in (1, 2, 3)] == [4, 4, 4]
 
 
-def test_the_start_of_the_log_is_an_update(cluster: Cluster) -> None:
+def test_new_log_start_offset_reaches_the_follower(cluster: Cluster) -> None:
     append(cluster)
     rounds(cluster, 3)
     cluster.agree(ConfigRecord(resource_type=TOPIC_RESOURCE, resource_name="t", name="retention.ms", value="1"))
@@ -165,7 +168,7 @@ def test_the_start_of_the_log_is_an_update(cluster: Cluster) -> None:
     assert cluster[2].partition().log.log_start_offset == 1
 
 
-def test_a_follower_outside_the_isr_is_never_quiet(cluster: Cluster) -> None:
+def test_partitions_of_a_follower_outside_the_isr_are_checked_on_every_fetch(cluster: Cluster) -> None:
     """Whether it may join depends on what the metadata says of it, and on what else is asked of the controller."""
     cluster.fence(2)
     rounds(cluster, 3)
@@ -179,17 +182,17 @@ def test_a_follower_outside_the_isr_is_never_quiet(cluster: Cluster) -> None:
     assert session(cluster).unread == {}
 
 
-def test_a_new_leader_epoch_is_an_update(cluster: Cluster) -> None:
+def test_new_leader_epoch_is_reported_to_the_follower(cluster: Cluster) -> None:
     cluster.deaf.add(2)
     cluster.fence(2)
     cluster.fence(1)
     response = cluster.fetch(2)
     assert response is not None
     assert response[1] is not None
-    assert len(said(response)[1]) == PARTITIONS
+    assert len(partitions_in(response)[1]) == PARTITIONS
 
 
-def test_a_session_that_another_one_has_replaced_looks_at_everything(cluster: Cluster) -> None:
+def test_replaced_session_marks_all_its_partitions_as_changed(cluster: Cluster) -> None:
     """A follower that lost its connection begins a new one; the old one hears of no change any more."""
     old = session(cluster)
     cluster.fetch(2, drop="request")
@@ -202,7 +205,7 @@ def test_a_session_that_another_one_has_replaced_looks_at_everything(cluster: Cl
     assert cluster[2].partition(index=2).log.log_end_offset == 1
 
 
-def test_sessions_that_wait_no_longer_are_not_remembered(cluster: Cluster) -> None:
+def test_session_is_freed_when_its_fetch_stops_waiting(cluster: Cluster) -> None:
     """Any client can claim to be a follower, under two billion ids."""
     replicas, claimed = cluster[1].replicas, FollowerSession(77, by_id=True)
     replicas.follower_waits(claimed, lambda: None, lambda: None)
@@ -222,7 +225,7 @@ def test_all_partitions_are_rechecked_in_turn() -> None:
     assert counts == [0, 0, RECHECK_PARTITIONS, RECHECK_PARTITIONS, len(keys)]
 
 
-def test_a_fetch_of_an_incarnation_that_is_over_says_nothing(cluster: Cluster) -> None:
+def test_fetch_of_an_old_broker_incarnation_is_rejected(cluster: Cluster) -> None:
     """It lay in a connection while its broker lost the end of its log and registered anew (KIP-903)."""
     append(cluster, acks=-1)
     cluster.fetch(2)
@@ -254,13 +257,13 @@ def append_to_new(cluster: Cluster) -> None:
     cluster.turn()
 
 
-def test_a_fetch_that_waits_without_a_new_partition_is_answered(cluster: Cluster) -> None:
+def test_waiting_fetch_is_answered_when_the_follower_gets_a_new_partition(cluster: Cluster) -> None:
     cluster.fetch(2)
     add_topic(cluster)
-    assert said(cluster.fetch(2))[0] == [0], "without waiting for the end of the fetch before"
+    assert partitions_in(cluster.fetch(2))[0] == [0], "without waiting for the end of the fetch before"
 
 
-def test_a_partition_that_is_not_quiet_yet_wakes_as_well(cluster: Cluster) -> None:
+def test_first_record_of_a_new_partition_wakes_a_waiting_fetch(cluster: Cluster) -> None:
     """The first record of a partition, or of a new leader, does not wait for the end of a fetch."""
     cluster.fetch(2)
     add_topic(cluster)
@@ -269,18 +272,18 @@ def test_a_partition_that_is_not_quiet_yet_wakes_as_well(cluster: Cluster) -> No
     assert cluster[2].partition("u").log.log_end_offset == 1
 
 
-def test_a_follower_that_hears_of_it_later_is_hurried_by_the_first_record(cluster: Cluster) -> None:
+def test_first_record_wakes_a_follower_that_learns_of_the_partition_late(cluster: Cluster) -> None:
     cluster.deaf.add(2)
     cluster.fetch(2)
     add_topic(cluster)
-    assert said(cluster.fetch(2))[0] == []
+    assert partitions_in(cluster.fetch(2))[0] == []
     cluster.hear(2)
     append_to_new(cluster)
     cluster.fetch(2)
     assert cluster[2].partition("u").log.log_end_offset == 1
 
 
-def test_a_fetch_is_answered_once_however_it_is_hurried(cluster: Cluster) -> None:
+def test_fetch_is_answered_once_if_woken_twice_in_one_turn(cluster: Cluster) -> None:
     """The deadline and an update come in the same turn."""
     cluster.fetch(2)
     append(cluster, 3)

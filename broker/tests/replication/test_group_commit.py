@@ -1,4 +1,7 @@
-"""With flush.messages=1 a leader holds appends back until as many have come as waited together before."""
+"""Tests of group commit with flush.messages=1: a leader briefly holds appends back so that they share one fsync.
+
+It waits for as many appends as shared the previous fsync, for `LINGER_MS` at most.
+"""
 
 import pytest
 from tinykraft.replication.group_commit import LINGER_BYTES, LINGER_MS
@@ -55,16 +58,16 @@ def test_a_lone_producer_is_never_held() -> None:
     assert [producers.write(1) for _ in range(3)] == [1, 2, 3]
 
 
-def test_those_who_waited_together_share_the_next_rounds(four: Producers) -> None:
+def test_producers_that_shared_an_fsync_share_the_next_ones(four: Producers) -> None:
     assert [four.write(1) for _ in range(8)] == [0, 0, 0, 4, 4, 4, 4, 8]
 
 
-def test_what_is_held_reaches_neither_disk_nor_follower(four: Producers) -> None:
+def test_held_records_reach_neither_disk_nor_follower(four: Producers) -> None:
     four.write(3)
     assert four.partition.log.persisted_end_offset == four.cluster[2].partition("t", 0).log.log_end_offset == 4
 
 
-def test_nobody_waits_twice_for_producers_that_have_left(four: Producers) -> None:
+def test_leader_waits_only_once_for_producers_that_have_left(four: Producers) -> None:
     assert four.write(1) == 0
     four.cluster.tick(LINGER_MS)
     assert [four.write(0), four.write(1)] == [1, 2]
@@ -74,7 +77,7 @@ def test_a_large_batch_is_not_held(four: Producers) -> None:
     assert four.write(1, LINGER_BYTES) == 1
 
 
-def test_what_is_held_goes_on_when_the_setting_is_taken_back(four: Producers) -> None:
+def test_held_records_are_released_when_flush_messages_is_raised(four: Producers) -> None:
     four.write(1)
     four.partition.limits.flush_messages = 1000
     four.write(1)
@@ -82,7 +85,7 @@ def test_what_is_held_goes_on_when_the_setting_is_taken_back(four: Producers) ->
     assert four.write(0) == 2
 
 
-def test_a_follower_that_has_all_but_what_is_held_is_caught_up(four: Producers) -> None:
+def test_follower_that_lacks_only_held_records_is_caught_up(four: Producers) -> None:
     follower = four.partition.leader.followers[2]
     four.write(1)
     four.cluster.tick(1)
@@ -91,7 +94,7 @@ def test_a_follower_that_has_all_but_what_is_held_is_caught_up(four: Producers) 
     assert (follower.leader_end_at_fetch, follower.caught_up_ms) == (4, now_ms)
 
 
-def test_a_batch_that_is_sent_again_holds_nothing_back(four: Producers) -> None:
+def test_duplicate_batch_holds_nothing_back(four: Producers) -> None:
     batch = build_batch([(None, b"once")], 0, producer_id=7, producer_epoch=0, base_sequence=0)
     four.cluster[1].replicas.append(four.partition, batch, ALL_REPLICAS)
     four.cluster.tick(LINGER_MS)

@@ -1,4 +1,7 @@
-"""What leaders ask of the controller: many partitions at once, one request under way, nothing taken back that may be done."""
+"""Tests of `IsrUpdates`, which sends a leader's ISR changes to the controller (AlterPartition).
+
+Changes are batched, one request is in flight, and a change that may have been committed is never withdrawn.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -45,7 +48,7 @@ class World:
         self.clock.run_until(self.clock.now_ms + milliseconds)
 
     def answer(self, *answers: ResponsePartitionData, code: ErrorCode = ErrorCode.NONE) -> None:
-        """To the one request that is under way."""
+        """Answer the request that is in flight."""
         ((_, on_done),) = self.asked
         self.asked.clear()
         topics = [ResponseTopicData(topic_id=topic_id(1), partitions=list(answers))] if answers else []
@@ -77,7 +80,7 @@ def refused(index: int, code: ErrorCode) -> ResponsePartitionData:
     return ResponsePartitionData(partition_index=index, error_code=code)
 
 
-def test_what_is_wanted_in_one_turn_is_asked_together(world: World) -> None:
+def test_changes_proposed_in_one_turn_share_a_request(world: World) -> None:
     leader = world.partitions[0].leader
     assert leader is not None
     leader.followers[2].observe_fetch(0, 0, 55, 0, 1)
@@ -96,7 +99,7 @@ def test_what_is_wanted_in_one_turn_is_asked_together(world: World) -> None:
     assert found == [(0, 4, 8, [(1, EPOCH), (2, 55)]), (1, 4, 8, [(1, EPOCH), (3, -1)])]
 
 
-def test_one_request_is_under_way(world: World) -> None:
+def test_only_one_request_is_in_flight(world: World) -> None:
     world.propose(0)
     world.turn()
     world.propose(1)
@@ -107,7 +110,7 @@ def test_one_request_is_under_way(world: World) -> None:
     assert [p.partition_index for topic in world.asked[0][0].topics for p in topic.partitions] == [1]
 
 
-def test_a_decision_holds_at_once(world: World) -> None:
+def test_accepted_change_takes_effect_at_once(world: World) -> None:
     world.propose(0)
     world.turn()
     world.answer(decided(0))
@@ -117,7 +120,7 @@ def test_a_decision_holds_at_once(world: World) -> None:
 
 
 @pytest.mark.parametrize("code", sorted(WITHDRAWN))
-def test_what_is_refused_for_good_is_withdrawn(world: World, code: ErrorCode) -> None:
+def test_definitely_rejected_change_is_withdrawn(world: World, code: ErrorCode) -> None:
     world.propose(0)
     world.turn()
     world.answer(refused(0, code))
@@ -125,8 +128,8 @@ def test_what_is_refused_for_good_is_withdrawn(world: World, code: ErrorCode) ->
     assert world.settled == [world.partitions[0]], "the high watermark waits for nobody outside any more"
 
 
-def test_a_controller_that_keeps_leaders_in_the_isr_is_asked_once_in_an_epoch(world: World) -> None:
-    """Apache Kafka's refuses an ISR without the leader. A partition that cannot be read must not keep a stuck follower."""
+def test_rejected_hand_over_is_not_repeated_in_the_same_epoch(world: World) -> None:
+    """Apache Kafka's controller rejects an ISR without the leader. The leader must still be able to drop a stuck follower."""
     world.node.replicas._isr_updates = world.updates
     partition = world.partitions[0]
     assert partition.image is not None
@@ -148,7 +151,7 @@ def test_a_controller_that_keeps_leaders_in_the_isr_is_asked_once_in_an_epoch(wo
 
 
 @pytest.mark.parametrize("code", sorted(ABANDONED))
-def test_what_may_have_been_done_stays_until_the_metadata_says_more(world: World, code: ErrorCode) -> None:
+def test_possibly_committed_change_stays_pending(world: World, code: ErrorCode) -> None:
     world.propose(0)
     world.turn()
     world.answer(refused(0, code))
@@ -158,8 +161,8 @@ def test_what_may_have_been_done_stays_until_the_metadata_says_more(world: World
 
 @pytest.mark.parametrize("code", [ErrorCode.NOT_CONTROLLER, OF_A_LATER_RELEASE])
 @pytest.mark.parametrize("whole", [True, False])
-def test_what_nobody_decided_on_is_asked_again_after_a_while(world: World, whole: bool, code: ErrorCode) -> None:
-    """Not at once: a controller that answers out of its own process would be asked without end."""
+def test_undecided_change_is_retried_after_a_delay(world: World, whole: bool, code: ErrorCode) -> None:
+    """An immediate retry would loop forever with a controller in the same process."""
     world.propose(0)
     world.turn()
     if whole:
@@ -174,7 +177,7 @@ def test_what_nobody_decided_on_is_asked_again_after_a_while(world: World, whole
     assert world.isr() == (1, 2)
 
 
-def test_a_response_without_the_partition_is_none(world: World) -> None:
+def test_partition_missing_from_the_response_is_retried(world: World) -> None:
     world.propose(0)
     world.propose(1)
     world.turn()
@@ -183,7 +186,7 @@ def test_a_response_without_the_partition_is_none(world: World) -> None:
     assert [p.partition_index for topic in world.asked[0][0].topics for p in topic.partitions] == [1]
 
 
-def test_a_response_of_another_epoch_is_nobodys(world: World) -> None:
+def test_response_from_an_earlier_leader_epoch_is_ignored(world: World) -> None:
     world.propose(0)
     world.turn()
     partition = world.partitions[0]
@@ -195,7 +198,7 @@ def test_a_response_of_another_epoch_is_nobodys(world: World) -> None:
     assert world.asked == []
 
 
-def test_a_response_that_the_metadata_was_faster_than(world: World) -> None:
+def test_response_older_than_the_metadata_is_ignored(world: World) -> None:
     world.propose(0)
     world.turn()
     partition = world.partitions[0]
@@ -205,7 +208,7 @@ def test_a_response_that_the_metadata_was_faster_than(world: World) -> None:
     assert world.isr() == (1, 2, 3)
 
 
-def test_who_leads_no_more_asks_nothing(world: World) -> None:
+def test_former_leader_sends_no_pending_change(world: World) -> None:
     world.propose(0)
     image = PartitionImage((1, 2, 3), (2,), 2, 5, 9)
     world.partitions[0].follow(image)
@@ -213,8 +216,8 @@ def test_who_leads_no_more_asks_nothing(world: World) -> None:
     assert world.asked == []
 
 
-def test_a_controller_that_answers_at_once(world: World) -> None:
-    """This node's own may be the active one, or nobody is."""
+def test_synchronous_error_response_is_retried_with_a_delay(world: World) -> None:
+    """A response comes synchronously if this node is the controller, or if there is none."""
 
     def submit(request: AlterPartitionRequest, version: int, on_done: Callable[[Any], None]) -> None:
         world.asked.append((request, on_done))

@@ -1,4 +1,4 @@
-"""The ISR and the high watermark as the leader derives them from its followers' fetches."""
+"""Tests of `PartitionLeader`: how a leader derives the in-sync replicas (ISR) and the high watermark from followers' fetches."""
 
 from dataclasses import replace
 
@@ -22,7 +22,7 @@ def settled(leader: PartitionLeader, isr: tuple[int, ...]) -> PartitionImage:
     return PartitionImage(before.replicas, isr, before.leader, before.leader_epoch, before.partition_epoch + 1)
 
 
-def test_the_high_watermark_is_what_everybody_in_the_isr_has() -> None:
+def test_high_watermark_is_the_lowest_offset_in_the_isr() -> None:
     leader = state()
     assert leader.next_high_watermark(0, 10, 2, 1) == 0
     fetched(leader, 2, 10, 10)
@@ -38,7 +38,7 @@ def test_the_high_watermark_never_goes_back() -> None:
     assert leader.next_high_watermark(8, 10, 2, 1) == 8
 
 
-def test_under_the_minimum_the_high_watermark_stands_still() -> None:
+def test_high_watermark_does_not_advance_below_min_isr() -> None:
     """KIP-966: what is acknowledged with acks=1 is not committed by one replica alone."""
     leader = state((1,))
     assert leader.next_high_watermark(4, 10, 2, LAG_MAX_MS * 9) == 4
@@ -51,7 +51,7 @@ def test_a_topic_with_fewer_replicas_than_the_minimum_needs_all_of_them() -> Non
     assert leader.next_high_watermark(0, 10, 2, 1) == 10
 
 
-def test_while_a_replica_may_join_it_counts() -> None:
+def test_replica_pending_to_join_the_isr_holds_the_high_watermark() -> None:
     leader = state((1, 2))
     fetched(leader, 2, 10, 10)
     fetched(leader, 3, 8, 10)
@@ -61,7 +61,7 @@ def test_while_a_replica_may_join_it_counts() -> None:
     assert leader.next_high_watermark(8, 10, 2, LAG_MAX_MS * 9) == 8
 
 
-def test_while_a_replica_may_leave_it_still_counts() -> None:
+def test_replica_pending_to_leave_the_isr_still_holds_the_high_watermark() -> None:
     leader = state()
     late = LAG_MAX_MS + 2
     fetched(leader, 2, 10, 10, late)
@@ -81,7 +81,7 @@ def test_a_replica_about_to_join_is_waited_for() -> None:
     assert leader.next_high_watermark(9, 10, 2, 2) == 9
 
 
-def test_who_is_not_eligible_neither_joins_nor_is_waited_for() -> None:
+def test_ineligible_replica_neither_joins_nor_holds_the_high_watermark() -> None:
     leader = state((1, 2), eligible=False)
     fetched(leader, 2, 10, 10)
     fetched(leader, 3, 9, 9)
@@ -98,7 +98,7 @@ def test_a_replica_joins_only_with_all_that_is_committed_and_the_start_of_the_ep
     assert leader.expanded_isr(3, 7) is None
 
 
-def test_one_change_at_a_time() -> None:
+def test_no_isr_change_is_proposed_while_one_is_pending() -> None:
     leader = state((1, 2))
     fetched(leader, 3, 10, 10)
     leader.pending_isr = (1, 2, 3)
@@ -125,7 +125,7 @@ def test_a_follower_that_stands_still_falls_behind() -> None:
     assert leader.shrunk_isr(LAG_MAX_MS * 3, LAG_MAX_MS * 3) == (1,)
 
 
-def test_an_old_decision_changes_nothing() -> None:
+def test_stale_partition_state_is_ignored() -> None:
     leader = state()
     newer = settled(leader, (1, 2))
     assert leader.settle(newer)
@@ -133,7 +133,7 @@ def test_an_old_decision_changes_nothing() -> None:
     assert leader.isr == (1, 2)
 
 
-def test_a_new_replica_begins_to_be_watched_and_one_that_went_is_forgotten() -> None:
+def test_tracked_followers_follow_the_replica_assignment() -> None:
     leader = state()
     image = PartitionImage((1, 3, 4), (1, 3), 1, 4, 8)
     assert leader.settle(image)

@@ -1,4 +1,4 @@
-"""Short waits: a fetch waits long only while nothing happens, and only where that is asked for."""
+"""Tests of adaptive fetch waits (`lull`): when enabled, a fetch waits its full time only while the whole broker is idle."""
 
 from collections.abc import Iterator
 
@@ -23,7 +23,7 @@ def quiet() -> Iterator[Node]:
 
 
 def waits(node: Node, milliseconds: int, *, min_bytes: int = 1) -> bool:
-    """Whether a fetch that asks for a long wait is answered after exactly so long."""
+    """Return True if a fetch with a long maximum wait is answered after exactly `milliseconds`."""
     asked = node.send(request(wanted("read", 0), max_wait_ms=LONG_MS, min_bytes=min_bytes), BY_NAME)
     node.pass_time(milliseconds - 1)
     is_early = bool(asked.answers)
@@ -42,7 +42,7 @@ def test_waits_are_short_for_a_while_after_a_record(quiet: Node) -> None:
 
 @pytest.mark.parametrize("is_on", [True, False])
 @pytest.mark.parametrize("event", ["record", "metadata"])
-def test_what_happens_elsewhere_ends_a_long_wait(quiet: Node, event: str, is_on: bool) -> None:
+def test_activity_on_another_topic_ends_a_long_wait_if_enabled(quiet: Node, event: str, is_on: bool) -> None:
     quiet.services.replicas.lull.is_on = is_on
     asked = quiet.send(request(wanted("read", 0), max_wait_ms=LONG_MS), BY_NAME)
     quiet.pass_time(1000)
@@ -56,7 +56,7 @@ def test_what_happens_elsewhere_ends_a_long_wait(quiet: Node, event: str, is_on:
     assert len(asked.answers) == 1
 
 
-def test_who_waits_for_more_than_one_byte_is_not_hurried(quiet: Node) -> None:
+def test_fetch_with_min_bytes_above_one_keeps_its_long_wait(quiet: Node) -> None:
     quiet.produce("other", b"a")
     assert waits(quiet, LONG_MS, min_bytes=2)
 

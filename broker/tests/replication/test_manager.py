@@ -1,4 +1,4 @@
-"""All partitions of a node: made, changed and deleted as the metadata says, and waiters woken once per turn."""
+"""Tests of `ReplicaManager`, which creates, changes and deletes a node's partitions as the metadata says, and wakes readers."""
 
 import errno
 import random
@@ -32,7 +32,7 @@ def code(node: Node, topic: str = "t", index: int = 0) -> ErrorCode:
     return caught.value.code
 
 
-def test_a_topic_has_its_logs() -> None:
+def test_new_topic_gets_a_log_per_partition() -> None:
     node = Node()
     node.create(partitions=2)
     assert node.names() == ["t-0", "t-1"]
@@ -42,7 +42,7 @@ def test_a_topic_has_its_logs() -> None:
     assert node.replicas.name_of(topic_id(2)) is None
 
 
-def test_more_partitions() -> None:
+def test_added_partition_leaves_the_existing_ones_untouched() -> None:
     node = Node()
     node.create()
     first = node.replicas.find("t", 0)
@@ -80,7 +80,7 @@ def many(topic: str) -> Node:
     return node
 
 
-def test_many_partitions_are_made_some_at_a_time() -> None:
+def test_many_partitions_are_created_over_several_turns() -> None:
     node = many("many")
     assert len(node.replicas.partitions) == 1 + AT_ONCE
     assert code(node, "many", AT_ONCE) is ErrorCode.NOT_LEADER_OR_FOLLOWER, "its turn comes"
@@ -91,14 +91,14 @@ def test_many_partitions_are_made_some_at_a_time() -> None:
     assert node.replicas.find("many", MANY - 1).is_leader
 
 
-def test_those_of_the_coordinators_and_of_the_start_do_not_wait() -> None:
+def test_coordinator_partitions_and_those_at_startup_are_created_at_once() -> None:
     node = many("__consumer_offsets")
     assert len(node.replicas.partitions) == 1 + MANY
     node.crash()
     assert len(node.replicas.partitions) == 1 + MANY
 
 
-def test_a_topic_that_is_deleted_meanwhile() -> None:
+def test_topic_deleted_while_its_partitions_are_being_created_leaves_none() -> None:
     node = many("many")
     node.remove(2)
     node.settle(100)
@@ -110,7 +110,7 @@ def deleted(node: Node) -> int:
     return sum(name.endswith(DELETE_DIRECTORY) for name in node.storage.list_directory(ROOT))
 
 
-def test_many_partitions_are_deleted_some_at_a_time() -> None:
+def test_many_partitions_are_deleted_over_several_turns() -> None:
     node = many("many")
     node.settle(100)
     node.turn()
@@ -121,7 +121,7 @@ def test_many_partitions_are_deleted_some_at_a_time() -> None:
     assert deleted(node) == MANY
 
 
-def test_a_topic_made_again_before_the_old_one_has_left_its_place() -> None:
+def test_topic_can_be_recreated_while_its_old_directories_are_being_deleted() -> None:
     node = many("many")
     node.settle(100)
     node.remove(2)
@@ -139,14 +139,14 @@ def test_a_stop_leaves_no_partition_of_a_deleted_topic_in_its_place() -> None:
     assert deleted(node) == MANY
 
 
-def test_nothing_is_made_after_a_stop() -> None:
+def test_no_partition_is_created_after_a_stop() -> None:
     node = many("many")
     node.replicas.stop()
     node.settle(100)
     assert len(node.replicas.partitions) == 1 + AT_ONCE
 
 
-def test_what_others_hold_is_not_here() -> None:
+def test_partition_assigned_elsewhere_has_no_local_log() -> None:
     node = Node()
     node.create(replicas=[2], isr=[2], leader=2)
     assert node.names() == []
@@ -171,7 +171,7 @@ def test_a_replica_that_is_moved_away_is_deleted_and_returns_empty() -> None:
     assert node.replicas.find("t", 0).log.log_end_offset == 0
 
 
-def test_a_replica_is_moved_away_again_before_its_first_log_is_gone() -> None:
+def test_replica_can_be_moved_away_again_before_its_first_log_is_deleted() -> None:
     node = Node()
     node.create()
     for to in (2, 1, 2):
@@ -233,7 +233,7 @@ def test_a_deleted_topic_is_gone_at_once_and_from_the_disk_later() -> None:
     assert node.names() == []
 
 
-def test_the_topics_own_delay_counts() -> None:
+def test_deletion_uses_the_topics_file_delete_delay() -> None:
     node = Node()
     node.create()
     node.set("file.delete.delay.ms", "5")
@@ -243,7 +243,7 @@ def test_the_topics_own_delay_counts() -> None:
 
 
 @pytest.mark.parametrize("together", [True, False])
-def test_a_topic_made_again_is_another_one(together: bool) -> None:
+def test_recreated_topic_gets_a_new_empty_log(together: bool) -> None:
     node = Node()
     node.create()
     old = node.replicas.find("t", 0)
@@ -263,8 +263,8 @@ def test_a_topic_made_again_is_another_one(together: bool) -> None:
     assert node.names() == ["t-0"]
 
 
-def test_a_deletion_that_the_node_missed() -> None:
-    """Agreed on while it was down: what is on its disk belongs to nobody and is set aside."""
+def test_log_of_a_topic_missing_from_the_metadata_is_set_aside_at_startup() -> None:
+    """The topic was deleted while the node was down."""
     node = Node()
     node.create()
     node.replicas.append(node.replicas.find("t", 0), batch(), 1)
@@ -273,7 +273,7 @@ def test_a_deletion_that_the_node_missed() -> None:
     assert node.names() == [f"t-0.{topic_id(1).hex}-stray"]
 
 
-def test_a_topic_made_again_while_the_node_was_down() -> None:
+def test_old_log_is_set_aside_if_the_topic_was_recreated_while_the_node_was_down() -> None:
     node = Node()
     node.create()
     node.replicas.append(node.replicas.find("t", 0), batch(), 1)
@@ -295,7 +295,7 @@ def test_settings_reach_the_logs() -> None:
 
 
 def test_settings_of_brokers_reach_the_logs() -> None:
-    """The cluster's, then this broker's own, then the topic's."""
+    """A topic's value overrides this broker's, which overrides the cluster's."""
     node = Node()
     node.create()
     log = node.replicas.find("t", 0).log
@@ -314,8 +314,8 @@ def test_settings_of_brokers_reach_the_logs() -> None:
     assert log.config.retention_ms == 10
 
 
-def test_other_topics_are_not_touched() -> None:
-    """A thousand topics are not looked through for the change of one, and for no change of producer ids."""
+def test_config_change_of_one_topic_does_not_rebuild_the_others() -> None:
+    """With thousands of topics, a small metadata change must not visit them all."""
     node = Node()
     for number in (1, 2):
         node.create(f"t{number}", number)
@@ -359,7 +359,7 @@ def test_a_waiter_may_wait_again() -> None:
     assert woken == [1, 2]
 
 
-def test_who_waits_for_a_deleted_topic_is_woken() -> None:
+def test_reader_waiting_on_a_deleted_topic_is_woken() -> None:
     node = Node()
     node.create()
     found: list[ErrorCode] = []
@@ -369,7 +369,7 @@ def test_who_waits_for_a_deleted_topic_is_woken() -> None:
     assert found == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
 
 
-def test_high_watermarks_are_kept() -> None:
+def test_high_watermarks_are_written_to_their_checkpoint() -> None:
     node = Node()
     node.create()
     node.replicas.append(node.replicas.find("t", 0), batch(4), 1)
@@ -388,7 +388,7 @@ def test_retention_goes_as_far_as_the_high_watermark() -> None:
     assert node.replicas.find("t", 0).log.log_start_offset == 4
 
 
-def test_a_partition_without_room_is_made_when_there_is_some() -> None:
+def test_partition_is_created_once_a_full_disk_has_space() -> None:
     node = Node()
     node.storage.capacity_bytes = node.storage.used_bytes
     node.create()
@@ -404,7 +404,7 @@ def test_a_partition_without_room_is_made_when_there_is_some() -> None:
     assert node.failures == []
 
 
-def test_a_partition_without_room_may_be_deleted() -> None:
+def test_partition_that_a_full_disk_prevented_can_be_deleted() -> None:
     node = Node()
     node.storage.capacity_bytes = node.storage.used_bytes
     node.create()
@@ -415,7 +415,7 @@ def test_a_partition_without_room_may_be_deleted() -> None:
     assert code(node) is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-def test_a_disk_that_fails_is_told_of() -> None:
+def test_write_error_while_creating_a_partition_fails_the_directory() -> None:
     node = Node()
     node.storage.fail_writes = True
     node.create()
@@ -423,7 +423,7 @@ def test_a_disk_that_fails_is_told_of() -> None:
     assert code(node) is ErrorCode.KAFKA_STORAGE_ERROR
 
 
-def test_a_leader_of_before_leads_in_a_new_epoch() -> None:
+def test_reelected_leader_starts_a_new_epoch_in_its_log() -> None:
     node = Node()
     node.create()
     partition = node.replicas.find("t", 0)
@@ -435,8 +435,8 @@ def test_a_leader_of_before_leads_in_a_new_epoch() -> None:
 
 
 @pytest.mark.full
-def test_a_thousand_leader_changes_touch_no_file() -> None:
-    """What they begin is written with the next flush; after a crash before that the batch headers say it."""
+def test_many_leader_changes_touch_no_file() -> None:
+    """New epochs are written with the next flush; after an earlier crash they are recovered from the batch headers."""
     count = 330
     node = Node()
     node.create(partitions=count)

@@ -1,4 +1,4 @@
-"""What happens to many partitions at once reaches a follower in parts, since it takes a whole response in one turn."""
+"""Tests that changes of many partitions reach a follower over several responses, since it handles a response in one turn."""
 
 from itertools import pairwise
 

@@ -1,4 +1,4 @@
-"""Counters of a node's partitions."""
+"""Tests of `PartitionMetrics`, the counters of records, bytes, elections and ISR changes of a node's partitions."""
 
 from dataclasses import replace
 
@@ -21,7 +21,7 @@ def test_consumers_and_followers_are_counted_apart() -> None:
     assert (metrics.bytes_out, metrics.replication_bytes_out) == (10, 7)
 
 
-def test_changes_of_leader_and_isr() -> None:
+def test_elections_and_isr_changes_are_counted() -> None:
     metrics = PartitionMetrics()
     before = PartitionImage((1, 2, 3), (1, 2, 3), leader=1, leader_epoch=4, partition_epoch=7)
     after = replace(before, isr=(2, 3), leader=2)

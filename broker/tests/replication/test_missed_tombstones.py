@@ -1,4 +1,4 @@
-"""When a follower that continues an older copy of a compacted log must copy all of it again."""
+"""Tests of when a follower must fetch a compacted log from the start, because the leader may have removed tombstones it lacks."""
 
 from dataclasses import replace
 
@@ -38,7 +38,7 @@ def test_no_tombstone_is_missed_within_its_retention_or_without_compaction() -> 
     assert not may_have_missed_tombstones(copy_with_one_record(policy="delete"), GAP, EXPIRED_MS)
 
 
-def test_internal_topics_new_replicas_and_copies_of_unknown_age_take_no_chance() -> None:
+def test_internal_topics_new_replicas_and_copies_of_unknown_age_are_always_refetched() -> None:
     added, unreadable = copy_with_one_record(), copy_with_one_record()
     added.image = replace(added.image, adding=(1,))
     unreadable.log.active.log.storage.remove(unreadable.log.active.log.path)

@@ -1,4 +1,4 @@
-"""A partition on its leader: who may append and read, epochs that are claimed, and how far consumers see."""
+"""Tests of `Partition`, mostly as the leader: appending, reading, checks of the leader epoch, and the high watermark."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -61,14 +61,14 @@ def test_the_high_watermark_never_goes_back(node: Node, partition: Partition) ->
     assert partition.high_watermark == 3
 
 
-def test_a_checkpoint_beyond_the_log_is_not_believed() -> None:
+def test_checkpointed_high_watermark_is_capped_at_the_log_end() -> None:
     node = Node()
     node.logs.high_watermarks = {("t", 0): 17}
     node.create(replicas=[1, 2], isr=[1, 2])
     assert node.replicas.find("t", 0).high_watermark == 0
 
 
-def test_reading_within_the_log(partition: Partition) -> None:
+def test_read_outside_the_log_is_out_of_range(partition: Partition) -> None:
     partition.append(batch(3), 1, 0, NOW)
     buffer = content(partition.read(1, 1000, at_least_one=True))
     assert len(buffer) > 0
@@ -77,7 +77,7 @@ def test_reading_within_the_log(partition: Partition) -> None:
         assert code(lambda offset=offset: partition.read(offset, 1000, at_least_one=True)) is ErrorCode.OFFSET_OUT_OF_RANGE  # type: ignore[misc]
 
 
-def test_reading_below_the_start(node: Node, partition: Partition) -> None:
+def test_read_of_a_deleted_offset_is_out_of_range(node: Node, partition: Partition) -> None:
     partition.append(batch(3), 1, 0, NOW)
     node.set("retention.ms", "1")
     node.settle(10_000)
@@ -90,14 +90,14 @@ def test_reading_below_the_start(node: Node, partition: Partition) -> None:
     ("claimed", "expected"),
     [(-1, None), (5, None), (4, ErrorCode.FENCED_LEADER_EPOCH), (6, ErrorCode.UNKNOWN_LEADER_EPOCH)],
 )
-def test_a_claimed_leader_epoch(partition: Partition, claimed: int, expected: ErrorCode | None) -> None:
+def test_requests_leader_epoch_must_match_or_be_unset(partition: Partition, claimed: int, expected: ErrorCode | None) -> None:
     if expected is None:
         partition.leading(claimed)
     else:
         assert code(lambda: partition.leading(claimed)) is expected
 
 
-def test_who_does_not_lead_refuses(node: Node, partition: Partition) -> None:
+def test_non_leader_rejects_appends(node: Node, partition: Partition) -> None:
     change(node, leader=-1)
     assert not partition.is_leader
     refused = [
@@ -108,7 +108,7 @@ def test_who_does_not_lead_refuses(node: Node, partition: Partition) -> None:
     assert refused == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 3
 
 
-def test_too_small_an_isr_refuses_acks_all_alone() -> None:
+def test_isr_below_the_minimum_rejects_only_acks_all() -> None:
     node = Node(min_insync_replicas="2")
     node.create(replicas=[1, 2], isr=[1])
     partition = node.replicas.find("t", 0)
@@ -144,7 +144,7 @@ def test_batches_carry_the_leader_epoch(node: Node, partition: Partition) -> Non
     assert partition.log.epochs.entries == [(5, 0), (6, 1)]
 
 
-def test_a_duplicate_moves_nothing(partition: Partition) -> None:
+def test_duplicate_batch_does_not_move_the_high_watermark(partition: Partition) -> None:
     first = partition.append(batch(2, producer_id=1, producer_epoch=0, base_sequence=0), 1, 0, NOW)
     again = partition.append(batch(2, producer_id=1, producer_epoch=0, base_sequence=0), 1, 0, NOW)
     assert (again.first_offset, again.duplicate) == (first.first_offset, True)

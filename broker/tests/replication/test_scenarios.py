@@ -1,4 +1,4 @@
-"""Replication's stories in testdata: those of one broker, and those of several (`replicas_…`)."""
+"""Runs the replication scenario files (`testdata/*.txt`). Those named `replicas_*` use three brokers, the others one."""
 
 from pathlib import Path
 
@@ -11,6 +11,6 @@ from .stage import ReplicationStage
 
 @pytest.mark.full
 @pytest.mark.parametrize("path", scenario_files(__file__), ids=lambda path: path.stem)
-def test_scenario(path: Path, rewrite: bool) -> None:
+def test_scenario_gives_the_expected_output(path: Path, rewrite: bool) -> None:
     stage = ClusterStage() if path.stem.startswith("replicas_") else ReplicationStage()
     run_scenario(path, stage, rewrite=rewrite)

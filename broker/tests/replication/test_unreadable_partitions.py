@@ -1,4 +1,4 @@
-"""Partitions that cannot be opened because the disk fails to read them: deleted like others, and left alone by a stop."""
+"""Tests of partitions that cannot be opened because of read errors: they can be deleted, and opening is retried until a stop."""
 
 import pytest
 from tinykraft.log.file_names import PARTITION_METADATA
@@ -10,7 +10,7 @@ SEGMENT = f"{0:020d}.log"
 
 
 def unreadable(name: str = SEGMENT) -> Node:
-    """A node that has come back from its death and cannot open its partition."""
+    """Return a node that has restarted after a crash and cannot open its partition."""
     node = Node()
     node.create()
     node.replicas.append(node.replicas.find("t", 0), batch(), 1)
@@ -34,7 +34,7 @@ def test_the_files_of_a_deleted_topic_are_removed(name: str) -> None:
     assert node.logs.clean, "nothing is left that was not opened"
 
 
-def test_a_stop_does_not_try_to_open_it_again() -> None:
+def test_stopped_node_does_not_retry_opening_the_partition() -> None:
     node = unreadable()
     node.settle()
     node.replicas.stop()

@@ -1,4 +1,4 @@
-"""Which listeners accept unsigned tokens, and what they do with the SCRAM logins that Kafka 4 refuses."""
+"""Tests of a listener's SASL set-up: when unsigned OAUTHBEARER tokens are accepted, and SCRAM logins that Kafka 4 rejects."""
 
 import subprocess
 import sys
@@ -84,19 +84,21 @@ def test_only_a_listener_without_keys_accepts_unsigned_tokens_and_it_warns(tmp_p
         ({JAAS: f'{ENTRY} unsecuredValidatorRequiredScope="é";'}, "printable ASCII"),
     ],
 )
-def test_a_mistake_in_the_settings_never_opens_a_listener(settings: dict[str, str], words: str) -> None:
+def test_mistake_in_the_settings_never_enables_unsigned_tokens(settings: dict[str, str], words: str) -> None:
     with pytest.raises(ConfigError, match=words):
         offers(settings)
 
 
 @pytest.mark.parametrize(("end", "value"), [("URI", "file:/keys"), ("URL", "")])
-def test_nor_does_a_misspelt_or_empty_variable(monkeypatch: pytest.MonkeyPatch, end: str, value: str) -> None:
+def test_misspelt_or_empty_variable_never_enables_unsigned_tokens(monkeypatch: pytest.MonkeyPatch, end: str, value: str) -> None:
     monkeypatch.setenv(f"KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_{end}", value)
     with pytest.raises(ConfigError, match=f"(?i)signed ones: .*endpoint.{end}"):
         offers({})
 
 
-def test_an_unknown_variable_stops_no_listener_that_it_cannot_open(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_unknown_variable_that_weakens_nothing_does_not_stop_the_listener(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     for name in ("AUTHORIZER_CLASS", "SASL_MECHANISM", "SASL_OAUTHBEARER_CONFIG"):
         monkeypatch.setenv(f"KAFKA_{name}", "x")
     assert with_unsigned_token(offers({})["OAUTHBEARER"]).user == "alice"
@@ -111,12 +113,12 @@ def test_an_expiry_in_milliseconds_is_refused_unless_sessions_are_limited() -> N
 
 
 @pytest.mark.full
-def test_unsigned_tokens_need_no_extra() -> None:
+def test_unsigned_tokens_need_no_optional_dependency() -> None:
     code = "import sys; sys.modules['jwt'] = sys.modules['cryptography'] = None; import tinykraft.sasl.listeners"
     subprocess.run([sys.executable, "-c", code], check=True)
 
 
-def test_a_login_that_kafka_refuses_is_warned_of_once_and_within_a_bound(monkeypatch: pytest.MonkeyPatch, caplog) -> None:
+def test_non_ascii_scram_login_is_accepted_with_a_limited_number_of_warnings(monkeypatch: pytest.MonkeyPatch, caplog) -> None:
     monkeypatch.setattr(mechanisms, "WARNINGS_MAX", 2)
     offer, users = offers({})[SCRAM], ["alice", "민지", "민지", "zoë", "éva"]
     caplog.clear()
@@ -128,7 +130,7 @@ def test_a_login_that_kafka_refuses_is_warned_of_once_and_within_a_bound(monkeyp
     assert "zoë" in second
 
 
-def test_a_strict_listener_refuses_it_and_gives_the_cause() -> None:
+def test_strict_listener_rejects_a_non_ascii_scram_user() -> None:
     offer = offers({STRICT_SCRAM: "true"})[SCRAM]
     assert with_password(offer, "alice") == "alice"
     with pytest.raises(Rejected, match=r"user '민지' .* not ASCII"):

@@ -1,4 +1,4 @@
-"""Which tokens are accepted, and when the keys are read."""
+"""Tests of OAUTHBEARER logins with signed JWTs: which tokens are accepted, and when the provider's keys (JWKS) are fetched."""
 
 import base64
 from pathlib import Path
@@ -47,7 +47,7 @@ def provider(tmp_path: Path) -> IdentityProvider:
     return IdentityProvider(tmp_path)
 
 
-def test_the_claim_names_the_user_and_the_token_ends_the_session(provider: IdentityProvider) -> None:
+def test_claim_names_the_user_and_expiry_ends_the_session(provider: IdentityProvider) -> None:
     listener = Listener(provider.jwks_file.as_uri(), "name")
     assert listener.outcome(provider.token(name="민지", exp=4_000_000_000)) == Proven("민지", b"", 4_000_000_000_000)
     with pytest.raises(Rejected, match="act as another"):
@@ -73,7 +73,7 @@ def test_a_token_without_the_providers_signature_is_refused_in_two_steps(provide
             login.evaluate(message(provider.token()))
 
 
-def test_a_new_key_is_fetched_for_the_login_that_needs_it_and_the_old_one_ends(provider: IdentityProvider) -> None:
+def test_rotated_key_is_fetched_on_demand_and_the_old_one_stops_working(provider: IdentityProvider) -> None:
     with provider.served() as url:
         listener, old = Listener(url), provider.token()
         assert [listener.user(old) for _ in range(3)] == ["alice"] * 3

@@ -1,4 +1,4 @@
-"""A share coordinator on a virtual clock and a log in memory, for the two partitions of the topic t."""
+"""Test harness: a share coordinator with a simulated clock and an in-memory log, for the two partitions of the topic t."""
 
 from dataclasses import replace
 from typing import Any
@@ -44,7 +44,7 @@ class StateLog(MemoryLog):
 
 
 class Stage:
-    """The settings are those that begin with `share.coordinator.`."""
+    """The coordinator under test. Keyword arguments are its settings, without the prefix `share.coordinator.`."""
 
     def __init__(self, **settings: int) -> None:
         self.clock, self.log = SimulatedClock(), StateLog()

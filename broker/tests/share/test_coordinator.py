@@ -1,4 +1,4 @@
-"""The share coordinator of a node: the keys that it accepts, and its end."""
+"""Tests of a node's `ShareCoordinator`: the keys that it accepts, closing it, and its reaction to deleted topics."""
 
 from dataclasses import replace
 from unittest.mock import Mock
@@ -21,7 +21,7 @@ def test_a_key_in_find_coordinator_leads_to_the_coordinator_of_that_share_partit
 
 
 @pytest.mark.parametrize("text", ["g", f"g:{TOPIC}", f" :{TOPIC}:0", "g:topic:0", f"g:{TOPIC}:first"])
-def test_another_key_is_refused(text: str) -> None:
+def test_malformed_key_is_rejected(text: str) -> None:
     with pytest.raises(KafkaError) as refusal:
         Stage().coordinator.leader_of_text(text)
     assert refusal.value.code is ErrorCode.INVALID_REQUEST

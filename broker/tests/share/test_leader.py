@@ -1,4 +1,4 @@
-"""A share partition at its leader while its coordinator fails, or the leadership ends in the middle of a load or a write."""
+"""Tests of `ShareLeader`, which loads a share partition's state, when its coordinator fails or its leadership ends midway."""
 
 from dataclasses import replace
 from typing import Any
@@ -82,7 +82,7 @@ def test_a_coordinator_that_is_away_is_asked_again_after_half_a_second() -> None
     assert stage.leader.is_ready
 
 
-def test_a_loaded_state_is_served_on_while_the_coordinator_is_away() -> None:
+def test_loaded_state_stays_in_use_while_the_coordinator_is_unavailable() -> None:
     stage = Loading()
     stage.respond("read", ErrorCode.NONE, STORED)
     stage.leader.load()

@@ -1,4 +1,7 @@
-"""The rules of a share partition: examples, and any sequence of events against a model that knows each offset by itself."""
+"""Tests of `SharePartition` (KIP-932), which tracks the delivery of each record to the members of a share group.
+
+Examples come first. Then a Hypothesis state machine compares it with a model that tracks every offset separately.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -18,7 +21,7 @@ Log = list[tuple[int, int]]
 
 
 def fresh(start: int = 0, stored: Iterable[tuple[int, int, int, int]] = (), **rules: int) -> SharePartition:
-    return SharePartition(ShareState(1, 0, start, 0, [StoredBatch(*one) for one in stored]), Rules()._replace(**rules))
+    return SharePartition(ShareState(1, 0, start, 0, [StoredBatch(*batch) for batch in stored]), Rules()._replace(**rules))
 
 
 def batches(count: int, size: int) -> Log:
@@ -29,11 +32,11 @@ def fetch(
     partition: SharePartition, log: Log, max_records: int = 500, *, member: str = "a", batch_size: int = 500, exact: bool = False
 ) -> list[tuple[int, int, int]]:
     offset = partition.next_offset
-    if offset is None or not (read := [one for one in log if one[1] >= offset]):
+    if offset is None or not (read := [batch for batch in log if batch[1] >= offset]):
         return []
     found = Found(offset, read[-1][1], [first for first, _ in read], [last for _, last in read])
     acquired = partition.acquire(Demand(member, max_records, batch_size, exact), found, 0)
-    return [(one.first_offset, one.last_offset, one.delivery_count) for one in acquired]
+    return [(span.first_offset, span.last_offset, span.delivery_count) for span in acquired]
 
 
 def ack(first: int, last: int, *types: int) -> AcknowledgementBatch:
@@ -66,7 +69,7 @@ def test_released_records_come_before_new_ones() -> None:
     assert fetch(partition, log) == [(1, 1, 2), (3, 3, 2), (5, 9, 1)]
 
 
-def test_one_held_record_stops_the_window() -> None:
+def test_one_unacknowledged_record_blocks_the_in_flight_window() -> None:
     partition, log = fresh(max_record_locks=100), batches(300, 1)
     assert fetch(partition, log) == [(0, 99, 1)]
     settle(partition, ack(1, 99, ACCEPT))
@@ -145,11 +148,13 @@ class Model(RuleBasedStateMachine):
     def has_record(self, offset: int) -> bool:
         return offset >= self.log_start and any(first <= offset <= last for first, last in self.log)
 
-    def returned(self, one: Offset) -> RecordState:
-        return AVAILABLE if one.count < self.partition.rules.delivery_count_limit else ARCHIVED
+    def returned(self, record: Offset) -> RecordState:
+        return AVAILABLE if record.count < self.partition.rules.delivery_count_limit else ARCHIVED
 
     def held(self, member: str) -> list[int]:
-        return [at for at, one in self.offsets.items() if (one.state, one.member, one.outcome) == (ACQUIRED, member, None)]
+        return [
+            at for at, record in self.offsets.items() if (record.state, record.member, record.outcome) == (ACQUIRED, member, None)
+        ]
 
     @rule(size=st.integers(1, 6))
     def produce(self, size: int) -> None:
@@ -166,7 +171,7 @@ class Model(RuleBasedStateMachine):
     def delete_records(self, count: int) -> None:
         self.log_start = min(self.log_start + count, self.end)
         self.partition.skip_to(self.log_start)
-        self.offsets = {offset: one for offset, one in self.offsets.items() if offset >= self.log_start}
+        self.offsets = {offset: record for offset, record in self.offsets.items() if offset >= self.log_start}
 
     @rule(limit=st.integers(2, 6), locks=st.integers(4, 20))
     def configure(self, limit: int, locks: int) -> None:
@@ -176,14 +181,14 @@ class Model(RuleBasedStateMachine):
     def acquire(self, member: str, max_records: int, batch_size: int, exact: bool) -> None:
         offset, spans, rules = self.partition.next_offset, self.partition.spans, self.partition.rules
         reach, _ = self.partition.reach(max_records)
-        if offset is None or not (rest := [one for one in self.log if one[1] >= offset]):
+        if offset is None or not (rest := [batch for batch in self.log if batch[1] >= offset]):
             return
-        read = [one for one in rest if one[0] <= reach] or rest[:1]
+        read = [batch for batch in rest if batch[0] <= reach] or rest[:1]
         found, end = Found(offset, read[-1][1], *zip(*read, strict=True)), spans.end
         acquired = self.partition.acquire(Demand(member, max_records, batch_size, exact), found, self.now_ms)
-        given = [(at, one.delivery_count) for one in acquired for at in range(one.first_offset, one.last_offset + 1)]
+        given = [(at, span.delivery_count) for span in acquired for at in range(span.first_offset, span.last_offset + 1)]
         offsets = [at for at, _ in given]
-        available = [at for at, one in self.offsets.items() if one.state is AVAILABLE and self.has_record(at)]
+        available = [at for at, record in self.offsets.items() if record.state is AVAILABLE and self.has_record(at)]
         assert offsets == available[: len(offsets)], "the oldest available ones, in order"
         assert offsets or self.partition.next_offset != offset, "a fetch gets something, or skips a gap"
         assert len(offsets) <= max_records or not exact
@@ -207,32 +212,32 @@ class Model(RuleBasedStateMachine):
             return
         assert set(named) <= set(held)
         for at, kind in named.items():
-            one = self.offsets[at]
+            record = self.offsets[at]
             if kind == RENEW:
-                one.expires_ms = self.now_ms + self.partition.rules.lock_ms
+                record.expires_ms = self.now_ms + self.partition.rules.lock_ms
             else:
-                one.outcome = {ACCEPT: ACKNOWLEDGED, RELEASE: self.returned(one)}.get(kind, ARCHIVED)
+                record.outcome = {ACCEPT: ACKNOWLEDGED, RELEASE: self.returned(record)}.get(kind, ARCHIVED)
 
     @rule(passed_ms=st.integers(0, 8))
     def pass_time(self, passed_ms: int) -> None:
         self.now_ms += passed_ms
         self.partition.expire(self.now_ms)
-        for one in self.offsets.values():
-            if one.state is ACQUIRED and one.outcome is None and one.expires_ms <= self.now_ms:
-                one.state = self.returned(one)
+        for record in self.offsets.values():
+            if record.state is ACQUIRED and record.outcome is None and record.expires_ms <= self.now_ms:
+                record.state = self.returned(record)
 
     @rule(member=st.sampled_from("ab"))
     def disconnect(self, member: str) -> None:
         self.partition.release(member)
-        for one in self.offsets.values():
-            if one.member == member:
-                one.expires_ms = -1
+        for record in self.offsets.values():
+            if record.member == member:
+                record.expires_ms = -1
         self.pass_time(0)
 
     @precondition(lambda self: self.writing is None and self.partition.has_changes)
     @rule()
     def begin_write(self) -> None:
-        self.writing = self.partition.begin_write(), [at for at, one in self.offsets.items() if one.outcome is not None]
+        self.writing = self.partition.begin_write(), [at for at, record in self.offsets.items() if record.outcome is not None]
 
     @precondition(lambda self: self.writing is not None)
     @rule(is_stored=st.booleans())
@@ -249,23 +254,23 @@ class Model(RuleBasedStateMachine):
             finished = [at for at, (_, state) in self.stored.items() if at >= change.start_offset and state in FINISHED]
             assert change.delivery_complete_count == len(finished)
         for at in set(acknowledged) & set(self.offsets):
-            one = self.offsets[at]
-            if is_stored and one.outcome is not None:
-                one.state = one.outcome
-                self.confirmed |= {at} if one.state in FINISHED else set()
-            one.outcome = None
+            record = self.offsets[at]
+            if is_stored and record.outcome is not None:
+                record.state = record.outcome
+                self.confirmed |= {at} if record.state in FINISHED else set()
+            record.outcome = None
         self.pass_time(0)
 
     @rule()
     def change_leader(self) -> None:
-        kept = {at: one for at, one in sorted(self.stored.items()) if at >= self.stored_start}
+        kept = {at: delivery for at, delivery in sorted(self.stored.items()) if at >= self.stored_start}
         stored = [StoredBatch(at, at, state, count) for at, (count, state) in kept.items()]
         self.partition = SharePartition(ShareState(1, 0, self.stored_start, 0, stored), self.partition.rules)
         self.partition.skip_to(self.log_start)
         self.writing = None
-        for at, one in self.offsets.items():
+        for at, record in self.offsets.items():
             if at < self.stored_start:
-                assert (one.outcome or one.state) in FINISHED or not self.has_record(at), "the start passed an open record"
+                assert (record.outcome or record.state) in FINISHED or not self.has_record(at), "the start passed an open record"
             count, state = (0, ARCHIVED) if at < self.stored_start else kept.get(at, (0, AVAILABLE))
             self.offsets[at] = Offset(RecordState(state), count)
 
@@ -275,13 +280,13 @@ class Model(RuleBasedStateMachine):
         by_offset = {at: span for span in spans for at in range(span.first, span.last + 1)}
         assert [at for span in spans for at in range(span.first, span.last + 1)] == list(range(spans.start, spans.end))
         assert spans.start == spans.end or by_offset[spans.start].state not in FINISHED
-        for at, one in self.offsets.items():
-            if not self.has_record(at) and one.state is AVAILABLE:
+        for at, record in self.offsets.items():
+            if not self.has_record(at) and record.state is AVAILABLE:
                 continue
             if span := by_offset.get(at):
-                assert (span.state, span.delivery_count, span.outcome) == (one.state, one.count, one.outcome)
+                assert (span.state, span.delivery_count, span.outcome) == (record.state, record.count, record.outcome)
             else:
-                assert one.state in FINISHED if at < spans.start else one == Offset()
+                assert record.state in FINISHED if at < spans.start else record == Offset()
         deadlines = [self.offsets[at].expires_ms for member in "ab" for at in self.held(member)]
         assert self.partition.next_expiry_ms == min(deadlines, default=None)
 

@@ -1,4 +1,4 @@
-"""The client of the share coordinators. The test plays the coordinator on broker 2."""
+"""Tests of `StatePersister`, the client of the share coordinators: merging, limits and retries. The test acts as broker 2."""
 
 from typing import Any
 
@@ -47,7 +47,7 @@ def client() -> Client:
     return Client()
 
 
-def test_writes_of_one_epoch_become_one_up_to_the_size_of_a_request(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_writes_of_one_epoch_are_merged_up_to_the_size_of_a_request(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(persister, "BATCHES_MAX", 2)
     client.write(11, start=5)
     client.write(12, start=4)
@@ -62,7 +62,7 @@ def test_writes_of_one_epoch_become_one_up_to_the_size_of_a_request(client: Clie
     assert (client.ended, client.sent) == ([NONE] * 4, [])
 
 
-def test_a_call_joins_only_an_equal_one_that_has_not_left(client: Client) -> None:
+def test_read_is_merged_only_with_an_equal_one_that_is_not_yet_sent(client: Client) -> None:
     client.read()
     client.run()
     for leader_epoch in (0, 0, 1):
@@ -110,7 +110,7 @@ def test_an_unknown_partition_is_retried_only_if_this_node_knows_it(client: Clie
     assert (list(client.respond()), client.ended) == ([KEY], [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, NONE])
 
 
-def test_after_a_failed_request_those_behind_it_look_for_the_coordinator_again(client: Client) -> None:
+def test_queued_calls_look_up_the_coordinator_again_after_a_failed_request(client: Client) -> None:
     for key in (KEY, OTHER_KEY):
         client.read(key)
         client.run()
@@ -129,7 +129,7 @@ def test_a_closed_persister_neither_sends_nor_calls_back(client: Client) -> None
     assert (client.sent, client.ended, client.clock.step()) == ([], [], False)
 
 
-def test_partitions_without_a_state_are_found_and_nothing_to_do_is_done_later(client: Client) -> None:
+def test_find_missing_lists_deleted_states_and_an_empty_call_completes_asynchronously(client: Client) -> None:
     client.log.leaders[0] = 1
     found: list[Any] = []
     places = [key[1:] for key in (KEY, OTHER_KEY)]

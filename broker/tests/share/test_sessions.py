@@ -1,4 +1,4 @@
-"""The bounds and epochs of share sessions."""
+"""Tests of `ShareSessions`, the fetch sessions of share consumers: their size limits, epochs and replacement."""
 
 from unittest.mock import Mock
 

@@ -1,4 +1,4 @@
-"""Merging the batches of a share partition, against a model that looks at each offset by itself."""
+"""Tests of merging the stored offset ranges of a share partition, compared with a model that tracks every offset separately."""
 
 from itertools import pairwise
 
@@ -13,8 +13,8 @@ BATCHES = st.lists(st.builds(StoredBatch, OFFSETS, OFFSETS, st.sampled_from((0, 
 
 
 def by_offset(batches: list[StoredBatch], start: int) -> dict[int, tuple[int, int]]:
-    ranked = sorted(batches, key=lambda one: (one.delivery_state != 0, one.delivery_count, one.delivery_state))
-    return {offset: one[2:] for one in ranked for offset in range(max(one.first_offset, start), one.last_offset + 1)}
+    ranked = sorted(batches, key=lambda batch: (batch.delivery_state != 0, batch.delivery_count, batch.delivery_state))
+    return {offset: batch[2:] for batch in ranked for offset in range(max(batch.first_offset, start), batch.last_offset + 1)}
 
 
 @pytest.mark.full
@@ -22,7 +22,7 @@ def by_offset(batches: list[StoredBatch], start: int) -> dict[int, tuple[int, in
 def test_each_offset_has_its_highest_count_and_state_in_the_fewest_batches(batches: list[StoredBatch], start: int) -> None:
     merged = merge(batches, start)
     assert by_offset(merged, -1) == by_offset(batches, start)
-    assert all(one.first_offset <= one.last_offset for one in merged)
+    assert all(batch.first_offset <= batch.last_offset for batch in merged)
     for left, right in pairwise(merged):
         assert right.first_offset > left.last_offset + (left[2:] == right[2:])
 

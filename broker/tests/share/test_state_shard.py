@@ -1,4 +1,4 @@
-"""The share coordinator: fencing, snapshots and updates, and trimming its log (KIP-932)."""
+"""Tests of the share coordinator's state (KIP-932): fencing by epochs, snapshot and update records, and trimming its log."""
 
 import pytest
 from tinykraft.share import state_records, state_shard
@@ -38,7 +38,7 @@ def test_earlier_epochs_are_fenced(reloads: bool) -> None:
     assert stage.ask(SUMMARIZE).start_offset == 4
 
 
-def test_a_write_without_a_start_offset_keeps_it_and_a_late_one_keeps_the_count_too() -> None:
+def test_unset_or_older_start_offset_in_a_write_does_not_move_the_start() -> None:
     stage = initialized()
     for start_offset, count, expected in ((UNSET, 1, (10, 1)), (10, 2, (10, 2)), (12, 3, (12, 3)), (11, 4, (12, 3))):
         stage.change(WRITE, start_offset=start_offset, delivery_complete_count=count, batches=accepted(0, 20))
@@ -46,7 +46,7 @@ def test_a_write_without_a_start_offset_keeps_it_and_a_late_one_keeps_the_count_
     assert (stage.coordinator.writes, len(stage.values[-1].state_batches)) == (4, 2)
 
 
-def test_requests_for_what_does_not_exist_are_refused() -> None:
+def test_requests_for_unknown_states_or_partitions_are_rejected() -> None:
     stage = initialized()
     assert [stage.ask(api, OTHER_KEY) for api in (READ, WRITE, SUMMARIZE, DELETE)] == ["INVALID_REQUEST"] * 2 + [NO_STATE] * 2
     assert stage.ask(SUMMARIZE, KEY._replace(partition=-1)) == "INVALID_REQUEST"

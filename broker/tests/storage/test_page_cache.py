@@ -1,4 +1,4 @@
-"""What the system says of its memory: by reads that do not wait, and by mincore(2) where there are none."""
+"""Tests of finding out which parts of a real file are in the page cache: with RWF_NOWAIT reads, or else with mincore(2)."""
 
 import mmap
 import os
@@ -16,7 +16,7 @@ SIZE = PAGES * mmap.PAGESIZE
 
 @pytest.fixture
 def file(tmp_path: Path) -> Iterator[RealFile]:
-    """Of which nothing is in memory but pages 10 to 19."""
+    """A file of which only pages 10 to 19 are cached."""
     made = RealFile(str(tmp_path / "log"))
     made.append([random.randbytes(SIZE)])
     made.fsync()
@@ -30,7 +30,7 @@ def file(tmp_path: Path) -> Iterator[RealFile]:
 
 
 @pytest.mark.parametrize("nowait", [page_cache.NOWAIT, 0], ids=["RWF_NOWAIT", "mincore"])
-def test_up_to_the_first_page_that_is_missing(file: RealFile, nowait: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cached_bytes_counts_up_to_the_first_missing_page(file: RealFile, nowait: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(page_cache, "NOWAIT", nowait)
     for page, expected in ((9, 0), (10, 10), (15, 5), (19, 1), (20, 0)):
         position, length = page * mmap.PAGESIZE + 7, SIZE
@@ -43,11 +43,11 @@ def test_up_to_the_first_page_that_is_missing(file: RealFile, nowait: int, monke
     assert data == file.pread(len(data), 15 * mmap.PAGESIZE)
 
 
-def test_a_system_that_says_nothing_is_believed_to_have_everything(file: RealFile) -> None:
+def test_everything_counts_as_cached_if_the_system_cannot_tell(file: RealFile) -> None:
     assert page_cache.cached_bytes(-1, 1000, 0) == 1000
 
 
-def test_one_look_is_bounded(tmp_path: Path) -> None:
+def test_one_probe_covers_a_limited_number_of_bytes(tmp_path: Path) -> None:
     made = RealFile(str(tmp_path / "large"))
     made.append([bytes(2 * page_cache.PROBE_BYTES_MAX)])
     assert made.cached_bytes(2 * page_cache.PROBE_BYTES_MAX, 5) == page_cache.PROBE_BYTES_MAX

@@ -1,4 +1,4 @@
-"""What the storage port promises, held against both implementations: the same calls, the same outcomes, the same errors."""
+"""Contract tests of the `Storage` interface. Each runs on the real and on the simulated disk, which must behave alike."""
 
 import errno
 import os
@@ -24,7 +24,7 @@ class Implementation:
         self.run_one = run_one
 
     def forget(self, file: File) -> None:
-        """Nothing of a file is in memory any longer."""
+        """Evict a file from the page cache."""
         file.fsync()
         if isinstance(self.storage, SimulatedStorage):
             self.storage.drop_caches()
@@ -72,7 +72,7 @@ def test_a_file_is_appended_to_and_read_at_positions(implementation: Implementat
     assert implementation.storage.read(implementation.path("log")) == b"abcdefgh"
 
 
-def test_a_file_is_found_again_and_continued(implementation: Implementation) -> None:
+def test_reopened_file_is_appended_to_at_its_end(implementation: Implementation) -> None:
     file = implementation.storage.open(implementation.path("log"))
     file.append([b"one"])
     file.close()
@@ -84,7 +84,7 @@ def test_a_file_is_found_again_and_continued(implementation: Implementation) -> 
     again.close()
 
 
-def test_more_buffers_than_one_call_takes(implementation: Implementation) -> None:
+def test_append_accepts_more_buffers_than_one_system_call(implementation: Implementation) -> None:
     file = implementation.storage.open(implementation.path("log"))
     buffers = [b"%05d" % number for number in range(3000)]
     assert file.append(buffers) == 0
@@ -92,7 +92,7 @@ def test_more_buffers_than_one_call_takes(implementation: Implementation) -> Non
     file.close()
 
 
-def test_truncation(implementation: Implementation) -> None:
+def test_append_continues_at_the_truncated_size(implementation: Implementation) -> None:
     file = implementation.storage.open(implementation.path("log"))
     file.append([b"0123456789"])
     file.truncate(4)
@@ -131,7 +131,7 @@ def test_an_open_file_outlives_its_name(implementation: Implementation) -> None:
     assert implementation.storage.list_directory(implementation.root) == []
 
 
-def test_directories(implementation: Implementation) -> None:
+def test_directories_are_created_listed_renamed_and_removed(implementation: Implementation) -> None:
     storage = implementation.storage
     storage.make_directory(implementation.path("a/b/c"))
     storage.make_directory(implementation.path("a/b/c"))
@@ -148,7 +148,7 @@ def test_directories(implementation: Implementation) -> None:
     assert storage.list_directory(implementation.root) == []
 
 
-def test_files_and_trees_are_removed_soon(implementation: Implementation) -> None:
+def test_remove_soon_deletes_files_and_trees_in_the_background(implementation: Implementation) -> None:
     storage, responses = implementation.storage, list[OSError | None]()
     storage.make_directory(implementation.path("tree/inner"))
     for name in ("file", "tree/one", "tree/inner/two", "other"):
@@ -159,7 +159,7 @@ def test_files_and_trees_are_removed_soon(implementation: Implementation) -> Non
     assert storage.list_directory(implementation.root) == ["other"]
 
 
-def test_what_is_absent_is_an_error(implementation: Implementation) -> None:
+def test_missing_path_raises_file_not_found(implementation: Implementation) -> None:
     storage, absent = implementation.storage, implementation.path("absent")
     for use in (storage.read, storage.size, storage.modified_ms, storage.list_directory, storage.remove, storage.fsync_directory):
         with pytest.raises(FileNotFoundError):
@@ -172,7 +172,7 @@ def test_what_is_absent_is_an_error(implementation: Implementation) -> None:
         storage.write_atomically(implementation.path("absent/checkpoint"), b"x")
 
 
-def test_a_directory_is_no_file(implementation: Implementation) -> None:
+def test_directory_and_file_cannot_take_each_others_place(implementation: Implementation) -> None:
     implementation.storage.make_directory(implementation.path("d"))
     with pytest.raises(IsADirectoryError):
         implementation.storage.open(implementation.path("d"))
@@ -181,7 +181,7 @@ def test_a_directory_is_no_file(implementation: Implementation) -> None:
         implementation.storage.make_directory(implementation.path("f"))
 
 
-def test_renaming_replaces(implementation: Implementation) -> None:
+def test_rename_replaces_the_target(implementation: Implementation) -> None:
     for name in ("old", "new"):
         file = implementation.storage.open(implementation.path(name))
         file.append([name.encode()])
@@ -191,7 +191,7 @@ def test_renaming_replaces(implementation: Implementation) -> None:
     assert implementation.storage.read(implementation.path("old")) == b"new"
 
 
-def test_a_directory_is_claimed_by_one(implementation: Implementation) -> None:
+def test_lock_is_exclusive_until_released(implementation: Implementation) -> None:
     lock = implementation.storage.lock(implementation.path(".lock"))
     with pytest.raises(BlockingIOError):
         implementation.storage.lock(implementation.path(".lock"))
@@ -202,7 +202,7 @@ def test_a_directory_is_claimed_by_one(implementation: Implementation) -> None:
     assert implementation.storage.exists(implementation.path(".lock"))
 
 
-def test_fsyncing_answers_later_and_in_order(implementation: Implementation) -> None:
+def test_background_fsyncs_complete_later_and_in_order(implementation: Implementation) -> None:
     responses: list[tuple[str, OSError | None]] = []
     file = implementation.storage.open(implementation.path("log"))
     file.append([b"x"])
@@ -216,7 +216,7 @@ def test_fsyncing_answers_later_and_in_order(implementation: Implementation) -> 
     file.close()
 
 
-def test_it_is_known_whether_the_disk_moves(implementation: Implementation) -> None:
+def test_completed_fsyncs_are_counted_per_lane(implementation: Implementation) -> None:
     file = implementation.storage.open(implementation.path("log"))
     file.append([b"a"])
     assert implementation.storage.fsyncs(Lane.PARTITIONS) == (0, 0)
@@ -256,8 +256,8 @@ def preadv_of_a_slow_disk(descriptor: int, buffers: list[bytearray], position: i
     raise BlockingIOError
 
 
-def test_what_is_in_memory_is_read_without_waiting(implementation: Implementation, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What was written is in memory, and what was read from the disk."""
+def test_cached_data_is_read_without_waiting(implementation: Implementation, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Data is cached after it was written, and after a worker has read it."""
     content = bytes(range(256)) * 1024
     file = implementation.storage.open(implementation.path("log"))
     file.append([content])
@@ -292,19 +292,19 @@ def test_a_file_may_be_closed_while_it_is_read(implementation: Implementation) -
     assert responses == [None]
 
 
-def test_times_and_space(implementation: Implementation) -> None:
+def test_modification_time_and_free_space_are_reported(implementation: Implementation) -> None:
     implementation.storage.write_atomically(implementation.path("f"), b"x")
     assert implementation.storage.modified_ms(implementation.path("f")) > 1_600_000_000_000
     total, usable = implementation.storage.space(implementation.root)
     assert 0 < usable <= total
 
 
-def test_closing_is_harmless(implementation: Implementation) -> None:
+def test_closing_twice_is_harmless(implementation: Implementation) -> None:
     implementation.storage.close()
     implementation.storage.close()
 
 
-def test_errors_carry_a_number(implementation: Implementation) -> None:
+def test_errors_carry_an_errno(implementation: Implementation) -> None:
     with pytest.raises(OSError, match="absent") as caught:
         implementation.storage.read(implementation.path("absent"))
     assert caught.value.errno == errno.ENOENT

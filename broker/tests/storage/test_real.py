@@ -1,4 +1,4 @@
-"""The real implementation under faults of the operating system: partial writes, full disks, failed fsyncs, other processes."""
+"""Tests of `RealStorage` with patched system calls: partial writes, full disks, failed or hanging fsyncs, and file locks."""
 
 import errno
 import fcntl
@@ -41,9 +41,7 @@ def test_a_short_write_is_continued(storage: RealStorage, tmp_path: Path, monkey
     file.close()
 
 
-def test_where_the_system_has_no_pwritev_all_is_written_as_well(
-    storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_append_works_without_pwritev(storage: RealStorage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(os, "pwritev")
     monkeypatch.setattr(real, "HAS_PWRITEV", False)
     file = storage.open(str(tmp_path / "log"))
@@ -130,10 +128,10 @@ def test_a_failed_fsync_is_reported(
     file.close()
 
 
-def test_without_a_descriptor_no_file_is_held(
+def test_fsync_without_a_descriptor_closes_its_file_generator(
     storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each is opened when it is asked for, and closed by whoever gives it as soon as nobody asks."""
+    """The generator opens each file on demand, and closes it when the generator is closed."""
     closed: list[bool] = []
 
     def files() -> Iterator[File]:
@@ -164,7 +162,7 @@ def test_a_directory_that_is_gone_is_reported_by_the_callback(
     assert isinstance(responses[0], FileNotFoundError)
 
 
-def test_fsyncing_keeps_no_descriptor(storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path) -> None:
+def test_fsync_leaks_no_descriptor(storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path) -> None:
     file = storage.open(str(tmp_path / "log"))
     before = len(os.listdir("/proc/self/fd"))
     for _ in range(50):
@@ -176,7 +174,7 @@ def test_fsyncing_keeps_no_descriptor(storage: RealStorage, calls: "SimpleQueue[
     file.close()
 
 
-def test_closing_finishes_what_was_taken_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_close_completes_queued_fsyncs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     synced: list[int] = []
     monkeypatch.setattr(os, "fsync", synced.append)
     storage = RealStorage(lambda call: None)
@@ -188,7 +186,7 @@ def test_closing_finishes_what_was_taken_on(tmp_path: Path, monkeypatch: pytest.
     file.close()
 
 
-def test_an_fsync_that_hangs_keeps_nobody_who_gives_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_close_without_finish_does_not_wait_for_a_hanging_fsync(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     begun, released = threading.Event(), threading.Event()
 
     def hang(descriptor: int) -> None:
@@ -218,7 +216,7 @@ def test_an_fsync_that_hangs_holds_up_its_own_lane_alone(
     released = threading.Event()
     partition, vote = storage.open(str(tmp_path / "partition")), storage.open(str(tmp_path / "vote"))
     busy = (tmp_path / "partition").stat().st_ino
-    monkeypatch.setattr(os, "fsync", lambda one: released.wait(TIMEOUT_S) if os.fstat(one).st_ino == busy else None)
+    monkeypatch.setattr(os, "fsync", lambda descriptor: released.wait(TIMEOUT_S) if os.fstat(descriptor).st_ino == busy else None)
     responded: list[str] = []
     storage.fsync_soon([partition], lambda error: responded.append("partition"))
     storage.fsync_soon([vote], lambda error: responded.append("vote"), lane=Lane.QUORUM)
@@ -230,7 +228,7 @@ def test_an_fsync_that_hangs_holds_up_its_own_lane_alone(
     vote.close()
 
 
-def test_closing_waits_for_one_file_that_is_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_close_waits_only_for_the_file_being_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Hundreds of gigabytes do not hold up a stop: the next start removes the rest."""
     begun, released, unlink = threading.Event(), threading.Event(), os.unlink
 
@@ -257,7 +255,7 @@ def test_closing_waits_for_one_file_that_is_removed(tmp_path: Path, monkeypatch:
     assert len(list((tmp_path / "tree").iterdir())) == 4
 
 
-def test_what_cannot_be_removed_is_reported(
+def test_failed_removal_is_reported_with_its_path(
     storage: RealStorage, calls: "SimpleQueue[Callable[[], None]]", tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(path: str) -> None:
@@ -293,7 +291,7 @@ sys.stdin.read()
 """
 
 
-def test_another_process_holds_the_lock(storage: RealStorage, tmp_path: Path) -> None:
+def test_lock_held_by_another_process_is_refused(storage: RealStorage, tmp_path: Path) -> None:
     """Kafka takes a POSIX lock, too: two brokers, of whatever make, do not share a directory."""
     path = str(tmp_path / ".lock")
     with subprocess.Popen([sys.executable, "-c", HOLD, path], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
@@ -307,7 +305,7 @@ def test_another_process_holds_the_lock(storage: RealStorage, tmp_path: Path) ->
     storage.lock(path).release()
 
 
-def test_the_lock_is_known_by_its_file(storage: RealStorage, tmp_path: Path) -> None:
+def test_lock_is_recognised_through_a_symlink(storage: RealStorage, tmp_path: Path) -> None:
     (tmp_path / "data").mkdir()
     (tmp_path / "link").symlink_to(tmp_path / "data")
     lock = storage.lock(str(tmp_path / "data" / ".lock"))
@@ -316,13 +314,13 @@ def test_the_lock_is_known_by_its_file(storage: RealStorage, tmp_path: Path) -> 
     lock.release()
 
 
-def test_a_file_in_place_of_a_tree_is_left(storage: RealStorage, tmp_path: Path) -> None:
+def test_remove_tree_leaves_a_plain_file(storage: RealStorage, tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"x")
     storage.remove_tree(str(tmp_path / "file"))
     assert (tmp_path / "file").exists()
 
 
-def test_the_bound_of_one_call() -> None:
+def test_write_buffer_limit_is_within_iov_max() -> None:
     assert os.sysconf("SC_IOV_MAX") >= real.WRITE_BUFFERS_MAX
 
 
@@ -381,13 +379,13 @@ print("fine")
 """
 
 
-def test_a_process_has_what_it_may_have_and_gives_files_back_when_that_is_used_up(tmp_path: Path) -> None:
+def test_descriptor_limit_is_raised_and_files_are_closed_when_it_is_reached(tmp_path: Path) -> None:
     command = [sys.executable, "-c", FEW_DESCRIPTORS, str(tmp_path), "100"]
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert (done.stdout, done.stderr) == ("fine\n", "")
 
 
-def test_many_are_fsynced_at_once(storage: RealStorage, tmp_path: Path) -> None:
+def test_fsync_all_syncs_many_paths_and_reports_a_missing_one(storage: RealStorage, tmp_path: Path) -> None:
     paths = [str(tmp_path / str(number)) for number in range(50)]
     for path in paths:
         storage.write_atomically(path, b"x", durable=False)

@@ -1,4 +1,4 @@
-"""Replacing a file off the loop: the caller hears of every end, once, and the file is the old one or the new one."""
+"""Tests of `replace_soon`, which replaces a file atomically in the background and calls back exactly once."""
 
 import errno
 from collections.abc import Callable
@@ -27,7 +27,7 @@ def refuse_renames(storage: SimulatedStorage, patch: pytest.MonkeyPatch) -> None
     patch.setattr(storage, "rename", refuse)
 
 
-def test_it_is_durable_when_it_is_done() -> None:
+def test_new_file_is_durable_when_the_callback_runs() -> None:
     clock, storage = disk()
     done: list[OSError | None] = []
     replace_soon(storage, PATH, b"new", done.append)
@@ -46,7 +46,7 @@ FAULTS: dict[str, Callable[[SimulatedStorage, pytest.MonkeyPatch], None]] = {
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_whatever_fails_is_reported_once_and_leaves_the_old_file(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_any_failure_is_reported_once_and_leaves_the_old_file(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     clock, storage = disk()
     FAULTS[fault](storage, monkeypatch)
     done: list[OSError | None] = []
@@ -57,7 +57,7 @@ def test_whatever_fails_is_reported_once_and_leaves_the_old_file(fault: str, mon
     assert (storage.read(PATH), storage.descriptors) == (b"old", 0)
 
 
-def test_what_was_overtaken_is_not_renamed() -> None:
+def test_replacement_that_is_no_longer_wanted_is_dropped() -> None:
     clock, storage = disk()
     done: list[OSError | None] = []
     replace_soon(storage, PATH, b"new", done.append, is_wanted=lambda: False)

@@ -1,4 +1,7 @@
-"""The simulated implementation: what a crash leaves, faults, and that everything follows from the seed."""
+"""Tests of `SimulatedStorage`: what survives a crash, injected faults, and that the seed determines the outcome.
+
+A crash in the mode "process" kills only the process. The mode "torn" is a power cut, which loses data that was not fsynced.
+"""
 
 import contextlib
 import errno
@@ -29,7 +32,7 @@ def after_torn_crash(seed: int, act: Callable[[SimulatedStorage], None]) -> Simu
     return storage
 
 
-def test_the_death_of_the_process_keeps_what_was_written() -> None:
+def test_process_crash_keeps_everything_written() -> None:
     _, storage = disk()
     storage.open("/d/log").append([b"never fsynced"])
     storage.crash(random.Random(1), "process")
@@ -64,7 +67,7 @@ def test_a_file_whose_name_was_not_fsynced_may_be_gone() -> None:
     assert found == {(), ("a",), ("a", "b"), ("a", "b", "c")}
 
 
-def test_a_rename_happens_as_one_step_or_not() -> None:
+def test_rename_is_atomic_in_a_power_cut() -> None:
     def act(storage: SimulatedStorage) -> None:
         for name, data in (("old", b"old"), ("new", b"new")):
             file = storage.open(f"/d/{name}")
@@ -79,7 +82,7 @@ def test_a_rename_happens_as_one_step_or_not() -> None:
         assert state in ([("new", b"new"), ("old", b"old")], [("old", b"new")])
 
 
-def test_a_durable_replacement_survives_and_an_undurable_one_is_whole_or_the_old() -> None:
+def test_only_a_durable_replacement_is_certain_to_survive_a_power_cut() -> None:
     def durable(storage: SimulatedStorage) -> None:
         storage.write_atomically("/d/f", b"old")
         storage.write_atomically("/d/f", b"new")
@@ -94,7 +97,7 @@ def test_a_durable_replacement_survives_and_an_undurable_one_is_whole_or_the_old
     assert any(len(data) < 3 for data in found), "renamed before its bytes reached the disk"
 
 
-def test_a_truncation_may_come_undone() -> None:
+def test_power_cut_may_undo_a_truncation() -> None:
     def act(storage: SimulatedStorage) -> None:
         file = storage.open("/d/log")
         file.append([b"0123456789"])
@@ -175,7 +178,7 @@ def test_fsyncing_covers_what_was_written_before_the_call_and_takes_its_time() -
     assert min(lost) == len(b"covered")
 
 
-def test_a_full_disk() -> None:
+def test_full_disk_rejects_writes_until_space_is_freed() -> None:
     _, storage = disk(capacity_bytes=10)
     file = storage.open("/d/log")
     file.append([b"123456"])
@@ -208,7 +211,7 @@ def test_space_is_counted_again_after_a_crash() -> None:
         assert storage.space("/d")[1] == 1000 - sizes
 
 
-def test_failing_writes_and_fsyncs() -> None:
+def test_injected_write_and_fsync_errors_are_raised_and_persist_nothing() -> None:
     clock, storage = disk()
     file = storage.open("/d/log")
     storage.fail_writes = True
@@ -300,7 +303,7 @@ def test_a_node_may_die_in_any_operation() -> None:
     assert any("checkpoint.tmp" in state for state in states)
 
 
-def test_no_handler_of_errors_survives_its_own_death() -> None:
+def test_node_death_is_not_caught_by_except_exception() -> None:
     _, storage = disk()
     storage.die_after(0, random.Random(1))
 
@@ -315,7 +318,7 @@ def test_no_handler_of_errors_survives_its_own_death() -> None:
     storage.open("/d/log")
 
 
-def test_what_survives_any_crash_is_known_before_it() -> None:
+def test_surviving_files_predicts_what_every_power_cut_keeps() -> None:
     kept = set()
     for seed in SEEDS:
         clock, storage = disk()
@@ -346,7 +349,7 @@ def test_fsyncs_come_back_in_order_however_long_each_takes() -> None:
     assert done == ["slow", "quick"]
 
 
-def test_who_looks_on_sees_what_was_appended_and_whether_anything_was_cut() -> None:
+def test_inside_shows_a_files_content_and_truncation_count() -> None:
     _, storage = disk()
     file = storage.open("/d/log")
     seen = storage.inside("/d")["log"]
@@ -418,7 +421,7 @@ def test_a_lane_does_not_wait_for_the_other() -> None:
     assert storage.occurred["fsync behind a long queue"] == 1
 
 
-def test_descriptors_are_few_also_for_duplicates() -> None:
+def test_descriptor_limit_also_counts_duplicates_for_fsyncs() -> None:
     clock, storage = disk()
     storage.descriptors_max = 2
     first, second = storage.open("/d/1"), storage.open("/d/2")
@@ -441,7 +444,7 @@ def test_descriptors_are_few_also_for_duplicates() -> None:
     storage.open("/d/3").close()
 
 
-def test_without_a_descriptor_no_file_is_held() -> None:
+def test_fsync_without_a_descriptor_closes_its_file_generator() -> None:
     """Whether a generator that gives files is closed must not depend on the garbage collector."""
     _, storage = disk()
     closed: list[bool] = []
@@ -457,7 +460,7 @@ def test_without_a_descriptor_no_file_is_held() -> None:
     assert closed == [True]
 
 
-def test_whoever_is_asked_for_descriptors_may_give_some_back() -> None:
+def test_on_exhausted_may_free_a_descriptor() -> None:
     _, storage = disk()
     files = [storage.open(f"/d/{number}") for number in range(3)]
     storage.descriptors_max = 3

@@ -1,4 +1,4 @@
-"""One transaction coordinator on a virtual clock and a log in memory. The test plays producers and the leaders of topic t."""
+"""Test harness: a transaction coordinator with a simulated clock and an in-memory log. Tests act as producers and leaders."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -93,7 +93,7 @@ class Stage:
         self.run()
 
     def lead(self, *leaders: int) -> None:
-        """Who leads the partitions of t; without any, it is deleted."""
+        """Set the leader of each partition of topic t; no arguments delete the topic."""
         partitions = {index: PartitionImage((), (), leader, 0, 0) for index, leader in enumerate(leaders)}
         before, self.image = (
             self.image,
@@ -108,8 +108,8 @@ class Stage:
 
     def write_markers(self) -> list[Sent]:
         sent = self.take()
-        for one in sent:
-            one.answer()
+        for request in sent:
+            request.answer()
         return sent
 
     def inherit(self, metadata: TransactionMetadata, transactional_id: str = ID) -> None:

@@ -1,4 +1,4 @@
-"""Epochs, fencing and retries in both versions of the protocol, with Kafka's error for each wrong request."""
+"""Tests of the transaction coordinator's rules for epochs, fencing and retries in protocol versions 0 and 2 (KIP-890)."""
 
 import pytest
 from tinykraft.transaction.decisions import ResponseData
@@ -16,7 +16,7 @@ def given(producer_id: int, epoch: int) -> list[ResponseData]:
 
 
 def at(state: State, epoch: int = 5, level: int = 2) -> Stage:
-    """Producer 7 has the id."""
+    """Return a coordinator whose transactional id belongs to producer 7 and is in this state."""
     stage = Stage(level)
     partitions = T0 if State.ONGOING <= state <= State.PREPARE_ABORT else frozenset()
     stage.inherit(TransactionMetadata(7, epoch, TIMEOUT_MS, state, partitions, stage.clock.wall_ms(), stage.clock.wall_ms()))
@@ -32,7 +32,7 @@ def test_a_new_producer_fences_the_last_one() -> None:
     )
 
 
-def test_an_unknown_id_or_producer() -> None:
+def test_unknown_transactional_id_or_producer_id_is_rejected() -> None:
     for stage in (Stage(), at(State.ONGOING)):
         other = Producer(8, 5)
         assert errors(stage.add(other, 0) + stage.verify(other, 0) + stage.end(other, 0) + stage.end(other, 2)) == [UNKNOWN] * 4
@@ -40,7 +40,7 @@ def test_an_unknown_id_or_producer() -> None:
     assert Stage().init(other) == given(100, 0), "its id has expired, and it may begin again"
 
 
-def test_a_producer_raises_its_own_epoch_once_however_often_it_asks() -> None:
+def test_retried_init_raises_the_epoch_only_once() -> None:
     stage = at(State.COMPLETE_ABORT)
     assert [stage.init(Producer(7, 5)) for _ in range(2)] == [given(7, 6)] * 2
     assert errors(stage.init(Producer(7, 4)) + stage.init(Producer(7, 7))) == [FENCED] * 2
@@ -111,9 +111,9 @@ def test_version_0_ends_only_an_open_transaction(state: State, abort: str, commi
         (State.COMPLETE_COMMIT, [WRONG_STATE, 6, 5, WRONG_STATE]),
     ],
 )
-def test_version_2_tells_a_retry_by_its_epoch(state: State, outcomes: list[str | int]) -> None:
+def test_version_2_recognises_a_retry_by_its_epoch(state: State, outcomes: list[str | int]) -> None:
     responses = [at(state).end(Producer(7, epoch), 2, commit=commit)[0] for commit in (False, True) for epoch in (4, 5)]
-    assert [one.error.name if one.error else one.producer.epoch for one in responses] == outcomes
+    assert [response.error.name if response.error else response.producer.epoch for response in responses] == outcomes
     assert errors([at(state).end(Producer(7, epoch), 2, commit=False)[0] for epoch in (3, 6)]) == [FENCED] * 2
 
 
@@ -153,5 +153,5 @@ def test_an_exhausted_producer_id_is_replaced_at_the_start() -> None:
 def test_an_exhausted_producer_can_still_be_fenced(exhausted: int, level: int, epoch: int) -> None:
     stage = at(State.ONGOING, exhausted, level)
     assert errors(stage.init()) == [CONCURRENT]
-    assert [(one.marker.producer_id, one.marker.producer_epoch) for one in stage.write_markers()] == [(7, 32767)]
+    assert [(sent.marker.producer_id, sent.marker.producer_epoch) for sent in stage.write_markers()] == [(7, 32767)]
     assert stage.init() == given(100, epoch)

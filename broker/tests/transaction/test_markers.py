@@ -1,4 +1,4 @@
-"""Markers reach every partition that exists, whatever fails on the way, and only then is a transaction complete."""
+"""Tests of sending transaction markers: a transaction completes only when retries have brought one to every partition."""
 
 from dataclasses import replace
 
@@ -20,7 +20,7 @@ def stage() -> Stage:
 
 
 def routes(stage: Stage) -> list[tuple[int, list[int]]]:
-    return [(one.leader, one.indexes) for one in stage.sent]
+    return [(sent.leader, sent.indexes) for sent in stage.sent]
 
 
 def test_each_leader_gets_one_request(stage: Stage) -> None:
@@ -56,7 +56,7 @@ def test_only_the_partition_that_failed_is_tried_again(stage: Stage, error: Erro
     assert stage.written[-1] == "COMPLETE_COMMIT"
 
 
-def test_the_wait_grows_to_its_bound_and_ends_with_a_new_leader(stage: Stage) -> None:
+def test_retry_backoff_grows_to_its_limit_and_ends_with_a_new_leader(stage: Stage) -> None:
     first, second = stage.take()
     first.answer()
     waits = []
@@ -76,8 +76,8 @@ def test_the_wait_grows_to_its_bound_and_ends_with_a_new_leader(stage: Stage) ->
 
 
 def test_a_deleted_topic_needs_no_marker(stage: Stage) -> None:
-    for one in stage.take():
-        one.on_done(RequestFailed("no connection"))
+    for sent in stage.take():
+        sent.on_done(RequestFailed("no connection"))
     stage.lead()
     assert (stage.sent, stage.current.state) == ([], State.COMPLETE_COMMIT)
 
@@ -89,17 +89,17 @@ def test_a_partition_that_knows_a_later_epoch_does_not_block_the_id(stage: Stage
     assert caplog.messages == ["t-0 takes no marker of producer 100, and is left out: INVALID_PRODUCER_EPOCH"]
 
 
-def test_a_new_coordinator_begins_again_and_the_old_one_stops(stage: Stage) -> None:
+def test_new_coordinator_resends_all_markers_and_the_old_one_stops(stage: Stage) -> None:
     first, second = stage.take()
     first.answer(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     stage.elect()
     second.answer()
     stage.run(RETRY_MS_MAX)
-    assert [(one.indexes, one.marker.coordinator_epoch) for one in stage.write_markers()] == [([0], 2), ([1, 2], 2)]
+    assert [(sent.indexes, sent.marker.coordinator_epoch) for sent in stage.write_markers()] == [([0], 2), ([1, 2], 2)]
     assert stage.written[2:] == ["PREPARE_COMMIT", "COMPLETE_COMMIT"]
 
 
-def test_a_change_of_leaders_ends_the_search_for_waiting_markers_that_the_last_one_began(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_leader_change_cancels_the_previous_scan_for_waiting_markers(monkeypatch: pytest.MonkeyPatch) -> None:
     stage, visits = Stage(), []
     stage.end(stage.begin(0), 2)
     monkeypatch.setattr(stage.shard, "hurry_markers", lambda: (visits.append(step) for step in range(10)))

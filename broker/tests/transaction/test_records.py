@@ -1,4 +1,4 @@
-"""The bytes of `__transaction_state`, spelled out from Kafka's schemas."""
+"""Tests of the records of `__transaction_state`, against bytes written out by hand from Kafka's schemas."""
 
 import pytest
 from tinykraft.transaction import records
@@ -13,14 +13,14 @@ FLEXIBLE = "0001 0000000000000007 7fff 000003e8 02  02 02 74 03 00000000 0000000
 TAGS = "00 08 0000000000000007  01 08 0000000000000009  02 02 0002"
 
 
-def test_level_0_has_no_tags() -> None:
+def test_level_0_record_has_no_tagged_fields() -> None:
     assert (records.encode_key("app"), records.encode_value(PREPARED, 0)) == (KEY, bytes.fromhex(PLAIN))
     without = PREPARED._replace(client_version=0, previous_producer_id=-1, next_producer_id=-1)
     assert records.decode(KEY, bytes.fromhex(PLAIN)) == ("app", without)
 
 
 @pytest.mark.parametrize("level", [1, 2])
-def test_higher_levels_keep_what_version_2_needs(level: int) -> None:
+def test_higher_levels_write_the_tagged_fields_of_version_2(level: int) -> None:
     assert records.encode_value(PREPARED, level) == bytes.fromhex(f"{FLEXIBLE} 03 {TAGS}")
 
 
@@ -39,7 +39,7 @@ def test_a_state_that_is_never_written_is_malformed() -> None:
         records.decode(KEY, records.encode_value(PREPARED._replace(state=State.DEAD), 0))
 
 
-def test_a_record_of_a_later_release_is_named() -> None:
+def test_unknown_key_type_or_value_version_is_named_in_the_error() -> None:
     with pytest.raises(MalformedMessage, match=r"^the key has type 258, and only 0 is known$"):
         records.check_known(b"\1\2\3", None)
     with pytest.raises(MalformedMessage, match=r"^the value has version 2, and only 0 and 1 are known$"):

@@ -1,4 +1,4 @@
-"""What waits for what, time-outs, expiry, loading and the bounds of one partition of `__transaction_state`."""
+"""Tests of `TransactionShard`, one partition of `__transaction_state`: ordering, timeouts, expiry, loading and limits."""
 
 from collections.abc import Callable
 
@@ -68,7 +68,9 @@ def test_the_next_transaction_waits_for_the_markers_of_the_last(stage: Stage) ->
     assert stage.written[2:] == ["PREPARE_COMMIT", "COMPLETE_COMMIT", "ONGOING"]
 
 
-def test_nobody_waits_long_for_a_transaction_that_is_stuck(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_requests_waiting_for_a_stuck_transaction_are_limited_in_number_and_time(
+    stage: Stage, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(shard, "HELD_MAX", 1)
     producer = stage.begin(0)
     stage.end(producer, 0)
@@ -78,7 +80,7 @@ def test_nobody_waits_long_for_a_transaction_that_is_stuck(stage: Stage, monkeyp
     assert errors(held + stage.add(producer, 1)) == ["CONCURRENT_TRANSACTIONS"] * 2
 
 
-def test_whoever_waits_hears_that_the_coordinator_has_moved(stage: Stage) -> None:
+def test_waiting_requests_get_not_coordinator_after_a_resignation(stage: Stage) -> None:
     producer = stage.begin(0)
     stage.end(producer, 0)
     asking: list[Callable[[ErrorCode, int], None]] = []
@@ -97,7 +99,7 @@ def test_two_producers_that_wait_for_an_id_do_not_share_an_epoch(stage: Stage) -
     asking[0](ErrorCode.NONE, 500)
     asking[1](ErrorCode.NONE, 501)
     asking[2](ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, -1)
-    assert [one.producer for one in first + second] == [(500, 0), (500, 1)]
+    assert [response.producer for response in first + second] == [(500, 0), (500, 1)]
     assert errors(third) == ["COORDINATOR_LOAD_IN_PROGRESS"]
 
 
@@ -109,7 +111,7 @@ def test_a_time_out_counts_from_the_first_partition_and_across_coordinators(stag
     stage.run(1000)
     assert stage.current.state is State.ONGOING
     stage.run(10_000)
-    assert [one.marker.transaction_result for one in stage.write_markers()] == [False, False]
+    assert [sent.marker.transaction_result for sent in stage.write_markers()] == [False, False]
     metrics = stage.coordinator.metrics
     assert (stage.written[-1], metrics.timeouts, metrics.aborts, metrics.commits) == ("COMPLETE_ABORT", 1, 1, 0)
 
