@@ -214,7 +214,7 @@ def test_every_setting_is_used_or_listed_in_the_readme_as_without_effect() -> No
     tables += [SOURCES / "config" / name for name in ("dynamic.py", "entries.py", "unknown.py")]
     wire = Path(tinykraft_wire.__file__).parent
     tables.append(wire / "client/client_file.py")  # librdkafka has settings of the same names
-    tables.append(SOURCES / "cli/throttles.py")  # it sets them, also on Apache Kafka
+    tables.append(SOURCES / "cli/client/throttles.py")  # it sets them, also on Apache Kafka
     elsewhere = [path for root in (SOURCES, wire / "tls", wire / "client") for path in root.rglob("*.py") if path not in tables]
     text = "\n".join(path.read_text(encoding="utf-8") for path in elsewhere)
     # Appearing in the shipped defaults does not count as being read.
