@@ -1,6 +1,5 @@
 """Reads Kafka's topics and their end offsets without joining a consumer group, for example to rebuild a projection."""
 
-import time
 from collections.abc import Sequence
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
@@ -8,6 +7,7 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 from servicekit.consuming.positions import Partition
 from servicekit.consuming.store import ProjectionStore
 from servicekit.runtime.kafka_reader import READ_AHEAD_KB, READER_GROUP, is_end, reader
+from servicekit.waiting import wait_until
 
 __all__ = [
     "POLL_SECONDS",
@@ -57,11 +57,9 @@ def is_read(bootstrap_servers: str, topics: Sequence[str], store: ProjectionStor
         return False
     finally:
         consumer.close()
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while True:
+
+    def has_caught_up() -> bool:
         positions = store.positions(list(ranges))
-        if all((positions[partition] or 0) >= offsets.stop for partition, offsets in ranges.items()):
-            return True
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(POLL_SECONDS)
+        return all((positions[partition] or 0) >= offsets.stop for partition, offsets in ranges.items())
+
+    return wait_until(has_caught_up, TIMEOUT_SECONDS, POLL_SECONDS)

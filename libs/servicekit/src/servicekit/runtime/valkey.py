@@ -9,7 +9,7 @@
 import re
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 from urllib.parse import unquote, urlsplit
 
 from redis import Redis, exceptions
@@ -41,7 +41,7 @@ class SentinelUrl:
             raise ValueError("not a Sentinel URL")
         scheme, login, hosts, name, database, query = match.groups("")
         addresses = [urlsplit(f"//{host}") for host in hosts.split(",")]
-        if not all(one.hostname and one.port != 0 for one in addresses):
+        if not all(address.hostname and address.port != 0 for address in addresses):
             raise ValueError("a Sentinel lacks its host or port")
         options = parse_url(f"redis://{login}{database}{query}")  # type: ignore[no-untyped-call]
         if scheme == "rediss":
@@ -52,8 +52,14 @@ class SentinelUrl:
             "socket_timeout": SENTINEL_TIMEOUT_SECONDS,
             "socket_connect_timeout": SENTINEL_TIMEOUT_SECONDS,
         } | {key: value for key, value in options.items() if key.startswith(("ssl", "socket_"))}
-        sentinels = [(one.hostname or "", one.port or SENTINEL_PORT) for one in addresses]
+        sentinels = [(address.hostname or "", address.port or SENTINEL_PORT) for address in addresses]
         return cls(sentinels, unquote(name), options, sentinel_options)
+
+    def client(self, sentinel_class: Any, client_class: Any, retry_class: Any, options: dict[str, Any]) -> Any:
+        """Return a client of the primary, built from either the synchronous or the asyncio classes of redis-py."""
+        # By default redis-py would retry a dead Sentinel for seconds before it asks the next one.
+        sentinel = sentinel_class(self.sentinels, sentinel_kwargs=self.sentinel_options | {"retry": retry_class(NoBackoff(), 0)})
+        return sentinel.master_for(self.name, client_class, **options | self.options)
 
 
 class _SentinelClient(Redis):
@@ -70,12 +76,7 @@ def client_for(url: str, timeout_seconds: float, **options: Any) -> Redis:
     options |= {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
     if not url.startswith(SENTINEL_SCHEMES):
         return Redis.from_url(url, **options)
-    parts = SentinelUrl.parse(url)
-    # By default redis-py would retry a dead Sentinel for seconds before it asks the next one.
-    sentinel_options = parts.sentinel_options | {"retry": Retry(NoBackoff(), 0)}
-    sentinel: Any = Sentinel(parts.sentinels, sentinel_kwargs=sentinel_options)  # type: ignore[no-untyped-call]
-    client: Redis = sentinel.master_for(parts.name, _SentinelClient, **options | parts.options)
-    return client
+    return cast("Redis", SentinelUrl.parse(url).client(Sentinel, _SentinelClient, Retry, options))
 
 
 def check_subscription(subscription: PubSub) -> None:

@@ -1,14 +1,13 @@
 """The functions of `servicekit.runtime.valkey` for asyncio."""
 
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from redis import exceptions
 from redis.asyncio import Redis
 from redis.asyncio.client import PubSub
 from redis.asyncio.retry import Retry
 from redis.asyncio.sentinel import MasterNotFoundError, Sentinel, SentinelConnectionPool
-from redis.backoff import NoBackoff
 
 from servicekit.runtime.valkey import SENTINEL_SCHEMES, SentinelUrl
 
@@ -27,11 +26,7 @@ def client_for(url: str, timeout_seconds: float, **options: Any) -> Redis:
     options |= {"socket_timeout": timeout_seconds, "socket_connect_timeout": timeout_seconds}
     if not url.startswith(SENTINEL_SCHEMES):
         return Redis.from_url(url, **options)
-    parts = SentinelUrl.parse(url)
-    sentinel_options = parts.sentinel_options | {"retry": Retry(NoBackoff(), 0)}
-    sentinel: Any = Sentinel(parts.sentinels, sentinel_kwargs=sentinel_options)  # type: ignore[no-untyped-call]
-    client: Redis = sentinel.master_for(parts.name, _SentinelClient, **options | parts.options)
-    return client
+    return cast("Redis", SentinelUrl.parse(url).client(Sentinel, _SentinelClient, Retry, options))
 
 
 async def check_subscription(subscription: PubSub) -> None:

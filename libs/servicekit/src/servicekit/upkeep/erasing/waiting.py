@@ -1,7 +1,8 @@
 """How the steps of a purge wait for others, and how they give up."""
 
-import time
 from collections.abc import Callable
+
+from servicekit import waiting
 
 POLL_SECONDS = 0.2
 # A backup reads a database in one transaction, for up to minutes.
@@ -15,8 +16,5 @@ class NotErased(Exception):
 
 def wait_until(is_done: Callable[[], bool], seconds: float, otherwise: str) -> None:
     """Wait for `is_done`. Raises NotErased with the message `otherwise` when the time is over."""
-    deadline = time.monotonic() + seconds
-    while not is_done():
-        if time.monotonic() > deadline:
-            raise NotErased(otherwise)
-        time.sleep(POLL_SECONDS)
+    if not waiting.wait_until(is_done, seconds, POLL_SECONDS):
+        raise NotErased(otherwise)

@@ -5,7 +5,6 @@ The lock is taken before Django reads which migrations are applied. It ends with
 
 import fcntl
 import os
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -16,6 +15,8 @@ from django.core.management.base import CommandError
 from django.core.management.commands import migrate
 from django.db import Error, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
+
+from servicekit.waiting import wait_until
 
 LOCK_KEY = crc32(b"migrate")
 WAIT_SECONDS = 3600.0
@@ -39,13 +40,8 @@ class Command(migrate.Command):
             return
         self.stdout.write("Waiting for another process that is migrating this database.")
         self.stdout.flush()
-        deadline = time.monotonic() + WAIT_SECONDS
-        while not try_lock():
-            if time.monotonic() > deadline:
-                raise CommandError(
-                    f"another `migrate` has not finished in {WAIT_SECONDS:.0f} s; wait for it or stop it, and retry"
-                )
-            time.sleep(POLL_SECONDS)
+        if not wait_until(try_lock, WAIT_SECONDS, POLL_SECONDS):
+            raise CommandError(f"another `migrate` has not finished in {WAIT_SECONDS:.0f} s; wait for it or stop it, and retry")
 
 
 @contextmanager
