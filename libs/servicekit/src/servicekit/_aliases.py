@@ -78,6 +78,7 @@ ALIASES = {
     "servicekit.outbox.relay:KEEP_SENT": "servicekit.outbox.relay:KEEP",
     "servicekit.consuming.runner:SESSION_TIMEOUT_MS": "servicekit.consuming.group_protocol:CLASSIC_SESSION_TIMEOUT_MS",
     "servicekit.consuming.store:ProjectionStore.look": "read",
+    "servicekit.upkeep.republishing.tables:Said": "servicekit.upkeep.republishing.tables:LoggedPart",
     "servicekit.db.pruning:Pruning.turn": "prune_if_due",
     "servicekit.upkeep.republishing.examining:Examiner.examine_patiently": "examine_with_retries",
 }

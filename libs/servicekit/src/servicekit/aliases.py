@@ -1,4 +1,4 @@
-"""Former places of released names (docs/upgrading.md), for a module that the new place imports."""
+"""A helper that keeps a released name importable from its former module, after it has moved (docs/upgrading.md)."""
 
 from collections.abc import Callable
 from typing import Any
@@ -7,7 +7,7 @@ from django.utils.module_loading import import_string
 
 
 def moved(module: str, **places: str) -> Callable[[str], Any]:
-    """A `__getattr__` for `module` (PEP 562) that finds each name at its dotted path.
+    """Return a `__getattr__` for `module` (PEP 562) that imports each name from its new dotted path.
 
     Assign it under `if not TYPE_CHECKING`, or mypy accepts every misspelt name of that module.
     """

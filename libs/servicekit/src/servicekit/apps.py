@@ -1,4 +1,4 @@
-"""The Django app of what all services share. It has no tables."""
+"""The Django app `servicekit`, which provides the management commands that all services share. It has no tables."""
 
 from typing import Any
 
@@ -12,11 +12,11 @@ class ServicekitConfig(AppConfig):
     name = "servicekit"
 
     def ready(self) -> None:
-        pre_migrate.connect(_let_migrations_take_their_time, dispatch_uid="servicekit")
+        pre_migrate.connect(_lift_statement_timeout, dispatch_uid="servicekit")
 
 
-def _let_migrations_take_their_time(using: str, **_: Any) -> None:
-    """Only with the setting MIGRATIONS_LIFT_STATEMENT_TIMEOUT: other projects keep the timeout that they have chosen."""
+def _lift_statement_timeout(using: str, **_: Any) -> None:
+    """Let migrations run without PostgreSQL's statement timeout, if the setting MIGRATIONS_LIFT_STATEMENT_TIMEOUT is on."""
     if getattr(settings, "MIGRATIONS_LIFT_STATEMENT_TIMEOUT", False) and connections[using].vendor == "postgresql":
         with connections[using].cursor() as cursor:
             cursor.execute("SET statement_timeout = 0")

@@ -1,4 +1,4 @@
-"""The correlation id: from the caller or generated, and included in every log line, event and response."""
+"""The correlation id of a request, which comes from the caller or is generated, and appears in every log line and event."""
 
 import logging
 import re
@@ -13,20 +13,20 @@ from django.http import HttpRequest, HttpResponse
 log = logging.getLogger(__name__)
 HEADER = "X-Correlation-Id"
 # Allowed ids; any other is replaced, so that callers cannot write into our logs.
-_SHAPE = re.compile(r"[A-Za-z0-9._-]{1,64}")
+_VALID_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 # Requests that change nothing are many; they are logged at DEBUG level.
-_READING = frozenset({"GET", "HEAD", "OPTIONS"})
+_READ_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 _PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>")
 _current: ContextVar[str | None] = ContextVar("correlation_id", default=None)
 
 
 def current_id() -> str | None:
-    """The id of the current request or event; None outside."""
+    """Return the id of the request or event that is being handled, or None if there is none."""
     return _current.get()
 
 
 def require_id() -> str:
-    """The id of the current request or event; a new one outside."""
+    """Return the id of the request or event that is being handled, or a new id if there is none."""
     return _current.get() or str(uuid.uuid4())
 
 
@@ -41,7 +41,7 @@ def correlated(correlation_id: str) -> Iterator[None]:
 
 
 def logged_path(request: HttpRequest) -> str:
-    """The path with its ids, and without its words: they may be somebody's name, or a secret."""
+    """Return the request's path for the log. Only numeric parameters are filled in, since others may be names or secrets."""
     match = request.resolver_match
     if match is None:
         return "/<unknown>"
@@ -57,11 +57,11 @@ class CorrelationMiddleware:
 
     def __call__(self, request: HttpRequest) -> HttpResponse:
         given = request.headers.get(HEADER, "")
-        correlation_id = given if _SHAPE.fullmatch(given) else str(uuid.uuid4())
+        correlation_id = given if _VALID_ID.fullmatch(given) else str(uuid.uuid4())
         started = time.monotonic()
         with correlated(correlation_id):
             response = self._get_response(request)
-            level = logging.DEBUG if request.method in _READING else logging.INFO
+            level = logging.DEBUG if request.method in _READ_METHODS else logging.INFO
             took_ms = (time.monotonic() - started) * 1000
             log.log(level, "%s %s answered %d in %.1f ms", request.method, logged_path(request), response.status_code, took_ms)
         response[HEADER] = correlation_id

@@ -179,13 +179,13 @@ def encode(envelope: Envelope) -> bytes:
         **({"traceparent": envelope.traceparent} if envelope.traceparent is not None else {}),
         "data": envelope.data,
     }
-    _check_frame(fields, kind)
+    _check_attributes(fields, kind)
     if not isinstance(fields["data"], dict):
         raise BadEvent("data", "a JSON object is needed, found None")
     try:
         return _to_json(fields)
     except _NOT_JSON as error:
-        raise BadEvent(_place_of_error(fields), f"it cannot be written as JSON in UTF-8: {error}") from error
+        raise BadEvent(_path_of_error(fields), f"it cannot be written as JSON in UTF-8: {error}") from error
 
 
 def _to_json(value: Any) -> bytes:
@@ -193,14 +193,14 @@ def _to_json(value: Any) -> bytes:
     return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), cls=DjangoJSONEncoder).encode()
 
 
-def _place_of_error(value: Any, path: tuple[str, ...] = ()) -> str:
+def _path_of_error(value: Any, path: tuple[str, ...] = ()) -> str:
     """The path of the first value that `_to_json` refuses, such as `data.items.2.price`."""
     parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ()
     for name, part in parts if len(path) < _PATH_DEPTH_MAX else ():
         try:
             _to_json(part)
         except _NOT_JSON:
-            return _place_of_error(part, (*path, str(name)))
+            return _path_of_error(part, (*path, str(name)))
     return ".".join(path)
 
 
@@ -225,11 +225,11 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
     if isinstance(event_type, str) and event_type not in types:
         raise UnknownType(event_type)
     kind = KINDS.get(event_type) if isinstance(event_type, str) else None
-    _check_frame(fields, kind)
+    _check_attributes(fields, kind)
     if kind is None:
         absent = {"subject": "", "time": format_time(datetime.now(UTC)), "dataversion": 1, "correlationid": str(uuid.uuid4())}
         fields = {**absent, "data": {}, **defaults, **{name: found for name, found in fields.items() if found is not None}}
-    data = fields["data"] if kind is None else _described(kind, fields, fields.get("data"))
+    data = fields["data"] if kind is None else _validated_data(kind, fields, fields.get("data"))
     frame: dict[str, Any] = {name: fields.get(name) for name in (*_TEXTS, *NUMBERS) if name not in ("specversion", "time")}
     if kind is not None and kind.upcasters:
         frame["dataversion"], data = kind.upcast(frame["dataversion"], data)
@@ -239,7 +239,7 @@ def from_fields(fields: dict[str, Any], types: Container[str], defaults: Mapping
     return Envelope(**frame, time=_time(fields["time"]), data=data, republished=republished)
 
 
-def _check_frame(fields: dict[str, Any], kind: Kind | None) -> None:
+def _check_attributes(fields: dict[str, Any], kind: Kind | None) -> None:
     """Validate all fields, except the data of a type with a schema."""
     for name in (*_TEXTS, *NUMBERS):
         found = fields.get(name)
@@ -257,7 +257,7 @@ def _check_frame(fields: dict[str, Any], kind: Kind | None) -> None:
         raise BadEvent("data", f"a JSON object is needed, found {type(fields.get('data')).__name__}")
 
 
-def _described(kind: Kind, fields: dict[str, Any], data: Any) -> dict[str, Any]:
+def _validated_data(kind: Kind, fields: dict[str, Any], data: Any) -> dict[str, Any]:
     """Validate the data against its schema, and return it without the fields that the schema does not know."""
     version = fields["dataversion"]
     if version > max(kind.versions):

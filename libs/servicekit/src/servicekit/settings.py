@@ -1,7 +1,7 @@
 """The Django settings that all services have in common.
 
 A service's settings module begins with `from servicekit.settings import *`, and sets at least SERVICE and INSTALLED_APPS.
-Everything that varies comes from the environment. Not here: anything about one service's business.
+Everything that varies comes from the environment. Nothing here is specific to one service.
 """
 
 import secrets
@@ -15,7 +15,7 @@ SERVICE = ""
 SECRET_KEY = environment.text("DJANGO_SECRET_KEY", secrets.token_urlsafe(50))
 DEBUG = False
 ALLOWED_HOSTS = [host.strip() for host in environment.text("ALLOWED_HOSTS", "127.0.0.1,localhost,[::1],testserver").split(",")]
-# The address under which people reach the board; empty on somebody's own machine.
+# The board's public address. It is empty when the board only runs locally.
 PUBLIC_URL = public_url.read()
 ALLOWED_HOSTS += public_url.hosts(PUBLIC_URL)
 ROOT_URLCONF = "servicekit.urls"
@@ -27,8 +27,8 @@ MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.common.CommonMiddleware",
 ]
-# Of `manage.py check --deploy`. Responses are JSON for programs with a token: no page to be framed (W002) and no cookie
-# whose form could be forged (W003). HTTPS, with what it asks of browsers, is the business of a proxy (W004, W008).
+# These warnings of `manage.py check --deploy` do not apply to a JSON API with tokens: it has no page to be framed (W002), and no
+# cookie for CSRF (W003). HTTPS and HSTS are left to the reverse proxy (W004, W008).
 SILENCED_SYSTEM_CHECKS = ["security.W002", "security.W003", "security.W004", "security.W008"]
 TEMPLATES: list[dict[str, Any]] = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True}]
 
@@ -55,7 +55,7 @@ DATA_UPLOAD_MAX_MEMORY_SIZE = REQUEST_BYTES_MAX
 REST_FRAMEWORK: dict[str, Any] = {
     "DEFAULT_RENDERER_CLASSES": ["rest_framework.renderers.JSONRenderer"],
     "DEFAULT_PARSER_CLASSES": ["servicekit.rest.parsing.StrictJsonParser"],
-    # Responses have one format; a parameter of this name is none of ours.
+    # Responses are always JSON, so DRF must not interpret a query parameter `format`.
     "URL_FORMAT_OVERRIDE": None,
     "DEFAULT_AUTHENTICATION_CLASSES": ["servicekit.rest.identity.TokenAuthentication"],
     "DEFAULT_PERMISSION_CLASSES": ["rest_framework.permissions.IsAuthenticatedOrReadOnly"],
@@ -66,7 +66,7 @@ REST_FRAMEWORK: dict[str, Any] = {
 SPECTACULAR_SETTINGS: dict[str, Any] = {
     "VERSION": "1",
     "SERVE_INCLUDE_SCHEMA": False,
-    # What a PATCH takes has a serializer of its own, which says what is optional.
+    # PATCH requests have their own serializers, which declare the optional fields.
     "COMPONENT_SPLIT_PATCH": False,
     "POSTPROCESSING_HOOKS": [f"servicekit.rest.openapi.{name}" for name in ("add_title", "require_bodies", "add_problems")],
 }
@@ -93,8 +93,7 @@ OUTBOX_NEEDS_PARTITION_HISTORY = True
 KAFKA_FETCH_WAIT_MS = environment.whole_number("KAFKA_FETCH_WAIT_MS", 500, smallest=1, largest=30_000)
 VALKEY_URL = environment.valkey_url("VALKEY_URL", "redis://127.0.0.1:6379/0", "VALKEY_PASSWORD_FILE")
 
-# What the app `servicekit.consuming` makes of events: the dotted name of a function that makes a `DocumentProjection`, and its
-# consumer group.
+# For the app `servicekit.consuming`: the dotted name of a function that returns a `DocumentProjection`, and its consumer group.
 PROJECTION: str | None = None
 GROUP = ""
 # For a group that writes rows instead: the dotted name of its `servicekit.consuming.rebuild.Rebuild`, for `manage.py rebuild`.

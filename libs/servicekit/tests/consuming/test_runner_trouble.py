@@ -169,9 +169,9 @@ def test_a_record_from_before_a_seek_is_asked_for_anew(consumer, topic, diary, s
     event = History("100").create()
     message = Message(topic=topic, partition=0, offset=5, key=b"100", value=encode(event))
     with pytest.raises(PositionMoved):
-        consumer._take(message)
+        consumer._process(message)
     assert store.positions([(topic, 0)]) == {(topic, 0): 0}
-    consumer._take(message)
+    consumer._process(message)
     assert diary.events("100") == [event.id]
     assert store.positions([(topic, 0)]) == {(topic, 0): 6}
 

@@ -188,7 +188,7 @@ def test_a_relay_of_another_database_is_named_in_reports_and_its_crash_stops_the
     first, second, stop = Relay(), Relay(), threading.Event()
     others = OtherRelays({"a": first, "b": second})
     assert (others.problem(), others.warning()) == (None, None)
-    first._problem, second._problem, second._doubt = "down", "full", "no tables"
+    first._problem, second._problem, second._table_warning = "down", "full", "no tables"
     assert (others.problem(), others.warning()) == ("database a: down; database b: full", "database b: no tables")
     first.run, second.run = lambda stop: stop.wait(60), Mock(side_effect=OperationalError("crashed"))
     with pytest.raises(OperationalError, match="crashed"):
@@ -238,7 +238,7 @@ def test_a_wake_up_takes_those_that_are_pending_with_it_and_waits_for_no_more(va
 
 def test_standing_by_ends_the_backoff_and_the_problem(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
     relay = Relay(FakeBroker().make_producer)
-    monkeypatch.setattr(relay, "_hold", Mock(side_effect=[OperationalError("away"), False, OperationalError("away")]))
+    monkeypatch.setattr(relay, "_hold_lease", Mock(side_effect=[OperationalError("away"), False, OperationalError("away")]))
     problems = [(relay._run_once(clock), relay.problem()) for _ in range(3)]
     assert (clock.waits, problems[1]) == ([0.1, 0.1], (0, None))
 

@@ -1,4 +1,4 @@
-"""The Django app of projections. Its tables are keys in Valkey."""
+"""The Django app for services that build a projection (a read model in Valkey) from events. It has no tables."""
 
 from django.apps import AppConfig
 

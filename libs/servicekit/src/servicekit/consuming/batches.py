@@ -51,7 +51,7 @@ def apply_batch(projection: object, messages: Sequence[Message], positions: Mapp
     """
     if len(messages) < 2 or not isinstance(projection, TakesBatches):
         return Batch()
-    batch = _ordinary(messages, positions, projection.types)
+    batch = _leading_valid_records(messages, positions, projection.types)
     if not batch:
         return batch
     try:
@@ -67,7 +67,7 @@ def apply_batch(projection: object, messages: Sequence[Message], positions: Mapp
     return batch
 
 
-def _ordinary(messages: Sequence[Message], positions: Mapping[Partition, int], types: Container[str]) -> Batch:
+def _leading_valid_records(messages: Sequence[Message], positions: Mapping[Partition, int], types: Container[str]) -> Batch:
     """Collect records up to the first message that is an error, has an unexpected offset, or cannot be decoded."""
     batch = Batch()
     for message in messages:

@@ -107,7 +107,10 @@ class Difference:
 def _short(value: Any) -> str:
     """Format a value for the log, with its numbers, ids and times, but without text that people have written."""
     if isinstance(value, dict):
-        value = {name: "…" if isinstance(one, str) and not name.endswith(("_id", "_at")) else one for name, one in value.items()}
+        value = {
+            name: "…" if isinstance(field_value, str) and not name.endswith(("_id", "_at")) else field_value
+            for name, field_value in value.items()
+        }
     text = json.dumps(value, ensure_ascii=False)
     return text if len(text) <= TEXT_MAX else f"{text[:TEXT_MAX]}…"
 
@@ -152,8 +155,8 @@ class Comparison:
         self._bookmark = Bookmark()
         # Parts that are older than the owner's data. Their events may be in flight.
         self._late: list[Difference] = []
-        # Whether `_require_trust` has checked the owning services since their last responses.
-        self._trusts_owners = False
+        # Whether `_require_intact_owners` has checked the owning services since their last responses.
+        self._owners_checked = False
         self._report = Report(format_time(datetime.now(UTC)))
 
     def run(self) -> Report:
@@ -173,7 +176,7 @@ class Comparison:
                 if report.complete or len(self._late) > LATE_MAX:
                     break
                 time.sleep(PAUSE_SECONDS)
-            self._settle()
+            self._repair_deferred()
         except (Unavailable, DependencyDown) as error:
             report.complete, report.problem = False, str(error)
         except Exception as error:
@@ -206,7 +209,7 @@ class Comparison:
         self._bookmark = Bookmark(in_origin=cursor is not None, cursor=cursor)
         ids = [item[endpoint.key] for item in items]
         documents = self._store.documents(self._kind, ids)
-        return [one for one, document in zip(ids, documents, strict=True) if not self._rules.is_known(document)]
+        return [aggregate_id for aggregate_id, document in zip(ids, documents, strict=True) if not self._rules.is_known(document)]
 
     def _scan(self, cursor: str | None) -> tuple[list[str], str | None]:
         """Return about a page of the ids of stored documents, and the cursor after them."""
@@ -232,19 +235,19 @@ class Comparison:
                 endpoint.name: {item[endpoint.key]: item for item in self._request(endpoint, ids=",".join(page))["items"]}
                 for endpoint in self._endpoints
             }
-            self._trusts_owners = False
-            right: dict[str, Change] = {}
-            for one, document in documents.items():
-                expected = self._rules.expected(document, {name: items.get(one) for name, items in responses.items()})
-                differences = _differences(one, document or {}, expected)
-                self._judge(differences)
+            self._owners_checked = False
+            matching: dict[str, Change] = {}
+            for aggregate_id, document in documents.items():
+                expected = self._rules.expected(document, {name: items.get(aggregate_id) for name, items in responses.items()})
+                differences = _differences(aggregate_id, document or {}, expected)
+                self._repair_or_defer(differences)
                 if document is not None and not differences:
-                    right[one] = self._rules.change(document)
-            for one in self._store.misplaced(self._kind, right):
-                self._repair(Difference(one))
+                    matching[aggregate_id] = self._rules.change(document)
+            for aggregate_id in self._store.misplaced(self._kind, matching):
+                self._repair(Difference(aggregate_id))
             self._report.compared += len(page)
 
-    def _judge(self, differences: Sequence[Difference]) -> None:
+    def _repair_or_defer(self, differences: Sequence[Difference]) -> None:
         """Repair one document's differences, or defer all if the owner has a newer version, whose event may change any part."""
         version = self._rules.version
         if any(version(difference.expected) > version(difference.found) for difference in differences):
@@ -253,12 +256,14 @@ class Comparison:
         for difference in differences:
             self._repair(difference)
 
-    def _settle(self) -> None:
+    def _repair_deferred(self) -> None:
         """Wait for the events of the deferred differences, and repair those that remain once the whole log is applied."""
         deadline = time.monotonic() + EVENT_TIMEOUT_SECONDS
         while self._late and time.monotonic() < deadline:
             documents = self._store.documents(self._kind, [difference.aggregate_id for difference in self._late])
-            self._late = [one for one, document in zip(self._late, documents, strict=True) if one.stands_in(document)]
+            self._late = [
+                difference for difference, document in zip(self._late, documents, strict=True) if difference.stands_in(document)
+            ]
             if self._late:
                 time.sleep(POLL_SECONDS)
         if self._late and not self._log_is_read():
@@ -269,12 +274,12 @@ class Comparison:
 
     # Repairing.
 
-    def _require_trust(self) -> None:
+    def _require_intact_owners(self) -> None:
         """Raise Unavailable if an owning service has lost its database, or does not know yet whether it has.
 
         To an empty database every article looks deleted, and the projection may hold the only remaining copy.
         """
-        if self._trusts_owners:
+        if self._owners_checked:
             return
         for endpoint in self._endpoints:
             state = (self._neighbours.get(urljoin(endpoint.url, "/v1/outbox")) or {}).get("log")
@@ -284,11 +289,11 @@ class Comparison:
                 raise Unavailable(
                     f"the origin of {endpoint.name} has a new database, and its worker has not examined the log yet"
                 )
-        self._trusts_owners = True
+        self._owners_checked = True
 
     def _repair(self, difference: Difference) -> None:
         """Replace the part, unless it has changed since the comparison."""
-        self._require_trust()
+        self._require_intact_owners()
         repaired = False
 
         def decide(document: Document | None) -> Change | None:

@@ -1,4 +1,4 @@
-"""Detects that a topic was recreated or truncated under a stored position, for effects that no comparison would repair.
+"""Detects that a Kafka topic was recreated or truncated, so that a consumer's stored positions (offsets) are no longer valid.
 
 A record takes effect only after its topic's id has been compared with the stored one. A recreated topic is read from its
 beginning. If retention has deleted unread records, the position moves past them, with an error that counts them. In both cases a

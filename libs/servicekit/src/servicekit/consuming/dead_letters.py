@@ -56,7 +56,7 @@ class DeadLetters:
     def send(self, message: Message, reason: str) -> None:
         """Send a dead letter, and wait for it. Raises DeadLetterFailed if the broker does not acknowledge it."""
         reason = reason[:REASON_MAX]
-        why: Headers = [
+        reason_headers: Headers = [
             ("dlt.reason", reason.encode(errors="backslashreplace")),
             ("dlt.topic", str(message.topic()).encode()),
             ("dlt.partition", str(message.partition()).encode()),
@@ -67,11 +67,11 @@ class DeadLetters:
         if self._producer is None:
             self._producer = self._make_producer()
         producer = self._producer
-        own, left_out = records.headers_of(message), ("dlt.value", b"left out: it is too large")
+        original_headers, left_out = records.headers_of(message), ("dlt.value", b"left out: it is too large")
         for key, value, headers in (
-            (message.key(), message.value(), [*own, *why]),
-            (message.key(), None, [*own, *why, left_out]),
-            (None, None, [*why, left_out]),
+            (message.key(), message.value(), [*original_headers, *reason_headers]),
+            (message.key(), None, [*original_headers, *reason_headers, left_out]),
+            (None, None, [*reason_headers, left_out]),
         ):
             error = self._deliver(producer, dead_letter_topic(str(message.topic()), self._group), key, value, headers)
             if error is None or error.code() != KafkaError.MSG_SIZE_TOO_LARGE:

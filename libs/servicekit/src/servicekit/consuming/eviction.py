@@ -26,16 +26,16 @@ log = logging.getLogger(__name__)
 STOP, START, FULL = 0.8, 0.9, 0.98
 # How often the memory is checked while more than half of it is used, and otherwise.
 CHECK_SECONDS, IDLE_CHECK_SECONDS = 0.25, 3.0
-# How long readers take Valkey for full after a worker has said so. The consumer resumes within this time.
+# How long readers assume that Valkey is full after a worker has reported it. The consumer resumes within this time.
 FULL_SECONDS = 10
 # A full Valkey refuses every transaction, even one that only deletes. It runs a script that has the flag allow-oom.
 _EVICT = """#!lua flags=allow-oom
 local ask, evicted = cjson.decode(ARGV[1]), 0
 if (redis.call('GET', ask.cutoff_key) or '') ~= ask.former_cutoff then return 0 end
-for _, one in ipairs(ask.documents) do
-    if (redis.call('GET', one.keys[1]) or '') == one.text then
-        local removed = redis.call('DEL', unpack(one.keys))
-        for _, index in ipairs(one.indexes) do removed = removed + redis.call('ZREM', index, one.member) end
+for _, document in ipairs(ask.documents) do
+    if (redis.call('GET', document.keys[1]) or '') == document.text then
+        local removed = redis.call('DEL', unpack(document.keys))
+        for _, index in ipairs(document.indexes) do removed = removed + redis.call('ZREM', index, document.member) end
         if removed > 0 then evicted = evicted + 1 end
     end
 end
@@ -67,7 +67,7 @@ class EvictingStore(ProjectionStore):
         """Return the live generation and the one that a rebuild would fill, or none if a newer release is in charge."""
         live = self.live_generation()
         both = (live, Generation(self._shape, live.number + 1)) if live.shape <= self._shape else ()
-        return [type(self)(self._client, self._name, self._shape, self._apart, generation=one) for one in both]
+        return [type(self)(self._client, self._name, self._shape, self._apart, generation=generation) for generation in both]
 
     def lowest(self, index: str, skip: int, count: int, keep: int) -> list[tuple[str, int]]:
         """Return up to `count` ids with their scores, ascending, after the lowest `skip` and without the highest `keep`."""
@@ -91,26 +91,36 @@ class EvictingStore(ProjectionStore):
         change: Callable[[Document], Change],
         cutoff: Cutoff | None = None,
     ) -> int:
-        """Remove those of the documents that `can_go`, with the places that `change` gives them, and return their number.
+        """Remove the documents for which `can_go` is true, and their index entries according to `change`. Return their number.
 
         The stored cutoff is raised to `cutoff` in the same step. Without one, a later event simply starts a new document.
         """
         with _guarded():
             generation = self._current()
             prefix, documents = f"{self._name}:{generation}", []
-            cutoff_key, keys = f"{prefix}:cutoff:{kind}", [self._document_keys(generation, kind, one) for one in aggregate_ids]
-            former, *texts = cast("list[str | None]", self._client.mget([cutoff_key, *(own[0] for own in keys)]))
-            for one, own, text, document in zip(aggregate_ids, keys, texts, reads.parse(texts), strict=True):
+            cutoff_key, keys = (
+                f"{prefix}:cutoff:{kind}",
+                [self._document_keys(generation, kind, aggregate_id) for aggregate_id in aggregate_ids],
+            )
+            former, *texts = cast(
+                "list[str | None]", self._client.mget([cutoff_key, *(document_keys[0] for document_keys in keys)])
+            )
+            for aggregate_id, document_keys, text, document in zip(aggregate_ids, keys, texts, reads.parse(texts), strict=True):
                 if document is not None and can_go(document):
-                    own.append(f"{prefix}:{generation.key('event', kind, one)}")
+                    document_keys.append(f"{prefix}:{generation.key('event', kind, aggregate_id)}")
                     indexes = [f"{prefix}:index:{index}" for index in replace_document(change, document, {}).places]
-                    documents.append({"keys": own, "text": text, "indexes": indexes, "member": _member(one)})
+                    documents.append({"keys": document_keys, "text": text, "indexes": indexes, "member": _member(aggregate_id)})
             if not documents:
                 return 0
             if cutoff is not None and (stored := Cutoff.parse(former)):
                 cutoff = Cutoff(max(cutoff.id, stored.id), max(cutoff.score, stored.score))
-            ask = {"documents": documents, "cutoff_key": cutoff_key, "former_cutoff": former or "", "cutoff": str(cutoff or "")}
-            return int(self._client.eval(_EVICT, 0, json.dumps(ask, ensure_ascii=False)))
+            arguments = {
+                "documents": documents,
+                "cutoff_key": cutoff_key,
+                "former_cutoff": former or "",
+                "cutoff": str(cutoff or ""),
+            }
+            return int(self._client.eval(_EVICT, 0, json.dumps(arguments, ensure_ascii=False)))
 
     def mark_full(self) -> None:
         """Tell readers for the next FULL_SECONDS that the consumer may be unable to write (`ReadResult.is_full`)."""

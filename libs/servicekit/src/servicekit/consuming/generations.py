@@ -1,10 +1,10 @@
-"""Names the generations of a projection in Valkey. Each rebuild creates one, with keys of its own."""
+"""Names the generations of a projection (a read model in Valkey). Each rebuild creates one, with its own key prefix."""
 
 import re
 from dataclasses import dataclass
 from typing import Self
 
-# The shape of the projections that were written before shapes were numbered.
+# The shape (format version) of projections that were written before formats had version numbers.
 OLDEST_SHAPE = 1
 # Matches a generation's label in a key: `SHAPE.NUMBER`, or only the number for the oldest shape.
 LABEL = re.compile(r"\d+(\.\d+)?")

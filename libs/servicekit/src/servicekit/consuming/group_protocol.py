@@ -45,11 +45,11 @@ class GroupProtocol:
         self._has_joined = self._was_refused = self._knows_topics = False
         self._refusals = 0
         # When to query the cluster again, or None if the choice is final.
-        self._ask_at: float | None = None
+        self._check_at: float | None = None
 
     def choose(self, given: Mapping[str, Any]) -> dict[str, str | int]:
         """Return the protocol's settings for a new client, whose other settings are `given`."""
-        self._given, self._has_joined, self._knows_topics, self._ask_at = given, False, False, None
+        self._given, self._has_joined, self._knows_topics, self._check_at = given, False, False, None
         if SETTING in given:
             self.name = str(given[SETTING]).lower()
         elif given.keys() & CLASSIC_SETTINGS.keys() or not prefers_consumer_protocol():
@@ -58,9 +58,9 @@ class GroupProtocol:
             self.name, self._refusals = CLASSIC, self._refusals + 1
             # Apache Kafka refuses to convert a group while it has a classic member with our settings. That may be a killed
             # worker, so try again after its session has expired.
-            self._ask_at = time.monotonic() + ASK_AGAIN_SECONDS if self._refusals < REFUSALS_MAX else None
+            self._check_at = time.monotonic() + ASK_AGAIN_SECONDS if self._refusals < REFUSALS_MAX else None
         else:
-            self.name = CONSUMER if self._ask(again_seconds=0.0) else CLASSIC
+            self.name = CONSUMER if self._cluster_offers_kip848(again_seconds=0.0) else CLASSIC
         self._was_refused = False
         log.info("joining %s with %s=%s", self._group, SETTING, self.name)
         return {SETTING: self.name, **(CLASSIC_SETTINGS if self.name == CLASSIC else {})}
@@ -98,16 +98,16 @@ class GroupProtocol:
 
     def is_outdated(self) -> bool:
         """Return whether the consumer should rejoin, because a cluster that did not respond or refused before offers KIP-848."""
-        is_due = self._has_joined and self._ask_at is not None and time.monotonic() >= self._ask_at
-        return is_due and self._ask(ASK_AGAIN_SECONDS)
+        is_due = self._has_joined and self._check_at is not None and time.monotonic() >= self._check_at
+        return is_due and self._cluster_offers_kip848(ASK_AGAIN_SECONDS)
 
-    def _ask(self, again_seconds: float) -> bool:
+    def _cluster_offers_kip848(self, again_seconds: float) -> bool:
         try:
             security = ClientSecurity.of({name: str(value) for name, value in self._given.items()})
         except SecurityError:
             return False  # Only librdkafka supports this kind of login.
         offers = offers_consumer_groups(self._given["bootstrap.servers"], security, ASK_SECONDS)
-        self._ask_at = time.monotonic() + again_seconds if offers is None else None
+        self._check_at = time.monotonic() + again_seconds if offers is None else None
         return bool(offers)
 
 

@@ -52,7 +52,7 @@ def make(mark_type: str, source: str, time: datetime, **data: str) -> Envelope:
 
 
 @dataclass(frozen=True)
-class _Found:
+class _MarkAtOffset:
     offset: int
     mark: Envelope
 
@@ -64,39 +64,39 @@ class Coverage:
         """`start` is the partition's log start offset."""
         self._name, self._start = f"{partition[0]}-{partition[1]}", start
         self._sources = SOURCES.get(partition[0], ())
-        self._begun: dict[tuple[str, str], _Found] = {}
+        self._begun: dict[tuple[str, str], _MarkAtOffset] = {}
         # For each source: the BEGAN of its newest republish that has ended, and its newest INCOMPLETE.
-        self._whole: dict[str, _Found] = {}
-        self._complaints: dict[str, _Found] = {}
+        self._complete_republishes: dict[str, _MarkAtOffset] = {}
+        self._incomplete_marks: dict[str, _MarkAtOffset] = {}
 
     def take(self, message: Message) -> None:
         try:
             mark = open_record(message, TYPES)
         except (UnknownType, BadEvent):
             return
-        found, run = _Found(int(message.offset() or 0), mark), (mark.source, str(mark.data.get("run")))
+        found, run = _MarkAtOffset(int(message.offset() or 0), mark), (mark.source, str(mark.data.get("run")))
         if mark.type == BEGAN:
             self._begun[run] = found
         elif mark.type == INCOMPLETE:
-            self._complaints[mark.source] = found
+            self._incomplete_marks[mark.source] = found
         # An ENDED counts only if its BEGAN was seen. Of republishes that overlap, the one that began last is kept.
-        elif (began := self._begun.pop(run, None)) and began.offset >= self._whole.get(mark.source, began).offset:
-            self._whole[mark.source] = began
+        elif (began := self._begun.pop(run, None)) and began.offset >= self._complete_republishes.get(mark.source, began).offset:
+            self._complete_republishes[mark.source] = began
 
     def safe_cut(self) -> int | None:
         """Return the offset before which no record is needed, or None unless every source has republished."""
-        if not self._whole or any(source not in self._whole for source in self._sources):
+        if not self._complete_republishes or any(source not in self._complete_republishes for source in self._sources):
             return None
-        return min(began.offset for began in self._whole.values())
+        return min(began.offset for began in self._complete_republishes.values())
 
     def lack(self, *, is_replaced: bool = False) -> str | None:
         """Return why the partition lacks part of the state, or None. `is_replaced` says that its topic was recreated."""
-        for source, complaint in self._complaints.items():
-            began = self._whole.get(source)
+        for source, incomplete in self._incomplete_marks.items():
+            began = self._complete_republishes.get(source)
             # An INCOMPLETE can land after the BEGAN of the republish that repairs it. So it counts only if it is later by offset
             # and by time.
-            if began is None or (began.offset < complaint.offset and began.mark.time < complaint.mark.time):
-                return f"{self._name} does not have the state of {source}: {complaint.mark.data.get('reason')}"
+            if began is None or (began.offset < incomplete.offset and began.mark.time < incomplete.mark.time):
+                return f"{self._name} does not have the state of {source}: {incomplete.mark.data.get('reason')}"
         if self.safe_cut() is not None:
             return None
         if self._start > 0:

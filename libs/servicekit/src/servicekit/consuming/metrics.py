@@ -1,4 +1,4 @@
-"""The lag of a worker's consumer groups, as the brokers report it at each scrape.
+"""Reports the lag of a worker's consumer groups as a Prometheus metric, by asking the brokers at each scrape.
 
 A consumer's own figure would stop growing when it matters: one that is paused, stuck or out of its group fetches nothing, and so
 learns of no new records.

@@ -35,14 +35,14 @@ class MissingTopics:
 
     def find(self, consumer: Consumer, stop: threading.Event) -> None:
         """Find the missing topics before a new consumer subscribes. The broker creates them if it and the client allow that."""
-        missing = self._ask([name for name in self._wanted if not _is_pattern(name)]) or []
+        missing = self._missing_among([name for name in self._wanted if not _is_pattern(name)]) or []
         for name in missing:
             # A Metadata request for one topic carries the consumer's allow.auto.create.topics. Subscribing does not reliably.
             with suppress(KafkaException):
                 consumer.list_topics(name, timeout=0 if stop.is_set() else TIMEOUT_SECONDS)
-        if missing and self._ask(missing) and not stop.wait(CREATE_SECONDS):
-            still = self._ask(missing)
-            self._missing = missing if still is None else still
+        if missing and self._missing_among(missing) and not stop.wait(CREATE_SECONDS):
+            still_missing = self._missing_among(missing)
+            self._missing = missing if still_missing is None else still_missing
         else:
             self._missing = []
         if warning := self.warning():
@@ -52,14 +52,14 @@ class MissingTopics:
         """Return whether a missing topic has been created. This queries the cluster at most once in INTERVAL_SECONDS."""
         if not self._missing or time.monotonic() - self._asked_at < INTERVAL_SECONDS:
             return False
-        still = self._ask(self._missing)
-        if still is None or still == self._missing:
+        still_missing = self._missing_among(self._missing)
+        if still_missing is None or still_missing == self._missing:
             return False
-        log.info("the topic %s exists now", ", ".join(name for name in self._missing if name not in still))
-        self._missing = still
+        log.info("the topic %s exists now", ", ".join(name for name in self._missing if name not in still_missing))
+        self._missing = still_missing
         return True
 
-    def _ask(self, names: Sequence[str]) -> list[str] | None:
+    def _missing_among(self, names: Sequence[str]) -> list[str] | None:
         """Return the names that are missing, or None if the request fails. The consumer reports outages and missing ACLs."""
         try:
             found = self._cluster.describe(names) if names else {}

@@ -42,7 +42,9 @@ class DocumentProjection:
 
     @property
     def partitions(self) -> list[Partition]:
-        return sorted({(KINDS[one].topic, number) for one in self.handlers for number in range(KINDS[one].partitions)})
+        return sorted(
+            {(KINDS[event_type].topic, number) for event_type in self.handlers for number in range(KINDS[event_type].partitions)}
+        )
 
     def into(self, store: ProjectionStore) -> "Projecting":
         """Bind this description to a store, and return what a consumer can apply events to."""

@@ -239,7 +239,7 @@ def _since(moment_ms: int) -> int:
     return max(0, now_ms() - moment_ms)
 
 
-class _Open:
+class _ThreadConnection:
     """The connection of one thread. It is closed with the thread or the reader, because no pool manages it."""
 
     def __init__(self, connection: Any) -> None:
@@ -263,14 +263,14 @@ class Reader:
             return str(self._command("EVAL", SCRIPT, 0, text))
 
     def _command(self, *command: str | int) -> Any:
-        mine: _Open | None = getattr(self._of_thread, "mine", None)
-        if mine is None:
-            mine = self._of_thread.mine = _Open(self._pool.make_connection())
+        holder: _ThreadConnection | None = getattr(self._of_thread, "holder", None)
+        if holder is None:
+            holder = self._of_thread.holder = _ThreadConnection(self._pool.make_connection())
         try:
-            return _exchange(mine.connection, command)
+            return _exchange(holder.connection, command)
         except ConnectionError:
             # Valkey may have restarted since this connection was last used, so try once more on a new one.
-            return _exchange(mine.connection, command)
+            return _exchange(holder.connection, command)
 
 
 def _exchange(connection: Any, command: Sequence[str | int]) -> Any:
@@ -297,8 +297,8 @@ def take_apart(answer: str, shape: int, parts: tuple[str, ...], *, refers: bool)
     apart = [list(islice(parsed, count)) for _ in parts]
     rows = zip(ids, documents, others, events, scores or [0] * count, *apart, strict=True)
     found = [
-        Found(one, complete(document, parts, rest), other, _event(event), int(float(score)))
-        for one, document, other, event, score, *rest in rows
+        Found(aggregate_id, complete(document, parts, rest), other, _event(event), int(float(score)))
+        for aggregate_id, document, other, event, score, *rest in rows
     ]
     ends_ms = {_partition(name): int(moment) for name, moment in zip(ends[::2], ends[1::2], strict=True)}
     # The first `wanted` items are the page. The rest come from the index `Ranking.beside`.
@@ -325,7 +325,7 @@ def parse(texts: Sequence[str | None]) -> list[Document | None]:
     # A damaged text can also leave the array valid but change its length, which would shift the documents after it.
     if len(found) != len(texts):
         return [None] if len(texts) == 1 else [document for text in texts for document in parse([text])]
-    return [one if isinstance(one, dict) else None for one in found]
+    return [value if isinstance(value, dict) else None for value in found]
 
 
 def complete(document: Document | None, parts: Sequence[str], apart: Sequence[Document | None]) -> Document | None:

@@ -2,7 +2,7 @@
 
 The live generation keeps being read and updated meanwhile. After the switch, the consumer finds the positions of the new
 generation and continues from them. Unreadable records and events whose effect fails are left out, without retries. A worker
-starts a rebuild by itself if the stored documents have an older shape than its release writes.
+starts a rebuild by itself if the stored documents have an older shape (format version) than its release writes.
 """
 
 import logging
@@ -166,14 +166,14 @@ class Filling:
                     positions[begun] = offsets.start
             consumer.assign([TopicPartition(*partition, offset) for partition, offset in positions.items()])
             left = {partition for partition, offsets in ranges.items() if positions[partition] < offsets.stop}
-            heard_at = time.monotonic()
+            received_at = time.monotonic()
             while left:
                 if self._stop.is_set():
                     raise RebuildFailed("it was asked to stop")
                 messages = read(consumer, POLL_SECONDS)
                 if messages:
-                    heard_at = time.monotonic()
-                elif time.monotonic() - heard_at > TIMEOUT_SECONDS:
+                    received_at = time.monotonic()
+                elif time.monotonic() - received_at > TIMEOUT_SECONDS:
                     raise RebuildFailed(f"nothing came for {TIMEOUT_SECONDS} s; still missing: {sorted(left)}")
                 self._keep_lock()
                 for message in messages[self._take_batch(messages, positions) :]:
@@ -256,7 +256,7 @@ class Renewal:
             try:
                 self._store.adopt()
                 if self._store.is_current():
-                    self._clear_up()
+                    self._remove_leftover_generations()
                     break
                 log.info("rebuilding the projection, which has an older shape")
                 found = rebuild(self._bootstrap_servers, self._projection.topics, self._store, self._projection.into, stop)
@@ -270,7 +270,7 @@ class Renewal:
                 failures += 1
         stop.wait()
 
-    def _clear_up(self) -> None:
+    def _remove_leftover_generations(self) -> None:
         """Remove generations that a killed process has left behind."""
         with self._store.rebuild_lock(LOCK_SECONDS) as lock:
             if lock is not None:

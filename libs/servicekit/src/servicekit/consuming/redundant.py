@@ -1,8 +1,8 @@
-"""Recognizes the records of a purge that repeat what a consumer has already applied (ADR 0095).
+"""Lets a consumer skip records that only repeat what it has already applied (ADR 0095).
 
-Such a record has the header `redundant-from`, with the offset at which its partition began when it was written. It says nothing
-new to a consumer that has read from there. As long as the partition still begins at that offset, every consumer that started at
-the beginning has done so. Once the log is cut, the record may be the only copy, and is applied like any other.
+A purge erases deleted data by republishing the current state and then deleting the older part of the log. A republished record
+that changes nothing has the header `redundant-from`, with the partition's log start offset at that time. As long as the partition
+still starts there, every consumer has read the original. Afterwards the record may be the only copy, and is applied.
 """
 
 import logging

@@ -119,12 +119,12 @@ class Retries:
         return self._tries[partition].failures + self._tries[partition].postponements
 
     def due(self) -> list[Partition]:
-        return [partition for partition, one in self.waiting.items() if one.due <= time.monotonic()]
+        return [partition for partition, waiting in self.waiting.items() if waiting.due <= time.monotonic()]
 
     def seconds_until_due(self) -> float:
         """Return the time until the next retry, which is infinite if no record waits."""
-        return max(0.0, min((one.due for one in self.waiting.values()), default=math.inf) - time.monotonic())
+        return max(0.0, min((waiting.due for waiting in self.waiting.values()), default=math.inf) - time.monotonic())
 
     def describe(self) -> str | None:
         """Describe the waiting records for /readyz. Any thread may call this."""
-        return "; ".join(one.description for one in self.waiting.copy().values()) or None
+        return "; ".join(waiting.description for waiting in self.waiting.copy().values()) or None

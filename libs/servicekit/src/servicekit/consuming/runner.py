@@ -102,7 +102,7 @@ def _partition_of(message: Message) -> Partition:
 
 def _known_ends(consumer: Consumer, messages: Sequence[Message]) -> dict[Partition, int]:
     """Return the end offsets of these records' partitions, as the client has cached them from its last fetch."""
-    partitions = {_partition_of(one) for one in messages if one.error() is None}
+    partitions = {_partition_of(message) for message in messages if message.error() is None}
     return {partition: consumer.get_watermark_offsets(TopicPartition(*partition), cached=True)[1] for partition in partitions}
 
 
@@ -164,7 +164,7 @@ class GroupConsumer:
         self._read_at = time.monotonic()
         # The partitions that were read to their end, and whether a broker error has made that uncertain.
         self._at_end: set[Partition] = set()
-        self._in_doubt = False
+        self._ends_are_uncertain = False
         # Under steady traffic librdkafka reports no ends. These partitions have reached their known end since the last check.
         self._caught_up: set[Partition] = set()
 
@@ -326,7 +326,7 @@ class GroupConsumer:
                 raise DependencyDown("the store was not available when partitions were assigned")
             if self._continuity is not None:
                 self._continuity.check_ids(consumer, list(self._next), is_idle=not messages)
-            self._take_or_skip(consumer, messages, stop)
+            self._process_or_skip(consumer, messages, stop)
             self._retry_due(consumer, stop)
             self._caught_up |= {partition for partition, end in ends.items() if 0 <= end <= self._next.get(partition, -1)}
             self._check_progress(consumer, is_idle=not messages)
@@ -342,10 +342,10 @@ class GroupConsumer:
         if pause := self._linger.pause_seconds(sum(message.error() is None for message in messages)):
             stop.wait(pause)
 
-    def _take_or_skip(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
+    def _process_or_skip(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
         """Skip each run of redundant records with one write to the store, and process all other messages."""
         if self._redundant is None or not any(map(header_of, messages)):
-            self._take_all(consumer, messages, stop)
+            self._process_all(consumer, messages, stop)
             return
         for (partition, header), group in groupby(messages, lambda message: (_partition_of(message), header_of(message))):
             if stop.is_set():
@@ -356,17 +356,17 @@ class GroupConsumer:
                 self._advance(partition, step.next)
                 self._at_end.discard(partition)
             else:
-                self._take_all(consumer, run, stop)
+                self._process_all(consumer, run, stop)
 
-    def _take_all(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
-        for message in messages[self._take_batch(messages) :]:
+    def _process_all(self, consumer: Consumer, messages: Sequence[Message], stop: threading.Event) -> None:
+        for message in messages[self._process_batch(messages) :]:
             if stop.is_set():
                 return
             # Drop the records after one that waits for a retry. They are fetched again when that one is done.
             if _partition_of(message) not in self._retries.waiting:
                 self._check_range(consumer, message)
                 self._pass_markers(consumer, message)
-                self._take(message)
+                self._process(message)
 
     def _retry_due(self, consumer: Consumer, stop: threading.Event) -> None:
         for partition in self._retries.due():
@@ -374,7 +374,7 @@ class GroupConsumer:
                 return
             # The record may be due before its partition was paused, and only resuming fetches the dropped records again.
             self._update_pauses(consumer)
-            self._take(self._retries.waiting.pop(partition).message)
+            self._process(self._retries.waiting.pop(partition).message)
 
     def _update_pauses(self, consumer: Consumer) -> None:
         """Pause the partitions in which a record waits for its retry, and resume the others at their positions."""
@@ -405,13 +405,13 @@ class GroupConsumer:
             for (topic, number), stored in self._projection.store.positions(list(self._next)).items():
                 if stored != self._next[topic, number]:
                     raise PositionMoved(f"{topic}-{number}: stored {stored}, expected {self._next[topic, number]}")
-        if self._in_doubt:
+        if self._ends_are_uncertain:
             # After a broker error, the known ends may be outdated. librdkafka reports an end only once, but a seek makes it
             # report the end again as soon as the leader responds.
             for topic, number in self._at_end:
                 consumer.seek(TopicPartition(topic, number, self._next[topic, number]))
             self._uncommitted |= self._at_end  # `_reposition` explains why a seek needs a commit.
-            self._at_end, self._in_doubt = set(), False
+            self._at_end, self._ends_are_uncertain = set(), False
         store, ended = self._projection.store, self._at_end | (self._caught_up & self._next.keys())
         store.mark_ends(ended)
         ends = {key: consumer.get_watermark_offsets(TopicPartition(*key), cached=True)[1] for key in self._next}
@@ -425,7 +425,7 @@ class GroupConsumer:
 
     def _on_error(self, error: KafkaError) -> None:
         log.warning("the broker: %s", error.str())
-        self._in_doubt = True
+        self._ends_are_uncertain = True
 
     def _check_range(self, consumer: Consumer, message: Message) -> None:
         """If a record or a partition's end has an unexpected offset, check whether records were deleted unread."""
@@ -450,7 +450,7 @@ class GroupConsumer:
             self._projection.store.skip(Step(*partition, position, end))
             self._advance(partition, end)
 
-    def _take_batch(self, messages: Sequence[Message]) -> int:
+    def _process_batch(self, messages: Sequence[Message]) -> int:
         ready = {partition: at for partition, at in self._next.items() if partition not in self._retries.waiting}
         start_ns = time.time_ns()
         batch = apply_batch(self._projection, messages, ready)
@@ -465,7 +465,7 @@ class GroupConsumer:
             crash_points.reach("consumer.after-effect-before-commit")
         return len(batch)
 
-    def _take(self, message: Message) -> None:
+    def _process(self, message: Message) -> None:
         """Process one message from the client, which is a record, the end of a partition, or an error."""
         topic, number, offset = message.topic(), message.partition(), message.offset()
         error = message.error()
@@ -556,7 +556,7 @@ class GroupConsumer:
         stored = self._projection.store.begin(self._next)
         # Commit even unchanged positions: a seek waits for the pending Fetch, which a commit ends on tinykraft (ADR 0060).
         self._uncommitted |= stored.keys()
-        self._retries.waiting = {key: one for key, one in self._retries.waiting.items() if stored[key] == self._next[key]}
+        self._retries.waiting = {key: waiting for key, waiting in self._retries.waiting.items() if stored[key] == self._next[key]}
         self._next, self._lost_the_store = stored, False
         self._at_end, self._caught_up = set(), set()
         for (topic, number), offset in self._next.items():

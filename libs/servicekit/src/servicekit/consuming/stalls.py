@@ -28,7 +28,7 @@ class StallWatch:
 
     def __init__(self, limit_seconds: float, now: Callable[[], float] = time.monotonic) -> None:
         self._limit_seconds, self._now = limit_seconds, now
-        self._well_at = now()
+        self._healthy_at = now()
         self._unfinished: dict[Partition, _Unfinished] = {}
 
     def trying(self, partition: Partition, position: int) -> None:
@@ -39,19 +39,21 @@ class StallWatch:
 
     def advanced(self, partition: Partition) -> None:
         self._unfinished.pop(partition, None)
-        self._well_at = self._now()
+        self._healthy_at = self._now()
 
     def observe(self, positions: Mapping[Partition, int], *, has_lag: bool) -> None:
         """Note the positions of all assigned partitions. A consumer calls this regularly while it is a member of its group."""
         now = self._now()
         # A consumer that rejoins its group after each failure gets its partitions back, so those are tracked for a while.
         self._unfinished = {
-            partition: one
-            for partition, one in self._unfinished.items()
-            if (positions[partition] == one.position if partition in positions else now - one.last_try < self._limit_seconds)
+            partition: record
+            for partition, record in self._unfinished.items()
+            if (
+                positions[partition] == record.position if partition in positions else now - record.last_try < self._limit_seconds
+            )
         }
         if not has_lag:
-            self._well_at = now
+            self._healthy_at = now
 
     def problem(self) -> str | None:
         """Describe the stall, or return None if there is none. Any thread may call this."""
@@ -59,7 +61,7 @@ class StallWatch:
         for (topic, number), (position, since, _) in sorted(self._unfinished.copy().items()):
             if now - since > self._limit_seconds:
                 return f"no progress for {now - since:.0f} s in {topic}-{number} at offset {position}; see the worker's log"
-        if now - self._well_at > self._limit_seconds:
+        if now - self._healthy_at > self._limit_seconds:
             causes = "it has not joined its group, cannot fetch its records, or waits for its store"
-            return f"no progress for {now - self._well_at:.0f} s: {causes}; see the worker's log"
+            return f"no progress for {now - self._healthy_at:.0f} s: {causes}; see the worker's log"
         return None

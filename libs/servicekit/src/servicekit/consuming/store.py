@@ -79,6 +79,7 @@ def connect(url: str) -> "Redis":
 
 @contextmanager
 def _guarded() -> Iterator[None]:
+    """Translate the errors of redis-py into StoreFull and DependencyDown."""
     try:
         yield
     except OutOfMemoryError as error:
@@ -149,7 +150,7 @@ class ProjectionStore:
                 former = [Generation(shape, 1) for shape in range(self._shape - 1, OLDEST_SHAPE, -1)]
                 # Releases without shapes stored only the generation's number, under another key.
                 former.append(Generation(OLDEST_SHAPE, int(self._client.get(f"{self._name}:generation") or 1)))
-                found = [one for one in former if self._client.exists(f"{self._name}:{one}:last-event-ms")]
+                found = [generation for generation in former if self._client.exists(f"{self._name}:{generation}:last-event-ms")]
                 self._client.set(self._pointer, str(found[0] if found else Generation(self._shape, 1)), nx=True)
         if self.live_generation().shape > self._shape:
             raise NewerShape
@@ -382,7 +383,7 @@ class ProjectionStore:
             return []
         with _guarded():
             generation = self._current()
-            keys = [key for one in aggregate_ids for key in self._document_keys(generation, kind, one)]
+            keys = [key for aggregate_id in aggregate_ids for key in self._document_keys(generation, kind, aggregate_id)]
             texts = cast("list[str | None]", self._client.mget(keys))
         size = 1 + len(self._apart)
         return [self._join(texts[first : first + size]) for first in range(0, len(texts), size)]

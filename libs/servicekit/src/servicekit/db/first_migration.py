@@ -1,4 +1,4 @@
-"""Tells a new database from an upgraded or a restored one, for receivers of Django's signal `post_migrate`."""
+"""Distinguishes a new database from an upgraded or restored one, for receivers of Django's signal `post_migrate`."""
 
 from collections.abc import Sized
 
@@ -7,5 +7,5 @@ from django.db.migrations.executor import MigrationExecutor
 
 
 def is_first_migration(using: str, plan: Sized | None) -> bool:
-    """Whether `plan` has led from an empty database to the newest schema. A restore makes its tables without that signal."""
+    """Return whether `plan` has applied all migrations to an empty database. A restore does not send that signal."""
     return plan is not None and len(plan) == len(MigrationExecutor(connections[using]).loader.graph.nodes)

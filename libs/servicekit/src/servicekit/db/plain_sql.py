@@ -1,7 +1,7 @@
-"""SQL as it is written, for the few queries that every view of a post makes, or an idle worker again and again.
+"""Runs raw SQL, for the few hot queries where building the SQL in the ORM costs several times as much as running it.
 
-The ORM builds a query's text anew each time, which costs several times as much as an index lookup. The text has to be the
-same for SQLite and PostgreSQL. Values come as the driver has them, so a time is a text in one and a `datetime` in the other.
+The SQL must work on both SQLite and PostgreSQL. Values are not converted, so a time is a string on SQLite and a `datetime` on
+PostgreSQL.
 """
 
 from collections.abc import Collection
@@ -18,5 +18,5 @@ def rows(sql: str, *values: Any, using: str = DEFAULT_DB_ALIAS) -> list[tuple[An
 
 
 def places(values: Collection[Any]) -> str:
-    """What stands between the brackets of `IN ()` for these values. An empty list matches nothing."""
+    """Return the placeholders for these values in an `IN (...)` clause. An empty list matches nothing."""
     return ", ".join(["%s"] * len(values)) or "NULL"

@@ -1,6 +1,6 @@
 """A write lock for an SQLite database, for which writers queue across threads and processes.
 
-SQLite allows one writer at a time; the others retry after pauses, and any of them may be next. At 50 writes a second some waited
+SQLite allows one writer at a time; the others retry after pauses, and any of them may be next. At 50 writes a second some wait
 for seconds. Here they queue in the kernel, for WAIT_SECONDS at most. A writer that skips the queue does no harm: SQLite's own
 lock still applies.
 """
@@ -16,19 +16,19 @@ from pathlib import Path
 
 from django.db import DEFAULT_DB_ALIAS, OperationalError, connections
 
-# As for a lock of PostgreSQL.
+# The same as the lock timeout on PostgreSQL.
 WAIT_SECONDS = 10.0
 
 
 class _Queue:
-    """This process's writers of one database. `flock` has no time-out, so a thread waits in it for them, one at a time."""
+    """This process's writers of one database. `flock` has no timeout, so a helper thread calls it for one writer at a time."""
 
     def __init__(self) -> None:
         self._head = threading.Lock()
         self._head_since = math.inf
 
     def lock(self, descriptor: int) -> bool:
-        """Whether the file was locked in time. Closing it ends the lock, also one that comes too late."""
+        """Return whether the file was locked in time. Closing the file releases the lock, even if it was granted too late."""
         with suppress(BlockingIOError):
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return True
@@ -72,10 +72,10 @@ def write_lock(using: str | None = None) -> Iterator[None]:
         yield
         return
     with ExitStack() as until_done:
-        # If the place is missing, or full, SQLite says so better.
+        # If the directory is missing or full, let SQLite report that.
         with suppress(OSError):
             file = until_done.enter_context(database.with_name(f"{database.name}-turn").open("a"))
-            # Ended by closing the file, and so by the end of a process as well.
+            # The lock is released when the file is closed, and therefore also when the process dies.
             if not _queues.setdefault(database, _Queue()).lock(file.fileno()):
                 raise OperationalError(f"the database is locked: other writers have held {file.name} for {WAIT_SECONDS:g} s")
         yield

@@ -1,4 +1,4 @@
-"""Snowflake ids: 64 bits that grow with time, unique over all processes of a service without asking anybody for each.
+"""Snowflake ids: 64-bit ids that increase with time, and that the processes of a service generate without coordination.
 
 Layout: 41 bits of milliseconds since 2024, 10 bits of worker number, 12 bits of sequence. See `generator`.
 """
@@ -10,5 +10,5 @@ TIME_BITS, WORKER_BITS, SEQUENCE_BITS = 41, 10, 12
 
 
 def made_at(snowflake: int) -> datetime:
-    """When an id was made."""
+    """Return the time at which an id was generated."""
     return EPOCH + timedelta(milliseconds=snowflake >> (WORKER_BITS + SEQUENCE_BITS))

@@ -1,4 +1,4 @@
-"""The generator of ids, on a leased worker number.
+"""Generates snowflake ids from the time, a worker number that the process leases in the database, and a sequence number.
 
 Invariants: the ids of one process increase; no id is generated after the lease has expired, or while the clock is before the
 last id. A clock that was set back stops the generator with `ClockWentBack` until it has caught up.
@@ -59,8 +59,8 @@ class Generator:
         """Return a new id. Raises ClockWentBack if the clock was set back, and LeaseLost without a worker number."""
         with self._lock:
             now = self._clock()
-            self._check(now)
-            self._hold(now)
+            self._check_clock(now)
+            self._ensure_lease(now)
             if now == self._last_ms:
                 self._sequence += 1
                 if self._sequence > SEQUENCE_MAX:
@@ -73,14 +73,14 @@ class Generator:
     def _next_millisecond(self) -> int:
         while (now := self._clock()) == self._last_ms:
             time.sleep(0.0002)
-        self._check(now)
+        self._check_clock(now)
         return now
 
-    def _check(self, now: int) -> None:
+    def _check_clock(self, now: int) -> None:
         if now < self._last_ms:
             raise ClockWentBack(f"the clock went back by {self._last_ms - now} ms; no ids until it has caught up")
 
-    def _hold(self, now: int) -> None:
+    def _ensure_lease(self, now: int) -> None:
         """Ensure a lease that does not expire soon."""
         if self._number is not None and now < self._expires_ms - leases.LEASE_MS + RENEW_AFTER_MS:
             return
@@ -102,5 +102,5 @@ _generator = Generator()
 
 
 def next_id() -> int:
-    """A new id of this process. Call it outside of transactions: taking a lease is one of its own."""
+    """Return a new id. Call it outside a transaction, because acquiring the lease needs a transaction of its own."""
     return _generator.next_id()

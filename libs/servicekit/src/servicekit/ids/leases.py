@@ -1,11 +1,11 @@
-"""Taking and renewing a worker number in the service's own database.
+"""Acquires and renews the lease on a worker number in the service's database. The number makes a process's snowflake ids unique.
 
 Invariant: a number has one holder at a time, and a new holder begins only after the old one's lease is over by the clock.
 """
 
 import uuid
 
-from django.db import IntegrityError, transaction
+from django.db import IntegrityError, connection, transaction
 
 from servicekit.ids.models import WorkerLease
 
@@ -14,11 +14,10 @@ LEASE_MS = 60_000
 
 
 def take(holder: uuid.UUID, now_ms: int) -> int | None:
-    """A free number for `holder`; None when all are taken."""
+    """Lease a free worker number to `holder` and return it, or return None if all are taken."""
     with transaction.atomic():
-        free = (
-            WorkerLease.objects.select_for_update(skip_locked=_skips()).filter(expires_ms__lt=now_ms).order_by("number").first()
-        )
+        leases = WorkerLease.objects.select_for_update(skip_locked=connection.features.has_select_for_update_skip_locked)
+        free = leases.filter(expires_ms__lt=now_ms).order_by("number").first()
         if free is not None:
             free.holder, free.expires_ms = holder, now_ms + LEASE_MS
             free.save()
@@ -36,14 +35,8 @@ def take(holder: uuid.UUID, now_ms: int) -> int | None:
 
 
 def renew(number: int, holder: uuid.UUID, now_ms: int) -> bool:
-    """Hold a number for longer; False when it is another's by now."""
+    """Extend a lease. Return False if it has expired or belongs to another holder."""
     changed = WorkerLease.objects.filter(number=number, holder=holder, expires_ms__gte=now_ms).update(
         expires_ms=now_ms + LEASE_MS
     )
     return changed == 1
-
-
-def _skips() -> bool:
-    from django.db import connection  # noqa: PLC0415 - the connection of the calling thread
-
-    return connection.features.has_select_for_update_skip_locked

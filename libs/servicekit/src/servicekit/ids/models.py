@@ -1,10 +1,10 @@
-"""Leases of worker numbers: the process that may generate ids with a number, and the expiry."""
+"""The table of leases on worker numbers, which keep the snowflake ids of different processes distinct."""
 
 from django.db import models
 
 
 class WorkerLease(models.Model):
-    """One number. `expires_ms` is wall time in milliseconds since the epoch."""
+    """The lease on one worker number. `expires_ms` is in milliseconds since the Unix epoch."""
 
     number = models.PositiveIntegerField(primary_key=True)
     holder = models.UUIDField()

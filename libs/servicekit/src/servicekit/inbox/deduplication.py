@@ -33,11 +33,11 @@ def note(envelope: Envelope) -> str | None:
 
 def note_all(envelopes: Sequence[Envelope]) -> list[str | None]:
     """Do `note` for each event. Usually all of them are new, and that takes only two statements."""
-    ids = {one.id for one in envelopes if len(one.id) <= EVENT_ID_MAX}
+    ids = {envelope.id for envelope in envelopes if len(envelope.id) <= EVENT_ID_MAX}
     if len(ids) < len(envelopes) or _events().filter(event_id__in=[*ids, *map(_digest, envelopes)]).exists():
-        return [note(one) for one in envelopes]
-    _events().bulk_create(ConsumedEvent(event_id=one.id, source=one.source) for one in envelopes)
-    return [one.id for one in envelopes]
+        return [note(envelope) for envelope in envelopes]
+    _events().bulk_create(ConsumedEvent(event_id=envelope.id, source=envelope.source) for envelope in envelopes)
+    return [envelope.id for envelope in envelopes]
 
 
 def note_topic(envelope: Envelope, topic: str) -> str:

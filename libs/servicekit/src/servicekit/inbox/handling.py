@@ -107,8 +107,15 @@ class Inbox:
         A topic that no handler of any type has named is treated like None, so that its events are not dropped. A project's tests
         make such topics up, and librdkafka reads some regular expressions differently than Python.
         """
-        found = [one if isinstance(one, Subscription) else Subscription(one) for one in self._handlers[event_type]]
-        return [one for one in found if topic is None or _matches(one.topic, topic) or not self.reads(topic)]
+        found = [
+            subscription if isinstance(subscription, Subscription) else Subscription(subscription)
+            for subscription in self._handlers[event_type]
+        ]
+        return [
+            subscription
+            for subscription in found
+            if topic is None or _matches(subscription.topic, topic) or not self.reads(topic)
+        ]
 
     def apply(self, step: Step, envelope: Envelope) -> None:
         """Handle one event and advance the position in one transaction. A replayed event leaves the position as it is."""
@@ -140,28 +147,28 @@ class Inbox:
                 if not committed:
                     raise
                 # The effect is committed, so the failure of a callback must not cause a retry or a dead letter.
-                ids = ", ".join(one.id for one in envelopes)
+                ids = ", ".join(envelope.id for envelope in envelopes)
                 log.exception("an on_commit callback failed, and it and later ones are not retried; committed events: %s", ids)
 
     def _claim(self, envelopes: Sequence[Envelope]) -> tuple[list[tuple[Envelope, Handler]], list[str]]:
         """Record the events as handled. Return the calls that are to be made, and the keys of the new rows."""
         # An event that nobody takes from this topic is not recorded, since it may still arrive on the right one.
-        wanted = [one for one in envelopes if self.subscriptions(one.type, one.topic)]
-        noted = deduplication.note_all(wanted) if len(wanted) > 1 else [deduplication.note(one) for one in wanted]
-        work, keys = list[tuple[Envelope, Handler]](), [key for key in noted if key is not None]
-        for envelope, key in zip(wanted, noted, strict=True):
-            everywhere, here = self.subscriptions(envelope.type), self.subscriptions(envelope.type, envelope.topic)
-            due = here if key is not None else []
-            if len(here) < len(everywhere):
+        wanted = [envelope for envelope in envelopes if self.subscriptions(envelope.type, envelope.topic)]
+        new_keys = deduplication.note_all(wanted) if len(wanted) > 1 else list(map(deduplication.note, wanted))
+        work, keys = list[tuple[Envelope, Handler]](), [key for key in new_keys if key is not None]
+        for envelope, key in zip(wanted, new_keys, strict=True):
+            of_type, of_topic = self.subscriptions(envelope.type), self.subscriptions(envelope.type, envelope.topic)
+            due = of_topic if key is not None else []
+            if len(of_topic) < len(of_type):
                 # The same event may arrive on several topics, and each of their handlers gets it once.
-                done = deduplication.noted_topics(envelope, {one.topic for one in everywhere if one.topic})
+                done = deduplication.noted_topics(envelope, {sub.topic for sub in of_type if sub.topic})
                 # The event is known from another topic, so only the handlers that have not had it there are due.
                 if done and key is None:
-                    served = [one.handler for one in everywhere if one.topic in done]
-                    due = [one for one in here if one.topic and one.handler not in served]
-                keys += [deduplication.note_topic(envelope, named) for named in {one.topic for one in due} - done if named]
+                    served = [sub.handler for sub in of_type if sub.topic in done]
+                    due = [sub for sub in of_topic if sub.topic and sub.handler not in served]
+                keys += [deduplication.note_topic(envelope, named) for named in {sub.topic for sub in due} - done if named]
             # A handler may be registered twice, or with two names that both match this topic.
-            handlers = [one.handler for one in due]
+            handlers = [sub.handler for sub in due]
             work += [(envelope, handler) for at, handler in enumerate(handlers) if handler not in handlers[:at]]
         return work, keys
 

@@ -92,10 +92,10 @@ class Letters:
         with closing(reader(self._bootstrap_servers, "dead-letters", tells_end=True)) as consumer:
             for partition, offsets in ranges.items():
                 consumer.assign([TopicPartition(*partition, offsets.start)])
-                position, heard_at = offsets.start, time.monotonic()
+                position, received_at = offsets.start, time.monotonic()
                 while position < offsets.stop:
                     if (message := consumer.poll(POLL_SECONDS)) is None:
-                        if time.monotonic() - heard_at > READ_TIMEOUT_SECONDS:
+                        if time.monotonic() - received_at > READ_TIMEOUT_SECONDS:
                             raise DependencyDown(f"{partition[0]}-{partition[1]} sent nothing for {READ_TIMEOUT_SECONDS:g} s")
                         continue
                     if is_end(message):
@@ -103,7 +103,7 @@ class Letters:
                     if message.error() is not None:
                         raise KafkaException(message.error())
                     yield message
-                    position, heard_at = int(message.offset() or 0) + 1, time.monotonic()
+                    position, received_at = int(message.offset() or 0) + 1, time.monotonic()
 
     def replay(self, letter: Letter) -> None:
         """Handle the event, unless it has taken effect already, and close the letter.

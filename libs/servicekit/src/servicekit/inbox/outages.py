@@ -21,7 +21,7 @@ _SQLITE = frozenset(
 # disk or memory, too many connections, a lock timeout, a shutdown, an I/O error.
 _POSTGRESQL = ("08", "25006", "40001", "40003", "40P01", "530", "531", "532", "533", "55P03", "57P", "58")
 _QUERY_CANCELED = "57014"
-# For errors without a code: waiting does not mend a wrong name in a statement.
+# For errors without a code: waiting does not fix a wrong name in a statement.
 MISTAKE = re.compile("no such|has no column|syntax error")
 
 

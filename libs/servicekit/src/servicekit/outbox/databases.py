@@ -104,10 +104,10 @@ def _is_async() -> bool:
 
 def _in_transaction(what: str) -> str:
     """Return the alias of the open transaction that the caller means, or the main alias if none is open."""
-    opened = [one for one in connections.all(initialized_only=True) if one.in_atomic_block]
+    opened = [connection for connection in connections.all(initialized_only=True) if connection.in_atomic_block]
     # A transaction on a database without an outbox counts only if there is no other, so that the error can name that database.
-    usable = [one for one in opened if one.alias in aliases()] or opened
-    found = [one.alias for one in usable if _is_callers(one)] or [one.alias for one in usable]
+    usable = [connection for connection in opened if connection.alias in aliases()] or opened
+    found = [connection.alias for connection in usable if _is_callers(connection)] or [connection.alias for connection in usable]
     if not found or main() in found:
         return main()
     if len(found) > 1:

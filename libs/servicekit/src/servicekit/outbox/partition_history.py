@@ -55,7 +55,7 @@ def partition_of(key: bytes, history: Sequence[Period], initial: int) -> int:
     """Return the key's partition. `initial` is the number of partitions before the first period."""
     made = made_at(int(key)).timestamp() if key.isdigit() and len(key) <= _ID_DIGITS_MAX else 0
     made_ms = round(made * 1000) if made < time.time() + FUTURE_SECONDS else 0
-    return partition_for_key(key, next((one.partitions for one in reversed(history) if one.from_ms <= made_ms), initial))
+    return partition_for_key(key, next((period.partitions for period in reversed(history) if period.from_ms <= made_ms), initial))
 
 
 def parse_period(value: bytes | None) -> Period | None:

@@ -81,7 +81,7 @@ def standing() -> LogStanding:
 
 
 def positions() -> dict[Partition, LogPosition]:
-    return {(one.topic, one.partition): one for one in LogPosition.objects.all()}
+    return {(row.topic, row.partition): row for row in LogPosition.objects.all()}
 
 
 def state() -> str:

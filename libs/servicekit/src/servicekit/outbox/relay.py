@@ -119,17 +119,17 @@ class Relay:
         # With several databases, some may lack the outbox's tables, so the relay has to check first.
         self._has_table = len(databases.aliases()) == 1
         # A warning for /readyz: the check for the tables has failed, or they are missing where they should be.
-        self._doubt: str | None = None
+        self._table_warning: str | None = None
         self._pruning = Pruning(KEEP, {OutboxEvent: "sent_at", IdempotencyKey: "created_at"}, self._alias)
         self._stop = threading.Event()
 
     def problem(self) -> str | None:
         """Return why the worker is not ready: there is an outage, or a topic accepts no events at all."""
-        return self._problem or _describe([one for one in self._refused if one.error in refusals.OF_TOPIC])
+        return self._problem or _describe([refusal for refusal in self._refused if refusal.error in refusals.OF_TOPIC])
 
     def warning(self) -> str | None:
         """Return what needs an operator although the worker is ready: single refused events, or a missing outbox table."""
-        return self._doubt or _describe([one for one in self._refused if one.error not in refusals.OF_TOPIC])
+        return self._table_warning or _describe([refusal for refusal in self._refused if refusal.error not in refusals.OF_TOPIC])
 
     def run(self, stop: threading.Event) -> None:
         """Send batches until `stop` is set, and then release the lease."""
@@ -158,7 +158,7 @@ class Relay:
         # Assume that the relay is not idle. The time is put back below if this call finds nothing to do.
         idle_since, self._idle_since = min(self._idle_since, time.monotonic()), math.inf
         try:
-            if not self._finds_table() or not self._hold():
+            if not self._finds_table() or not self._hold_lease():
                 # Another relay holds the lease, or this database has no outbox. Standing by is not a problem.
                 self._sender.cancel()
                 self._problem, self._refused, self._failures = None, [], 0
@@ -187,9 +187,9 @@ class Relay:
         except Exception as error:
             if self._has_table or not databases.is_presumed(self._alias):
                 raise
-            if self._doubt is None:
+            if self._table_warning is None:
                 log.warning("the database %s cannot be searched for an outbox: %r", self._alias, error)
-            self._doubt = f"{type(error).__name__} in the search for an outbox; if it has none, set {databases.SETTING}"
+            self._table_warning = f"{type(error).__name__} in the search for an outbox; if it has none, set {databases.SETTING}"
             connections[self._alias].close()
         else:
             self._warn_if_unmigrated()
@@ -197,14 +197,14 @@ class Relay:
 
     def _warn_if_unmigrated(self) -> None:
         """Warn about missing tables, except in a database that only the routers suggest, which may well have no outbox."""
-        doubt = None
+        warning = None
         if not self._has_table and not databases.is_presumed(self._alias):
-            doubt = f"the outbox's tables are missing: run `manage.py migrate --database {self._alias}`"
-            if doubt != self._doubt:
-                log.warning("database %s: %s", self._alias, doubt)
-        self._doubt = doubt
+            warning = f"the outbox's tables are missing: run `manage.py migrate --database {self._alias}`"
+            if warning != self._table_warning:
+                log.warning("database %s: %s", self._alias, warning)
+        self._table_warning = warning
 
-    def _hold(self) -> bool:
+    def _hold_lease(self) -> bool:
         return hold(self._holder) if self._alias == databases.main() else hold(self._holder, self._alias)
 
     def _prepare_connection(self) -> None:
@@ -293,18 +293,18 @@ class Relay:
 
     def _wait_for(self, delivery: Delivery) -> None:
         """Drive the delivery to its end. Give up on a timeout, soon after a stop, or when the lease is lost."""
-        heard_at, stop_at = time.monotonic(), math.inf
-        tasks_due_at = heard_at + POLL_SECONDS
+        reported_at, stop_at = time.monotonic(), math.inf
+        tasks_due_at = reported_at + POLL_SECONDS
         while not delivery.is_done():
-            if time.monotonic() > min(heard_at + FLUSH_SECONDS, stop_at):
+            if time.monotonic() > min(reported_at + FLUSH_SECONDS, stop_at):
                 delivery.errors.append("no acknowledgement within the time-out")
                 break
             if delivery.advance():
-                heard_at = time.monotonic()
+                reported_at = time.monotonic()
             if self._stop.is_set():
                 # Records in flight get a moment to be acknowledged. The next relay sends the rest again.
                 stop_at = min(stop_at, time.monotonic() + STOP_FLUSH_SECONDS)
-            if not self._hold():
+            if not self._hold_lease():
                 # Another relay sends these rows now. Records still in flight from here are duplicates at worst.
                 delivery.errors.append("the lease was lost to another relay")
                 break

@@ -18,7 +18,7 @@ from servicekit.runtime.valkey import check_subscription, client_for
 
 log = logging.getLogger(__name__)
 TIMEOUT_SECONDS = 0.2
-# After a failure no wake-ups are sent for this long, so that requests do not keep waiting for an unavailable Valkey.
+# How long the circuit breaker stays open after a failure, so that requests do not keep waiting for an unavailable Valkey.
 QUIET_SECONDS = 2.0
 
 
@@ -86,7 +86,7 @@ class WakeupListener:
                 self._subscribed_at = started
             while (left := seconds - (time.monotonic() - started)) > 0:
                 if self._subscription.get_message(timeout=left) is not None:
-                    self._quiet()
+                    self._drain()
                     return
             check_subscription(self._subscription)
         except RedisError:
@@ -96,7 +96,7 @@ class WakeupListener:
             if not was_reliable:
                 time.sleep(max(0.0, seconds - (time.monotonic() - started)))
 
-    def _quiet(self) -> None:
+    def _drain(self) -> None:
         """Drop pending wake-ups: one read of the outbox covers all of them."""
         while self._subscription is not None and self._subscription.get_message(timeout=0) is not None:
             pass

@@ -1,7 +1,7 @@
-"""Fields of requests and responses: ids, times, texts. The patterns in the OpenAPI document are those that requests are held to.
+"""Serializer fields for ids, times and texts, which validate exactly the patterns that they declare in the OpenAPI document.
 
-Ids have 64 bits inside and are strings in JSON, because JavaScript's numbers end at 53 bits. A request may send an id that
-fits into those as a number.
+Ids are 64-bit integers, but strings in JSON, because JavaScript's numbers have only 53 bits. A request may send an id that fits
+into 53 bits as a number.
 """
 
 import re
@@ -19,7 +19,7 @@ from servicekit.envelope import format_time
 from servicekit.rest.normalizing import COMPOSED_MAX, MARKS_MAX, TooManyMarks, nfc
 from servicekit.rest.pagination import PAGE_SIZE_MAX
 
-# Below 2**63, which no short pattern could say; ids reach it in 2092.
+# A round number below 2**63, so that a short regular expression can express it. Ids reach it in 2092.
 ID_MAX = 9 * 10**18 - 1
 # A larger number may have been rounded by its sender, and would then name something else.
 ID_NUMBER_MAX = 2**53
@@ -30,7 +30,7 @@ _ID_SCHEMA = {"type": "string", "pattern": f"^{ID}$"}
 
 
 def parse_id(value: Any) -> int | None:
-    """The id in a string, or in a number up to 2^53; None when it is none."""
+    """Return the id in a string or in an integer up to 2^53, or None if the value is not a valid id."""
     if type(value) is int:
         return value if 1 <= value <= ID_NUMBER_MAX else None
     return int(value) if isinstance(value, str) and _ID.fullmatch(value) else None
@@ -57,12 +57,12 @@ class IdField(serializers.Field[int, Any, str, Any]):
 
 @extend_schema_field({"oneOf": [_ID_SCHEMA, {"type": "integer", "format": "int64", "minimum": 1, "maximum": ID_NUMBER_MAX}]})
 class IdInputField(IdField):
-    """An id in the body of a request: the only place where the document allows a number."""
+    """An id in a request body, which is the only place where it may also be a JSON number."""
 
 
 @extend_schema_field({"type": "string", "pattern": f"^{IDS}$"})
 class IdsField(serializers.Field[Sequence[int], Any, str, Any]):
-    """Several ids in one parameter: a page of them at most."""
+    """A comma-separated list of up to PAGE_SIZE_MAX ids."""
 
     default_error_messages = {"invalid": f"1 to {PAGE_SIZE_MAX} ids are needed, with commas between"}  # noqa: RUF012
 
@@ -74,26 +74,26 @@ class IdsField(serializers.Field[Sequence[int], Any, str, Any]):
 
 @extend_schema_field(OpenApiTypes.DATETIME)
 class TimeField(serializers.Field[datetime, Any, str, Any]):
-    """A time in a response, spelt as in events: UTC, to the millisecond."""
+    """A time in a response, in the same format as in events: UTC with milliseconds."""
 
     def to_representation(self, value: datetime) -> str:
         return format_time(value)
 
 
-# Characters that show nothing: separators, control characters, the blank Braille pattern, and what Unicode calls ignorable.
-# What it has not assigned yet may be a new emoji.
+# Invisible characters: separators, control characters, the blank Braille pattern, and Unicode's default ignorable code points.
+# Unassigned code points count as visible, because they may be new emoji.
 _INVISIBLE = (
     r"\u0001-\u0020\u007f-\u00a0\u00ad\u034f\u061c\u115f\u1160\u1680\u17b4\u17b5\u180b-\u180f\u2000-\u200f\u2028-\u202f"
     r"\u205f-\u206f\u2800\u3000\u3164\ufe00-\ufe0f\ufeff\uffa0\ufff0-\ufffb"
 )
-# Those beyond 16 bits are not in the document: many a program could not read its patterns then.
+# Code points above U+FFFF are left out of the OpenAPI pattern, because many tools could not parse it with them.
 _VISIBLE = re.compile(rf"[^\u0000{_INVISIBLE}\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U000e0fff]")
-# What comes before the first visible character cannot be one, so that a text is read once however long it is.
+# The prefix cannot match a visible character, so matching takes linear time.
 VISIBLE_TEXT = rf"[{_INVISIBLE}]*[^\u0000{_INVISIBLE}][^\u0000]*"
 
 
 class StringField(serializers.CharField):
-    """A text. DRF's own field also takes numbers, and does not tell the document that it refuses the null character."""
+    """A string. DRF's CharField also accepts numbers, and does not declare in OpenAPI that it rejects the null character."""
 
     def __init__(self, pattern: str | None = None, **options: Any) -> None:
         """`pattern` is a regular expression for the whole text."""
@@ -105,14 +105,14 @@ class StringField(serializers.CharField):
     def to_internal_value(self, data: Any) -> str:
         if not isinstance(data, str) or (self._pattern is not None and not self._pattern.fullmatch(data)):
             self.fail("invalid")
-        # DRF would count after it has cut the spaces off.
+        # DRF would check the length only after stripping whitespace.
         if self.max_length is not None and len(data) > self.max_length:
             self.fail("max_length", max_length=self.max_length)
         return super().to_internal_value(data)
 
 
 class ContainingField(StringField):
-    """In the query of a list: a part of the text that its items must have."""
+    """A query parameter that filters a list by a substring of its items' content."""
 
     def __init__(self) -> None:
         help_text = "Only those whose `content` has this; on SQLite in any case of its Latin letters."
@@ -120,7 +120,7 @@ class ContainingField(StringField):
 
 
 class TextField(StringField):
-    """What a person writes: in Unicode's NFC, where a Hangul syllable is one character; blank when nothing of it can be seen."""
+    """User-written text, normalized to NFC so that a Hangul syllable is one character. Invisible text counts as blank."""
 
     default_error_messages = {"too_many_marks": f"at most {MARKS_MAX} combining marks may follow each other"}  # noqa: RUF012
 
@@ -150,6 +150,6 @@ class BooleanField(serializers.BooleanField):
 
 
 class IdConverter(IntConverter):
-    """`<id:article_id>` in a path."""
+    """The path converter for `<id:article_id>` in URL patterns."""
 
     regex = ID

@@ -1,4 +1,4 @@
-"""Bounds on the headers of a request, before Django reads them: its parser of `; name=value` takes time with the square."""
+"""Limits the length of request headers before Django reads them, because it parses `; name=value` in quadratic time."""
 
 import json
 from collections.abc import Callable, Iterable
@@ -6,7 +6,7 @@ from typing import Any
 
 from servicekit.rest.problems import CONTENT_TYPE, as_json
 
-# As nginx and Apache have it. Browsers send the cookies of all ports of a machine in one header.
+# The same limit as in nginx and Apache. Cookies get more, because browsers send those of all ports of a host in one header.
 LENGTH_MAX = 8192
 LENGTHS_MAX = {"CONTENT_TYPE": 512, "HTTP_ACCEPT": 1024, "HTTP_COOKIE": 32_768}
 FORMS = ("application/x-www-form-urlencoded", "multipart/form-data")
@@ -14,10 +14,10 @@ Application = Callable[[dict[str, Any], Any], Iterable[bytes]]
 
 
 def bounded(application: Application) -> Application:
-    """The WSGI application, with 431 for a header that is too long.
+    """Wrap a WSGI application so that a header that is too long gets the status 431.
 
-    Django would decode query and form with any codec that `charset` names, and Punycode takes time with the square as well.
-    Here all is UTF-8: a form that says otherwise gets 415, and for JSON the parameter has no meaning (RFC 8259).
+    Django would decode the query and forms with any codec that `charset` names, and decoding Punycode is quadratic too. So a form
+    that is not UTF-8 gets 415. For other content types the parameter is dropped, since JSON is always UTF-8 (RFC 8259).
     """
 
     def respond(environ: dict[str, Any], start_response: Any) -> Iterable[bytes]:

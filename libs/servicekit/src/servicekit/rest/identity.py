@@ -1,7 +1,6 @@
-"""The sender of a request: short-lived tokens (JWT, RFC 7519) that services/web signs and every service verifies offline.
+"""Authenticates requests by short-lived tokens (JWT, RFC 7519), which the web service signs and every service verifies offline.
 
-Owns the shape of a token and DRF's authentication by it. A token is valid until it expires or is revoked (`revocations`).
-Not here: accounts, passwords, and what a caller may do, which each service decides.
+A token is valid until it expires or is revoked (`revocations.py`). Accounts, passwords and authorization are up to each service.
 """
 
 from dataclasses import dataclass
@@ -31,7 +30,7 @@ KEYWORD = "Bearer"
 KEY_VARIABLE = "TOKEN_PUBLIC_KEY_FILE"
 # How far the clocks of two machines may be apart.
 CLOCK_SKEW = timedelta(seconds=30)
-# One page sends a token several times, and a signature costs more to check than most responses to find.
+# The size of the cache of verified tokens. A page sends its token several times, and verifying costs more than most queries.
 VERIFIED_MAX = 512
 
 
@@ -53,7 +52,7 @@ class Caller:
 
 
 def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) -> str:
-    """A token for `caller` that expires after `lifetime`."""
+    """Return a token for `caller` that expires after `lifetime`."""
     now = datetime.now(UTC)
     claims = {
         "iss": ISSUER,
@@ -69,12 +68,12 @@ def sign(caller: Caller, private_key: Ed25519PrivateKey, lifetime: timedelta) ->
 
 
 def verify(token: str | bytes, key: Ed25519PublicKey) -> Caller:
-    """The caller in a valid token. Raises AuthenticationFailed with the code `token_expired` or `token_invalid`."""
+    """Return the caller in a valid token. Raises AuthenticationFailed with the code `token_expired` or `token_invalid`."""
     return _read(token, key)[0]
 
 
 def _read(token: str | bytes, key: Ed25519PublicKey) -> tuple[Caller, int]:
-    """As `verify`, and when the token expires."""
+    """Verify a token, and return its caller and its expiry as Unix time."""
     try:
         claims = jwt.decode(
             token,
@@ -101,19 +100,19 @@ def _read(token: str | bytes, key: Ed25519PublicKey) -> tuple[Caller, int]:
 
 
 @lru_cache(VERIFIED_MAX)
-def _read_once(token: bytes) -> tuple[Caller, int]:
+def _read_cached(token: bytes) -> tuple[Caller, int]:
     return _read(token, public_key())
 
 
 def _caller_in(token: bytes) -> Caller:
-    """As `verify`. A token that was valid stays so until it expires."""
-    caller, expires = _read_once(token)
+    """Verify a token, using the cached result until the token expires."""
+    caller, expires = _read_cached(token)
     return caller if datetime.now(UTC).timestamp() < expires else verify(token, public_key())
 
 
 @cache
 def public_key() -> Ed25519PublicKey:
-    """The key in TOKEN_PUBLIC_KEY_FILE, read once. Without a usable one the process ends."""
+    """Return the key in TOKEN_PUBLIC_KEY_FILE, which is read once. The process exits if the key is missing or invalid."""
     path = environment.text(KEY_VARIABLE)
     allowed = "the path of a PEM file with an Ed25519 public key"
     try:
@@ -142,7 +141,7 @@ class TokenAuthentication(BaseAuthentication):
         return caller, None
 
     def authenticate_header(self, request: Request) -> str:
-        """WWW-Authenticate of a 401."""
+        """Return the header WWW-Authenticate of a 401 response."""
         return KEYWORD
 
 
@@ -157,14 +156,14 @@ class TokenScheme(OpenApiAuthenticationExtension):  # type: ignore[no-untyped-ca
 
 
 def caller_of(request: Request) -> Caller:
-    """The caller, in a view whose permission classes refuse anonymous requests."""
+    """Return the caller. Use it only in a view whose permission classes reject anonymous requests."""
     caller = reader_of(request)
     assert caller is not None, "the view lets anonymous requests in"
     return caller
 
 
 def reader_of(request: Request) -> Caller | None:
-    """The caller; None when the request is anonymous."""
+    """Return the caller, or None if the request is anonymous."""
     caller: Any = request.user
     return caller if isinstance(caller, Caller) else None
 

@@ -1,4 +1,4 @@
-"""HTTP requests to other services: with a time-out and the correlation id, without the environment's proxies."""
+"""An HTTP client for reading from the other services ("neighbours"), with a timeout and the request's correlation id."""
 
 from functools import partial
 from typing import Any
@@ -18,7 +18,7 @@ OK, NOT_FOUND = 200, 404
 
 
 class Neighbours:
-    """A few open connections, shared by all threads."""
+    """A thread-safe HTTP client with a pool of `connections` for each service."""
 
     # Proxies in the environment are for other programs; urllib3 does not read them.
     trust_env = False

@@ -1,11 +1,11 @@
-"""Unicode's NFC in linear time. Python sorts the combining marks of a letter in a time that grows with their square."""
+"""Normalizes text to Unicode's NFC in linear time. It rejects long runs of combining marks, which take quadratic time."""
 
 import re
 import unicodedata
 
 # The Stream-Safe Text Format of UAX #15: far more than any language needs.
 MARKS_MAX = 30
-# So many characters at most become one in NFC.
+# NFC composes at most this many characters into one.
 COMPOSED_MAX = 4
 # Marks are not `\w`, and none is below U+0300.
 _MAY_BE_MARKS = re.compile(rf"[^\w\x00-\u02ff]{{{MARKS_MAX + 1},}}")
@@ -16,7 +16,7 @@ class TooManyMarks(ValueError):
 
 
 def nfc(text: str) -> str:
-    """The text in NFC, where a Hangul syllable is one character. Raises TooManyMarks if it exceeds MARKS_MAX."""
+    """Return the text in NFC, where a Hangul syllable is one character. Raises TooManyMarks if a run exceeds MARKS_MAX."""
     for found in _MAY_BE_MARKS.finditer(text):
         marks = 0
         for character in found[0]:

@@ -1,4 +1,4 @@
-"""What every service's OpenAPI document has in common: its title, and errors as problem+json."""
+"""Postprocessing hooks for drf-spectacular, which add what the OpenAPI documents of all services have in common."""
 
 from typing import Any
 
@@ -28,13 +28,13 @@ PROBLEM: dict[str, Any] = {
 
 
 def add_title(result: dict[str, Any], generator: Any, request: Any, public: bool) -> dict[str, Any]:
-    """A postprocessing hook of drf-spectacular: the document is called as the service is."""
+    """Name the document after the service."""
     result["info"]["title"] = f"board: {settings.SERVICE}"
     return result
 
 
 def require_bodies(result: dict[str, Any], generator: Any, request: Any, public: bool) -> dict[str, Any]:
-    """A postprocessing hook of drf-spectacular, which takes a body for optional when all of its fields are."""
+    """Mark every request body as required. drf-spectacular makes a body optional when all of its fields are."""
     for operations in result["paths"].values():
         for operation in operations.values():
             if "requestBody" in operation:
@@ -43,7 +43,7 @@ def require_bodies(result: dict[str, Any], generator: Any, request: Any, public:
 
 
 def add_problems(result: dict[str, Any], generator: Any, request: Any, public: bool) -> dict[str, Any]:
-    """A postprocessing hook of drf-spectacular: every operation may answer with a problem."""
+    """Declare a problem+json error (RFC 9457) as the default response of every operation."""
     result.setdefault("components", {}).setdefault("schemas", {})["Problem"] = PROBLEM
     reference = {"$ref": "#/components/schemas/Problem"}
     for operations in result["paths"].values():

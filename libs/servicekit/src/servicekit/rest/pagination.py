@@ -1,4 +1,4 @@
-"""Pages by a cursor: it names the last item seen, so a page stays where it was while new items come."""
+"""Cursor (keyset) pagination. A cursor names the last item of the previous page, so new items do not shift the pages."""
 
 import re
 from collections.abc import Callable, Sequence
@@ -16,10 +16,9 @@ T = TypeVar("T")
 
 
 class CursorField(serializers.Field[Any, Any, str, Any]):
-    """`next_cursor` of the page before; None for the first page.
+    """The query parameter with the previous page's `next_cursor`. Its value is None for the first page.
 
-    `position` is a regular expression for the positions of the list: every text of this form is one, whatever there is at it.
-    `read` makes of it what the list needs.
+    `position` is a regular expression for valid cursors, whether or not such an item exists. `read` converts a valid cursor.
     """
 
     default_error_messages = {"invalid": "invalid cursor; omit it for the first page"}  # noqa: RUF012 - DRF's own shape
@@ -44,20 +43,20 @@ class PageQuery(serializers.Serializer[Any]):
 
 
 class ViewField(serializers.ChoiceField):
-    """How much of each item a list has."""
+    """The query parameter that chooses between full and short items in a list."""
 
     def __init__(self) -> None:
         super().__init__(VIEWS, default=FULL, help_text="`short` leaves out the `content` of the items, and is faster.")
 
 
 def page(found: Sequence[T], size: int, position: Callable[[T], str]) -> tuple[Sequence[T], str | None]:
-    """From `size` + 1 found items: those of the page, and the next cursor when there are more."""
+    """Split up to `size` + 1 fetched items into the page's items and the next cursor, which is None on the last page."""
     items = found[:size]
     return items, position(items[-1]) if len(found) > size else None
 
 
 def listed(items: Sequence[Any], next_cursor: str | None) -> dict[str, Any]:
-    """The one shape of a list."""
+    """Return the body of a list response."""
     return {"items": items, "next_cursor": next_cursor}
 
 
@@ -65,15 +64,15 @@ def listed(items: Sequence[Any], next_cursor: str | None) -> dict[str, Any]:
 
 
 def page_size(query: QueryDict) -> int:
-    """`page_size`, or its default. Raises ValidationError if it is invalid."""
+    """Return the parameter `page_size` or its default. Raises ValidationError if it is invalid."""
     return int(PageQuery().run_validation(query.dict())["page_size"])
 
 
 def encode_cursor(position: str) -> str:
-    """A cursor is its position, as `page` returns it."""
+    """Return the cursor for a position, which is the position itself."""
     return position
 
 
 def decode_cursor(query: QueryDict) -> str | None:
-    """The position in `cursor`; None for the first page."""
+    """Return the position in the parameter `cursor`, or None for the first page."""
     return query.get("cursor") or None

@@ -1,4 +1,4 @@
-"""Parsing of requests: the query, and the body as JSON without duplicate names, which parsers resolve differently."""
+"""Parses and validates the query and the JSON body of a request. Duplicate names are rejected, since parsers disagree on them."""
 
 import codecs
 import json
@@ -16,21 +16,21 @@ from rest_framework.serializers import Serializer
 
 from servicekit.rest.problems import BadInput
 
-# Most readers send the same queries.
+# Parsed queries are cached, because most requests repeat a few of them.
 CACHE_SIZE, CACHED_LENGTH_MAX = 512, 200
-# Reading a number takes time with the square of its length. Python has this bound too, unless it is switched off.
+# Parsing an integer takes quadratic time. Python has the same limit, but it can be switched off.
 DIGITS_MAX = 4300
 
 
 def query_of(request: HttpRequest | Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    """The query's parameters as the serializer reads them, with its defaults. Raises ValidationError if one is invalid."""
+    """Return the query parameters as validated by the serializer. Raises ValidationError if one is invalid."""
     text = request.META.get("QUERY_STRING", "")
     read = _read if len(text) <= CACHED_LENGTH_MAX else _read.__wrapped__
     return read(text, serializer)
 
 
 def body_of(request: Request, serializer: type[Serializer[Any]]) -> Mapping[str, Any]:
-    """The body's fields as the serializer reads them, with its defaults. Raises ValidationError or BadInput for a bad one."""
+    """Return the body's fields as validated by the serializer. Raises ValidationError or BadInput if the body is invalid."""
     given = serializer(data=request.data)
     given.is_valid(raise_exception=True)
     # DRF takes a missing body for an empty object; the OpenAPI documents require one.
@@ -51,19 +51,19 @@ def _reader(serializer: type[Serializer[Any]]) -> Serializer[Any]:
 
 
 class StrictJsonParser(JSONParser):
-    """RFC 8259 in UTF-8: no NaN, no name twice. Windows puts a byte order mark first, and with one it may be UTF-16."""
+    """Parses RFC 8259 without NaN and duplicate names. With a byte order mark, as Windows writes it, UTF-16 is accepted too."""
 
     def parse(self, stream: IO[Any], media_type: str | None = None, parser_context: Mapping[str, Any] | None = None) -> Any:
         """Return the body's JSON value. Raises ParseError or BadInput if it is not acceptable."""
         try:
             body = stream.read()
             text = body.decode("utf-16" if body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
-            return json.loads(text, object_pairs_hook=_once, parse_constant=_no_constant, parse_int=_integer)
+            return json.loads(text, object_pairs_hook=_without_duplicates, parse_constant=_reject_constant, parse_int=_integer)
         except ValueError as error:
             raise ParseError(f"not valid JSON in UTF-8: {error}") from error
 
 
-def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
         twice = next(name for name, count in Counter(name for name, _ in pairs).items() if count > 1)
@@ -72,7 +72,7 @@ def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 def _printable(name: str) -> str:
-    """Half of a surrogate pair can be escaped into a name, and be written nowhere."""
+    """Replace unpaired surrogates, which JSON can escape but UTF-8 cannot encode."""
     return name.encode("utf-8", "replace").decode()
 
 
@@ -82,5 +82,5 @@ def _integer(digits: str) -> int:
     return int(digits)
 
 
-def _no_constant(name: str) -> Any:
+def _reject_constant(name: str) -> Any:
     raise ValueError(f"{name} is not JSON")

@@ -1,4 +1,4 @@
-"""Every error as problem+json (RFC 9457): a title, a status, a code, and for bad input the invalid fields.
+"""Turns every error of a REST API into a problem+json response (RFC 9457), with a title, status, code and any invalid fields.
 
 Titles and problems are English sentences for people who read logs; programs and translations use the codes.
 """
@@ -22,7 +22,7 @@ CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 1
 OVERLOADED = "the server is overloaded and has not handled the request, please try again"
 IDEMPOTENCY_HEADER = "Idempotency-Key"
-# Of a sentence, which may repeat what was sent.
+# The length limit of a message, which may quote the request.
 TEXT_MAX = 500
 
 
@@ -81,7 +81,7 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
     """DRF's exception handler."""
     errors = _input_errors(error)
     if errors is not None:
-        errors = [{name: _short(text) for name, text in one.items()} for one in errors]
+        errors = [{name: _short(text) for name, text in field_error.items()} for field_error in errors]
         return _problem(*getattr(error, "answer", BadInput.answer), errors=errors)
     refusal = next((_REFUSALS[kind] for kind in type(error).__mro__ if kind in _REFUSALS), None)
     if refusal is not None:
@@ -96,7 +96,7 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
 
 
 def what_is_allowed(error: Exception) -> str | None:
-    """For a request beyond one of Django's limits, whose own words only name a setting."""
+    """Return a message with the limit that a request has exceeded, since Django's own message only names a setting."""
     if isinstance(error, RequestDataTooBig):
         return f"the body of a request may have {settings.DATA_UPLOAD_MAX_MEMORY_SIZE} bytes"
     if isinstance(error, TooManyFieldsSent):
@@ -105,7 +105,7 @@ def what_is_allowed(error: Exception) -> str | None:
 
 
 def _unavailable(request: Request, error: Exception) -> Response:
-    """A POST may have taken effect before its response was lost: only with a key is it safe to retry."""
+    """Return 503. A POST may have taken effect already, so it is safe to retry only with an idempotency key."""
     is_safe = request.method != "POST" or IDEMPOTENCY_HEADER in request.headers
     caution = f"not available right now; without {IDEMPOTENCY_HEADER}, check whether it took effect before you send it again"
     title = "not available right now, please try again" if is_safe else caution
@@ -116,7 +116,7 @@ def _unavailable(request: Request, error: Exception) -> Response:
 
 
 def _from_framework(error: exceptions.APIException) -> Response:
-    """Errors of DRF itself: method, content type, missing or invalid token, too many requests."""
+    """Convert DRF's own errors: a wrong method or content type, a missing or invalid token, or too many requests."""
     hint = " Send Content-Type: application/json." if isinstance(error, exceptions.UnsupportedMediaType) else ""
     response = _problem(error.status_code, str(error.get_codes()), f"{error.detail}{hint}")
     if (scheme := getattr(error, "auth_header", None)) is not None:
@@ -127,7 +127,7 @@ def _from_framework(error: exceptions.APIException) -> Response:
 
 
 def _input_errors(error: Exception) -> list[dict[str, str]] | None:
-    """The invalid fields with their problems; None when the input is not the cause."""
+    """Return the invalid fields with their problems, or None if the error is not about the input."""
     if isinstance(error, exceptions.ValidationError):
         return list(_errors("", error.detail))
     if isinstance(error, BadInput):
@@ -140,12 +140,12 @@ def _input_errors(error: Exception) -> list[dict[str, str]] | None:
 
 
 def _short(text: str) -> str:
-    """Without its middle: what was sent stands between the words that explain it."""
+    """Cut the middle out of a long message. That is where it quotes the request, between the words that explain it."""
     return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX // 2]}…{text[-TEXT_MAX // 2 :]}"
 
 
 def as_json(number: int, code: str, title: str) -> dict[str, Any]:
-    """The members that every problem has."""
+    """Return the members that every problem has."""
     return {"type": "about:blank", "title": _short(title), "status": number, "code": code}
 
 
@@ -154,7 +154,7 @@ def _problem(number: int, code: str, title: str, **members: Any) -> Response:
 
 
 def _errors(prefix: str, detail: Any) -> Any:
-    """Every leaf of DRF's nested errors, with the path to its field."""
+    """Yield every leaf of DRF's nested errors, with the path to its field."""
     if isinstance(detail, dict):
         for name, inner in detail.items():
             path = [part for part in (prefix, str(name)) if part and part != "non_field_errors"]

@@ -1,8 +1,8 @@
-"""Revoked tokens: a short list that services/web keeps in Valkey, and every service's web process in its memory (ADR 0051).
+"""The list of revoked tokens, which the web service writes to Valkey and every service caches in memory (ADR 0051).
 
 A token carries its account's generation, a number that grows whenever the account's tokens are revoked. The list has the lowest
 generation that is still valid for each such account. No request waits for Valkey: while it is down or has no list, the last
-one read stays in force. A Valkey that goes back in time brings back no token that the process has known as revoked.
+one read stays in force. If Valkey is restored to an older state, tokens that the process knew as revoked stay so.
 """
 
 import json
@@ -20,9 +20,9 @@ from servicekit.runtime.valkey import check_subscription, client_for
 
 log = logging.getLogger("servicekit.revocations")
 KEY = "board_web:revoked-tokens"
-# Between two checks of the list by services/web, and between two attempts of a service to reach Valkey.
+# The interval between two checks of the list by the web service, and between two attempts to reach Valkey.
 INTERVAL_SECONDS = 3.0
-# A change is published on the channel of the key's name. A service that hears nothing for so long reads the list all the same.
+# Changes are published on a channel with the key's name. After this long without a message the list is read anyway.
 REFRESH_SECONDS = 6.0
 TIMEOUT_SECONDS = 1.0
 # The longest lifetime of a token.
@@ -41,7 +41,7 @@ def _client(url: str | None) -> Redis:
 
 
 def announce(generations: Mapping[int, int]) -> None:
-    """Make this the list: user id -> lowest valid generation. It works while Valkey is full. Raises RedisError in an outage."""
+    """Store and publish the lowest valid generation of each user id, even if Valkey is full. Raises RedisError in an outage."""
     value = json.dumps(generations, sort_keys=True).encode()
     valkey = _client(valkey_url())
     # Valkey appends every write to its file, also one that changes nothing.
@@ -61,7 +61,7 @@ class Revocations:
         self.is_in_doubt = False
 
     def is_revoked(self, user_id: int, generation: int, issued_at: float = 0.0) -> bool:
-        """`issued_at` is the token's Unix time. After a restore of web's database, new tokens rightly have a lower generation."""
+        """Check a token that was issued at this Unix time. After a database restore, new tokens may have a lower generation."""
         if generation < self._generations.get(user_id, 0):
             return True
         lowest, dropped_at = self._dropped.get(user_id, (0, 0.0))
@@ -95,7 +95,7 @@ class Revocations:
 
     def _keep_reading(self) -> None:
         while True:
-            # `refresh` logs that Valkey is away.
+            # `refresh` logs the outage.
             with suppress(RedisError), _client(valkey_url()).pubsub() as changes:  # type: ignore[no-untyped-call]
                 changes.subscribe(KEY)
                 while True:

@@ -1,4 +1,4 @@
-"""The web process of a service: its Django application, served by waitress."""
+"""Serves a service's Django application with waitress, adding load shedding and a graceful shutdown."""
 
 import json
 import logging
@@ -23,9 +23,9 @@ log = logging.getLogger("servicekit.processes")
 WEB_THREADS = 8
 WEB_CONNECTIONS_MAX = 500
 WEB_BACKLOG = 512
-# Between two checks of an idle server for connections that have been silent for minutes.
+# How often an idle server wakes up to close connections that have timed out.
 WEB_IDLE_SECONDS = 10
-# Above Django's own bound, whose error has our format; the server's own error appears only beyond this multiple.
+# Waitress's limit on a body, as a multiple of Django's. Below it Django rejects the request, with an error in our format.
 WEB_BODY_BOUNDS = 16
 # A request that has waited this long for a thread gets 503, so that an overloaded server works for clients that still wait.
 QUEUE_SECONDS = 5.0
@@ -35,7 +35,7 @@ DRAIN_POLL_SECONDS = 0.05
 
 
 class _Task(WSGITask):  # type: ignore[misc] # waitress has no type annotations
-    """One request, in its thread."""
+    """Handles one request in a worker thread, or rejects it with 503 if it has waited too long."""
 
     channel: Any
     request: Any
@@ -81,7 +81,7 @@ def serve_web(host: str, port: int) -> None:
             ident=None,
         )
     # A host name may have several addresses.
-    listeners: list[Any] = [one for one in sockets.values() if isinstance(one, BaseWSGIServer)]
+    listeners: list[Any] = [dispatcher for dispatcher in sockets.values() if isinstance(dispatcher, BaseWSGIServer)]
     for listener in listeners:
         listener.channel_class = _Channel
     is_stopping = False
@@ -110,8 +110,8 @@ def _drain(listeners: list[Any], sockets: dict[int, Any]) -> None:
     idle_deadline = time.monotonic() + getattr(settings, "DRAIN_SECONDS", 0)
     while time.monotonic() < idle_deadline + STOP_TIMEOUT_SECONDS:
         wasyncore.loop(DRAIN_POLL_SECONDS, map=sockets, count=1)
-        channels = [one for one in sockets.values() if isinstance(one, HTTPChannel)]
-        is_busy = any(one.request or one.requests or one.total_outbufs_len for one in channels)
+        channels = [channel for channel in sockets.values() if isinstance(channel, HTTPChannel)]
+        is_busy = any(channel.request or channel.requests or channel.total_outbufs_len for channel in channels)
         if not channels or (not is_busy and time.monotonic() >= idle_deadline):
             return
     log.warning("requests that did not finish within %g s were abandoned", STOP_TIMEOUT_SECONDS)

@@ -1,4 +1,4 @@
-"""BOARD_MODE: whether the board is a club's or a learner's. Each service that needs it decides alike, from its own variables."""
+"""Reads BOARD_MODE: whether the message board runs for a club (Kafka is hidden) or for a learner (Kafka is on display)."""
 
 import os
 
@@ -9,14 +9,14 @@ CLUB, LEARNER = "club", "learner"
 
 
 def read() -> str:
-    """The variable's value; empty when it is not set. A bad one ends the process."""
+    """Return the mode, or an empty string if it is not set. The process exits if it is invalid."""
     return environment.choice(VARIABLE, (CLUB.upper(), LEARNER.upper()), "").lower() if os.environ.get(VARIABLE) else ""
 
 
 def of_new_board() -> str:
-    """The mode with which a board begins; empty for none.
+    """Return the initial mode of a new board, or an empty string if it is undecided.
 
-    A public board is a club's, unless the operator asks with BOARD_CONSOLE that everybody sees Kafka.
+    A board with a public URL is a club's, unless BOARD_CONSOLE shows the Kafka console to everybody.
     """
     shows_console = os.environ.get("BOARD_CONSOLE", "").strip().lower() == "everybody"
     return read() or (CLUB if public_url.read() and not shows_console else "")

@@ -1,4 +1,4 @@
-"""What every service's manage.py runs: Django's command line, in a process that starts and ends quickly."""
+"""The entry point of every service's manage.py: Django's command line, tuned to start and exit quickly."""
 
 import atexit
 import gc
@@ -31,7 +31,7 @@ def main(settings_module: str) -> None:
     """Run the command of `sys.argv` with these settings, also when another project's are exported."""
     os.environ["DJANGO_SETTINGS_MODULE"] = settings_module
     gc.set_threshold(ALLOCATIONS_BETWEEN_COLLECTIONS)
-    # Taking all modules apart at the exit would be a quarter of a short command's time.
+    # Collecting all modules at exit would take a quarter of a short command's time.
     atexit.register(gc.freeze)
     if LONG_RUNNING_COMMANDS.intersection(sys.argv[1:2]):
         heap.trim_periodically()

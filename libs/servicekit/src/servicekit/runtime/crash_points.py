@@ -1,8 +1,8 @@
-"""The registry of places where a test may kill the process, as kill -9 does.
+"""Crash points: named places in the code where a test can have the process killed with SIGKILL.
 
-`reach(name)` does nothing unless BOARD_CRASH_AT names the point; then the process is gone, after it has left a mark in the
-file BOARD_CRASH_MARK, so that a test can tell that the point was hit. With an @ in front, BOARD_CRASH_AT is a file that names
-the point, so that a test can arm one point after the other in processes that run. Every point is declared here, once.
+`reach(name)` does nothing unless the variable BOARD_CRASH_AT names that point. Then it creates the file BOARD_CRASH_MARK, so that
+the test can see that the point was hit, and kills the process. With a leading @, BOARD_CRASH_AT is the path of a file that names
+the point, so that a test can change the point while the process runs.
 """
 
 import os
@@ -24,7 +24,7 @@ POINTS = {
 
 
 def reach(name: str) -> None:
-    """A point of the registry is reached."""
+    """Kill the process if this crash point is armed. `name` must be in POINTS."""
     armed = os.environ.get(CRASH_AT)
     if armed is not None and name == (_read(armed[1:]) if armed.startswith("@") else armed):
         _die(name)

@@ -1,4 +1,4 @@
-"""Environment variables as typed settings. A bad value ends the process with one line that names it (exit status 2)."""
+"""Reads environment variables as typed settings. On an invalid value the process prints one line and exits with status 2."""
 
 import os
 import re
@@ -9,7 +9,7 @@ from urllib.parse import SplitResult, quote, unquote, urlsplit
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 SQLITE_TIMEOUT_SECONDS = 20
-# Opening costs a round trip or, with SQLite, the end of the write-ahead log when the last connection is closed.
+# Connections are reused, because opening one costs a round trip, and closing SQLite's last one checkpoints its WAL.
 CONNECTION_AGE_SECONDS = 60
 # No request waits forever: not for a connection, a forgotten lock, a statement, or a dead server.
 POSTGRES_CONNECT_TIMEOUT_SECONDS = 5
@@ -20,14 +20,14 @@ PORT_MAX = 65_535
 HTTP = {"http", "https"}
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]*://", re.IGNORECASE)
 _HOST_AND_PORT = re.compile(r"[a-z0-9.-]+:[0-9]{1,5}", re.IGNORECASE)
-# What follows the first colon of an address without an @, when it is no port: user:password, with the host forgotten.
+# Matches `user:password` in a URL whose `@host` was forgotten: what follows the first colon is not a port.
 _NO_PORT = re.compile(r"^([^:/\[]*:)(?!\d*(?:/|$)).*", re.DOTALL)
 
 
 def without_password(value: str) -> str:
-    """A URL, or what was meant to be one, as it may be shown: its scheme, and what follows the last @ up to a query.
+    """Mask a possibly malformed URL for an error message, keeping the scheme and the part between the last @ and the query.
 
-    A password may have any character, so everything before an @ may belong to it; a query may contain one as well.
+    A password may contain any character, so everything before an @ may belong to it. The query may contain a password too.
     """
     found = _SCHEME.match(value)
     scheme = found.group() if found else ""
@@ -46,7 +46,7 @@ def refuse(name: str, value: str, allowed: str) -> NoReturn:
 
 
 def text(name: str, default: str | None = None) -> str:
-    """A variable that is required unless it has a default."""
+    """Return a variable's value. It is required unless it has a default."""
     value = os.environ.get(name) or default
     if not value:
         refuse(name, "", "it must be set")
@@ -54,11 +54,11 @@ def text(name: str, default: str | None = None) -> str:
 
 
 def url(name: str, schemes: tuple[str, ...], default: str | None = None) -> str:
-    """A URL of one of these schemes; over HTTP without a user, whose password would be in every message about the URL."""
+    """Return a URL with one of these schemes. An HTTP URL may not have a user, whose password would appear in error messages."""
     value = text(name, default)
     allowed = f"a URL that begins with {' or '.join(scheme + '://' for scheme in schemes)}"
     if not _SCHEME.match(value) and not _HOST_AND_PORT.fullmatch(value):
-        # It may be of any form, such as libpq's `host=db password=…`: nothing tells where a password is.
+        # The value may have any form, such as libpq's `host=db password=…`, so none of it is safe to print.
         refuse(name, "…", allowed)
     try:
         parts = urlsplit(value)
@@ -79,7 +79,7 @@ def url(name: str, schemes: tuple[str, ...], default: str | None = None) -> str:
 
 
 def choice(name: str, choices: tuple[str, ...], default: str) -> str:
-    """One of these words, in any case."""
+    """Return one of these upper-case words. The variable may use any case."""
     value = text(name, default)
     if value.upper() not in choices:
         refuse(name, value, f"one of {', '.join(choices)}")
@@ -87,7 +87,7 @@ def choice(name: str, choices: tuple[str, ...], default: str) -> str:
 
 
 def whole_number(name: str, default: int, *, smallest: int, largest: int) -> int:
-    """A whole number within bounds."""
+    """Return an integer within these bounds."""
     value = text(name, str(default))
     if not (value.isascii() and value.isdigit()) or not smallest <= int(value[:20]) <= largest:
         refuse(name, value, f"a whole number from {smallest} to {largest}")
@@ -95,7 +95,7 @@ def whole_number(name: str, default: int, *, smallest: int, largest: int) -> int
 
 
 def zone(name: str, default: str) -> str:
-    """The name of a time zone."""
+    """Return the name of a time zone."""
     value = text(name, default)
     try:
         ZoneInfo(value)
@@ -105,7 +105,7 @@ def zone(name: str, default: str) -> str:
 
 
 def bootstrap_servers(name: str, default: str, *, file: str = "") -> str:
-    """host:port, or several with commas between. `file`: the variable that names client properties, which may have a default."""
+    """Return comma-separated host:port pairs. The variable named `file` may name Kafka client properties with a default."""
     if not os.environ.get(name) and (path := os.environ.get(file, "").strip()):
         from tinykraft_wire.client.client_file import ClientFile, ClientFileError  # noqa: PLC0415 - it imports Kafka's protocol
 
@@ -114,15 +114,15 @@ def bootstrap_servers(name: str, default: str, *, file: str = "") -> str:
         except ClientFileError as error:
             refuse(file, path, str(error))
     value = text(name, default)
-    for one in value.split(","):
-        host, _, port = one.strip().rpartition(":")
+    for address in value.split(","):
+        host, _, port = address.strip().rpartition(":")
         if not host or "@" in host or not (port.isascii() and port.isdigit()) or not 1 <= int(port[:6]) <= PORT_MAX:
             refuse(name, value, "host:port, several with commas between")
     return value
 
 
 def valkey_url(name: str, default: str, password_file: str) -> str:
-    """A URL for `servicekit.runtime.valkey`. Unless it has a password, it gets that in the file which this variable names."""
+    """Return a Valkey URL. If it has no password, add the one from the file that the variable `password_file` names."""
     value = text(name, default)
     if value.startswith(("redis+sentinel:", "rediss+sentinel:")):
         _check_sentinel_url(name, value)
@@ -157,7 +157,7 @@ def _check_sentinel_url(name: str, value: str) -> None:
 
 
 def _check_valkey_options(name: str, value: str) -> None:
-    """redis-py would find an unknown one only when it connects."""
+    """Reject unknown options in the URL, which redis-py would notice only when it connects."""
     from redis import RedisError  # noqa: PLC0415 - few URLs have options
 
     from servicekit.runtime.valkey import client_for  # noqa: PLC0415
@@ -169,7 +169,7 @@ def _check_valkey_options(name: str, value: str) -> None:
 
 
 def _query(name: str, value: str) -> dict[str, str]:
-    """As libpq reads it: a + stays a +."""
+    """Parse a URL's query as libpq does, which keeps plus signs."""
     pairs = [pair.partition("=") for pair in urlsplit(value).query.split("&") if pair]
     if not all(equals for _, equals, _ in pairs):
         refuse(name, value, "a query of the form ?name=value&name=value")

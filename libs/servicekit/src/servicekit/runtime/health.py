@@ -1,4 +1,4 @@
-"""Health: /livez shows that the process runs, /readyz that it can do its work, or else what is missing.
+"""Health checks: /livez shows that the process is running, and /readyz that it can do its work, or else what is missing.
 
 Web processes serve both through Django; workers, which have no web server, through a small one of their own.
 """
@@ -35,11 +35,11 @@ def readyz(request: HttpRequest) -> JsonResponse:
 
 def has_database() -> bool:
     """Whether the service's settings name a database."""
-    return connection.vendor != "unknown"  # that of Django's stand-in for none
+    return connection.vendor != "unknown"  # the vendor of Django's dummy backend
 
 
 def check_database() -> Problems:
-    """Whether the service's database answers; services without one have no problem."""
+    """Return the database's problem, if the service has a database and it does not respond."""
     if not has_database():
         return {}
     try:
@@ -51,7 +51,7 @@ def check_database() -> Problems:
 
 
 def check_valkey() -> Problems:
-    """Whether Valkey answers."""
+    """Return Valkey's problem, if it does not respond."""
     client = client_for(settings.VALKEY_URL, CHECK_TIMEOUT_SECONDS)
     try:
         client.ping()
@@ -73,7 +73,7 @@ class HealthServer:
         handler = _handler(check, warnings)
         self._server = ThreadingHTTPServer((host, port), handler)
         self._server.daemon_threads = True
-        self._server.timeout = 0  # of `handle_request`, for a client that has left again
+        self._server.timeout = 0  # `handle_request` must not wait for a client that has already left
         self._stopping, self._stopped = socket.socketpair()
         self._thread = threading.Thread(target=self._serve, name="health", daemon=True)
 
@@ -91,7 +91,7 @@ class HealthServer:
         self._server.server_close()
 
     def _serve(self) -> None:
-        """`serve_forever` would wake twice a second to ask whether it must stop."""
+        """Serve until `stop` is called. Unlike `serve_forever`, this does not wake up twice a second to poll for that."""
         with selectors.DefaultSelector() as selector:
             selector.register(self._server, selectors.EVENT_READ)
             selector.register(self._stopped, selectors.EVENT_READ)
@@ -106,7 +106,7 @@ def _checked(check: Callable[[], Problems]) -> Problems:
         log.exception("the health check failed")
         return {"health": repr(error)}
     finally:
-        # Each request has a thread of its own, which takes no connection with it when it ends.
+        # Each request runs in a new thread, whose database connections would otherwise leak.
         connections.close_all()
 
 

@@ -1,7 +1,7 @@
-"""The component of a process with BOARD_KAFKA_CONFIG that tells a refused login and missing ACLs, in the log and in /readyz.
+"""A worker component that reports a rejected Kafka login and missing ACLs in the log and in /readyz.
 
-librdkafka retries both in silence, and a relay has no client before its first event. An outage after the first login is not
-told here: the clients wait for its end.
+It runs if BOARD_KAFKA_CONFIG is set. librdkafka retries both errors silently, and the outbox relay has no client before its first
+event. An outage after the first successful login is not reported here, since the clients wait until it ends.
 """
 
 import logging
@@ -37,7 +37,7 @@ class KafkaAccess:
     def __init__(self, file: ClientFile, needed: Collection[Right]) -> None:
         self._file, self._needed, self._servers = file, needed, bootstrap_servers()
         self._problem: str | None = "it has not logged in yet"
-        self._was_let_in = False
+        self._has_logged_in = False
 
     def problem(self) -> str | None:
         return self._problem
@@ -66,6 +66,6 @@ class KafkaAccess:
         except LoginFailed as error:
             return f"{error}; check {self._file.path}, and restart this process after a change"
         except ConnectionFailed as error:
-            return None if self._was_let_in else str(error)
-        self._was_let_in = True
+            return None if self._has_logged_in else str(error)
+        self._has_logged_in = True
         return f"ACLs are missing: grant the user of {self._file.path} {', '.join(map(str, missing))}" if missing else None

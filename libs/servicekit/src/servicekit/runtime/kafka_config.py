@@ -1,4 +1,4 @@
-"""BOARD_KAFKA_CONFIG: the file of client properties that every Kafka client of a project uses.
+"""Reads the file of Kafka client properties that BOARD_KAFKA_CONFIG names, which applies to every Kafka client of a project.
 
 Its settings override ours and KAFKA_OPTIONS; those that would break a guarantee are refused. It is read once, when the first
 client needs it. A project without it imports nothing for it.
@@ -18,7 +18,7 @@ NAME = "BOARD_KAFKA_CONFIG"
 
 
 def client_file() -> "ClientFile | None":
-    """The file that the Django setting, or else the variable, names; None without one, and for an empty one.
+    """Return the file that the Django setting or else the environment variable names, or None if it is unset or empty.
 
     Raises ImproperlyConfigured if the file is unreadable or invalid.
     """

@@ -1,6 +1,6 @@
 """Pauses a loop briefly while events come quickly, like a producer's `linger.ms`, so that they are handled in batches.
 
-A round costs one transaction and one replicated write, for one event as for ten.
+Each round of the loop costs one transaction and one replicated write, whether it handles one event or ten.
 """
 
 import math
@@ -11,7 +11,7 @@ ROUND_SECONDS = 0.1
 
 
 class Linger:
-    """For a loop whose rounds take up to `batch` events each. Single events never wait, and neither does a backlog."""
+    """Computes the pauses of a loop that handles up to `batch` events in a round. Single events and backlogs are not delayed."""
 
     def __init__(self, batch: int, now: Callable[[], float] = time.monotonic) -> None:
         self._batch = batch
@@ -20,7 +20,7 @@ class Linger:
         self._ends = (-math.inf, -math.inf)
 
     def pause_seconds(self, count: int) -> float:
-        """How long to pause after a round that has taken `count` events."""
+        """Return how long to pause after a round that has handled `count` events."""
         if not count:
             return 0.0
         now, before_last = self._now(), self._ends[0]

@@ -10,7 +10,7 @@ from servicekit.correlation import current_id, logged_path
 
 
 class JsonFormatter(logging.Formatter):
-    """time, level, logger, message, correlation id, and the trace of an exception."""
+    """Formats a log record as JSON with its time, level, logger, message, correlation id and any traceback."""
 
     def format(self, record: logging.LogRecord) -> str:
         fields = {
@@ -26,7 +26,7 @@ class JsonFormatter(logging.Formatter):
 
 
 def _message(record: logging.LogRecord) -> str:
-    """Django's own lines about a request end with its path, escaped."""
+    """Return the message. Django's messages about a request end with its raw path, which may hold secrets and is replaced."""
     message, request = record.getMessage(), getattr(record, "request", None)
     if isinstance(request, HttpRequest) and message.endswith(path := request.path.encode("unicode_escape").decode()):
         return message.removesuffix(path) + logged_path(request)

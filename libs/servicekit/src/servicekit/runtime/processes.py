@@ -29,7 +29,7 @@ STOP_TIMEOUT_SECONDS = 6.0
 
 
 class Component(Protocol):
-    """One part of a worker: a relay, a consumer."""
+    """A part of a worker that runs in its own thread, such as the outbox relay or a consumer."""
 
     name: str
 
@@ -37,23 +37,23 @@ class Component(Protocol):
         """Work until `stop` is set."""
 
     def problem(self) -> str | None:
-        """The reason why it cannot work right now; None when it can."""
+        """Return why the component cannot work right now, or None."""
 
 
 @runtime_checkable
 class Warns(Protocol):
-    """A component that can work although something needs an operator."""
+    """An optional interface of a component that can keep working although something needs an operator's attention."""
 
     def warning(self) -> str | None:
-        """What needs an operator; None when nothing does."""
+        """Return what needs an operator's attention, or None."""
 
 
 @runtime_checkable
 class Subscribes(Protocol):
-    """A component that consumes."""
+    """An optional interface of a component that consumes from Kafka."""
 
     def subscription(self) -> tuple[str, Sequence[str]]:
-        """Its group and its topics."""
+        """Return its consumer group and its topics."""
 
 
 class CannotListen(Exception):
@@ -61,7 +61,7 @@ class CannotListen(Exception):
 
 
 def port_number(text: str) -> int:
-    """A port on a command line; 0 is any free one."""
+    """Parse a port number for argparse. 0 means any free port."""
     if not (text.isascii() and text.isdigit()) or int(text[:6]) > PORT_MAX:
         raise ArgumentTypeError(f"a port from 0 to {PORT_MAX} is needed, found {text!r}")
     return int(text)
@@ -77,7 +77,7 @@ def bound(host: str, port: int) -> Iterator[None]:
 
 
 class Worker:
-    """All components of a service's worker."""
+    """Runs a service's components, each in its own thread."""
 
     def __init__(self, components: Sequence[Component]) -> None:
         self._components = components
@@ -110,10 +110,10 @@ class Worker:
 
     def subscriptions(self) -> list[tuple[str, Sequence[str]]]:
         """Return the group and the topics of each consumer."""
-        return [one.subscription() for one in self._components if isinstance(one, Subscribes)]
+        return [component.subscription() for component in self._components if isinstance(component, Subscribes)]
 
     def has_abandoned(self) -> bool:
-        """After `run`: whether a component is still running."""
+        """Return whether a component is still running after `run` has returned."""
         return any(thread.is_alive() for thread in self._threads)
 
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
@@ -122,26 +122,30 @@ class Worker:
     def _run(self, component: Component) -> None:
         try:
             component.run(self._stop)
-        except BaseException:  # SystemExit too, which would end only this thread, and without a word.
+        except BaseException:  # This includes SystemExit, which would silently end only this thread.
             log.exception("%s failed; the worker ends", component.name)
             self._failed = True
         finally:
-            # They belong to this thread.
+            # Django's connections belong to this thread.
             connections.close_all()
             self._stop.set()
 
     def problems(self) -> Problems:
-        """The problems of the worker, by component."""
+        """Return the reasons why the worker is not ready, by component."""
         found = {component.name: component.problem() for component in self._components}
         return {name: text for name, text in found.items() if text is not None} | check_database()
 
     def warnings(self) -> Problems:
-        """What needs an operator while the worker is ready, by component."""
-        return {one.name: text for one in self._components if isinstance(one, Warns) and (text := one.warning()) is not None}
+        """Return the warnings, which leave the worker ready, by component."""
+        return {
+            component.name: text
+            for component in self._components
+            if isinstance(component, Warns) and (text := component.warning()) is not None
+        }
 
 
 def make_worker() -> Worker:
-    """The worker of this service: what the functions make that its installed apps name in `worker_components`.
+    """Create the service's worker from the factory functions that the installed apps list in `worker_components`.
 
     Raises ImproperlyConfigured if there is no component, or if one has a bad setting.
     """
@@ -149,12 +153,12 @@ def make_worker() -> Worker:
     components = [component for path in paths if (component := import_string(path)()) is not None]
     if not components:
         raise ImproperlyConfigured("a worker has nothing to do: add servicekit.outbox to INSTALLED_APPS")
-    access = access_to([one.subscription() for one in components if isinstance(one, Subscribes)])
+    access = access_to([component.subscription() for component in components if isinstance(component, Subscribes)])
     return Worker([*components, access] if access is not None else components)
 
 
 def access_to(subscriptions: Sequence[tuple[str, Sequence[str]]], written: Sequence[str] = ()) -> Component | None:
-    """What checks the login, and the rights to consume and to write these topics; None without BOARD_KAFKA_CONFIG."""
+    """Return the component that checks the Kafka login and the ACLs for these topics, or None without BOARD_KAFKA_CONFIG."""
     if (file := client_file()) is None:
         return None
     from servicekit.runtime.kafka_access import KafkaAccess, to_consume, to_produce  # noqa: PLC0415 - it imports Kafka's protocol

@@ -1,6 +1,6 @@
-"""The settings that the outbox, the inbox and the worker need of any Django project, and their defaults.
+"""Reads and validates the Django settings of the outbox, the inbox and the worker, and supplies their defaults.
 
-The board's services have all of them from `servicekit.settings`; a project that `django-admin startproject` made adds one.
+The board's services get them from `servicekit.settings`. Any other Django project only has to set KAFKA_BOOTSTRAP_SERVERS.
 """
 
 import os
@@ -16,7 +16,7 @@ SECONDS_MAX = 86_400
 
 
 def service_name() -> str:
-    """SERVICE; without it, the package that the settings are in. Others see it: the source of events, the consumer group.
+    """Return SERVICE, or else the name of the settings' package. It names the source of events and the consumer group.
 
     Raises ImproperlyConfigured if there is neither.
     """
@@ -44,7 +44,7 @@ def inbox_retry_later_seconds() -> float:
 
 def consumer_stall_seconds() -> float:
     """CONSUMER_STALL_SECONDS: how long a consumer with lag may make no progress. Raises ImproperlyConfigured if it is invalid."""
-    # An idle consumer reports only once a second that it is well.
+    # An idle consumer reports its health only once a second.
     return _seconds("CONSUMER_STALL_SECONDS", getattr(settings, "CONSUMER_STALL_SECONDS", 20), smallest=2)
 
 
@@ -76,7 +76,7 @@ def _needed(name: str, found: str, what: str) -> str:
 
 
 def kafka_options() -> dict[str, Any]:
-    """KAFKA_OPTIONS: what librdkafka needs besides for this Kafka, in each client, such as TLS and the name of a user."""
+    """KAFKA_OPTIONS: further librdkafka settings for every client, such as those for TLS and SASL."""
     return dict(getattr(settings, "KAFKA_OPTIONS", {}))
 
 

@@ -1,6 +1,6 @@
-"""BOARD_PUBLIC_URL: the address under which people reach the board, in the form in which browsers send it as `Origin`.
+"""Validates BOARD_PUBLIC_URL, the board's public address, and normalizes it to the form that browsers send as `Origin`.
 
-`python -m servicekit.runtime.public_url` prints that form, or says what is wrong: the launcher asks before it starts anything.
+`python -m servicekit.runtime.public_url` prints that form or an error, so that the launcher can check it before it starts.
 """
 
 import os
@@ -16,7 +16,7 @@ DEFAULT_PORTS = {"https": 443, "http": 80}
 
 
 def read() -> str:
-    """The variable's address; empty when it is not set. A bad one ends the process."""
+    """Return the normalized address, or an empty string if it is not set. The process exits if it is invalid."""
     value = os.environ.get(VARIABLE, "").strip()
     try:
         return normalize(value) if value else ""
@@ -25,7 +25,7 @@ def read() -> str:
 
 
 def normalize(value: str) -> str:
-    """`HTTPS://예시.Example.org:443/` is `https://xn--vv4b11d.example.org`. Raises ValueError if it is invalid."""
+    """Turn `HTTPS://예시.Example.org:443/` into `https://xn--vv4b11d.example.org`. Raises ValueError if it is invalid."""
     if re.search(r"[\s,;\\]", value):
         raise ValueError("it has to be one address, without spaces, commas or backslashes")
     if not value.lower().startswith(("https://", "http://")):
@@ -46,7 +46,7 @@ def normalize(value: str) -> str:
 
 
 def _host(name: str) -> str:
-    # Python's own codec is of 2003, and differs from browsers: for it straße.de is strasse.de.
+    # Python's own codec implements IDNA 2003 and differs from browsers: it turns straße.de into strasse.de.
     import idna  # noqa: PLC0415 - only a public board needs its tables
 
     try:
@@ -62,9 +62,9 @@ def _host(name: str) -> str:
 
 
 def hosts(url: str) -> list[str]:
-    """What a normalized address adds to ALLOWED_HOSTS."""
+    """Return the entries for ALLOWED_HOSTS that a normalized address needs."""
     return [re.sub(r":\d+$", "", urlsplit(url).netloc)] if url else []
 
 
 if __name__ == "__main__":
-    print(read())  # noqa: T201 - this is the answer
+    print(read())  # noqa: T201 - this is the command's output

@@ -1,4 +1,4 @@
-"""The functions of `servicekit.runtime.valkey` for asyncio."""
+"""Creates asyncio clients for Valkey from the URL of one server or of its Sentinels, like `servicekit.runtime.valkey`."""
 
 from contextlib import suppress
 from typing import Any, cast

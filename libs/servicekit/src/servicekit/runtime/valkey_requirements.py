@@ -51,7 +51,7 @@ def _wrong_settings(info: Mapping[str, Any]) -> list[str]:
 
 
 def wrong_settings(url: str) -> list[str]:
-    """Return the settings that break a guarantee, each with its fix. A server that does not tell has none."""
+    """Return the server's unsafe settings, each with its fix. The list is empty if the server cannot be asked."""
     with suppress(RedisError), client_for(url, TIMEOUT_SECONDS) as client:
         info: Any = client.info()
         return _wrong_settings(info)

@@ -1,7 +1,6 @@
-"""kombu's transport for Kafka, which skips records that are not jobs.
+"""A subclass of kombu's Kafka transport that skips malformed records. It is the fallback for clusters without share groups.
 
-kombu parses each record without a guard, and commits only what was acknowledged: one stray record would end the worker at every
-start.
+kombu does not catch parsing errors and commits only acknowledged records, so one bad record would crash every worker.
 """
 
 import logging
@@ -17,14 +16,14 @@ log = logging.getLogger("servicekit.job_transport")
 
 class Channel(confluentkafka.Channel):
     def _get_and_deliver(self, queue: str, callback: Callable[[dict[str, Any], str], None]) -> None:
-        """Both steps are guarded: Celery's own parsing follows kombu's. A job's failure does not come this far."""
+        """Catch the parsing errors of both kombu and Celery. The exceptions of a task itself do not propagate this far."""
         try:
             super()._get_and_deliver(queue, callback)  # type: ignore[no-untyped-call]
         except (Empty, KafkaException):
             raise
         except Exception as error:  # noqa: BLE001 - a record of another shape can cause any
             log.warning("a record in %s is not a job and is skipped: %.200r", queue, error)
-            # Unacknowledged, it would keep the worker's only place for a message.
+            # An unacknowledged record would occupy the worker's only prefetch slot.
             self.qos._not_yet_acked.clear()
             self._get_consumer(queue).commit()  # type: ignore[no-untyped-call]
 

@@ -1,9 +1,8 @@
-"""Celery for a service's tasks, on the share groups of the Kafka cluster that carries its events (ADR 0068).
+"""Configures and runs Celery for a service's tasks, with the share groups of the Kafka cluster as its broker (ADR 0068).
 
-Owns the configuration of Celery; a service defines its tasks (`tasks.py`) and the schedule of the periodic ones (`JOBS`). A task
-is acknowledged when it has ended, so running it twice must be harmless. Without share groups, periodic jobs go through a
-topic with a classic group (`job_transport`), and the tasks of a service without any through the memory of its worker. Events
-never use this path.
+A service defines its tasks in `tasks.py`, and the schedule of the periodic ones (jobs) in the setting JOBS. A task is
+acknowledged after it has run, so it must be idempotent. If the cluster has no share groups, a service with periodic jobs uses a
+topic with a classic consumer group (`job_transport.py`), and any other an in-memory queue in its worker.
 """
 
 import logging
@@ -37,9 +36,9 @@ from servicekit.tasks import queues
 from servicekit.tasks.queues import queue
 
 log = logging.getLogger("servicekit.jobs")
-# After SIGTERM. A client may wait longer for a broker that is gone; a task that is cut off is delivered again.
+# How long a shutdown may take. A client may wait longer for a dead broker, and an interrupted task is delivered again.
 STOP_TIMEOUT_SECONDS = 3.0
-# Between two requests to a cluster that does not respond.
+# The pause between two attempts to reach the cluster.
 RETRY_SECONDS = 1.0
 NOT_SENT = (OperationalError, TransportError, KafkaException)
 NO_BROKER = "it has not reached a broker yet"
@@ -64,11 +63,11 @@ if holder and holder ~= ARGV[1] and redis.call('TTL', KEYS[1]) <= tonumber(ARGV[
 redis.call('SET', KEYS[1], ARGV[1], 'EX', ARGV[2])
 return 1
 """
-_fitting = threading.Lock()
+_app_lock = threading.Lock()
 
 
 def make_app() -> Celery:
-    """The service's Celery application. See `fit_to_cluster`."""
+    """Create the service's Celery application. Call `fit_to_cluster` before it connects."""
     # Django's system checks would load the whole web side.
     os.environ["CELERY_SKIP_CHECKS"] = "true"
     app = Celery(settings.SERVICE, include=[f"{settings.SERVICE}.tasks"])
@@ -93,10 +92,7 @@ def make_app() -> Celery:
 
 
 def fit_to_cluster(app: Celery) -> None:
-    """Before its first connection: choose another transport without share groups.
-
-    Raises OperationalError if no broker responds.
-    """
+    """Switch to a fallback transport if the cluster has no share groups. Raises OperationalError if no broker responds."""
     has_share_groups = queues.has_share_groups()
     if has_share_groups is None:
         raise OperationalError(f"no broker answers at {bootstrap_servers()}")
@@ -120,14 +116,14 @@ def _classic_settings() -> dict[str, Any]:
         **kafka_config.for_consumer(),
     }
     return {
-        # The addresses are those below: the transport would take one alone from here, and that broker may be down.
+        # This host is a placeholder. The URL can name only one broker, so the addresses are in `kafka_common_config`.
         "broker_url": "confluentkafka://cluster:9092",
         "broker_transport": "servicekit.tasks.job_transport:Transport",
         "broker_transport_options": {
             "wait_time_seconds": WAIT_SECONDS,
             # The wait is in the client; kombu would sleep in addition.
             "polling_interval": 0,
-            # Of a topic that nobody has made beforehand: the broker's default.
+            # A topic that does not exist yet gets the broker's default.
             "replication_factor": -1,
             "kafka_common_config": {
                 "bootstrap.servers": settings.KAFKA_BOOTSTRAP_SERVERS,
@@ -151,7 +147,7 @@ def _entry(task: str, seconds: int) -> dict[str, Any]:
 def send_all() -> list[str]:
     """Queue all jobs of the service now; returns their names. Raises kombu's OperationalError if no broker responds."""
     for name, seconds in settings.JOBS.items():
-        _fitted_app().send_task(name, expires=seconds)
+        _configured_app().send_task(name, expires=seconds)
     return list(settings.JOBS)
 
 
@@ -162,28 +158,28 @@ def send(
     keywords: Mapping[str, object] | None = None,
     options: Mapping[str, object] | None = None,
 ) -> None:
-    """For the relay, which tries again itself; services call `outbox.tasks.enqueue`. Raises one of NOT_SENT if it fails."""
-    _fitted_app().send_task(task, arguments, keywords, task_id=task_id, retry=False, **options or {})
+    """Send a task once, for the outbox relay. Services call `outbox.enqueue` instead. Raises one of NOT_SENT if it fails."""
+    _configured_app().send_task(task, arguments, keywords, task_id=task_id, retry=False, **options or {})
 
 
-def _fitted_app() -> Celery:
-    """One for the process, so that relay and `task_runner` agree on the transport. Raises OperationalError without a broker."""
-    with _fitting:
-        return _fit_once()
+def _configured_app() -> Celery:
+    """Return the process's one app, so that sender and worker use the same transport. Raises OperationalError in an outage."""
+    with _app_lock:
+        return _create_app_once()
 
 
 @cache
-def _fit_once() -> Celery:
+def _create_app_once() -> Celery:
     app = make_app()
     fit_to_cluster(app)
     return app
 
 
 def wait_for_cluster(stop: threading.Event) -> Celery | None:
-    """None when it is stopped before a broker answers."""
+    """Wait until a broker responds and return the Celery app, or return None if `stop` is set first."""
     while not stop.is_set():
         try:
-            app = _fitted_app()
+            app = _configured_app()
         except OperationalError:
             stop.wait(RETRY_SECONDS)
         else:
@@ -198,7 +194,7 @@ def _keep_logging(**_: Any) -> None:
 
 
 def _end_now(**_: Any) -> None:
-    """Leave the loop, or the job, where it is. Celery would wait for the job, and then twice for another message."""
+    """Interrupt the worker's loop or job at once. Celery would wait for the job, and then twice for another message."""
     timer = threading.Timer(STOP_TIMEOUT_SECONDS, os._exit, [0])
     timer.daemon = True
     timer.start()
@@ -238,7 +234,7 @@ def _hold_lease(job: str, holder: str, seconds: int) -> bool:
 
 
 class JobWorker:
-    """Celery's worker with its beat, and the health of both."""
+    """Runs Celery's worker and its scheduler (beat) in one process, with a health server."""
 
     def __init__(self) -> None:
         self._app = make_app()
@@ -247,14 +243,14 @@ class JobWorker:
         self._access: Component | None = None
 
     def run(self, host: str, port: int) -> int:
-        """Until SIGTERM or SIGINT; the exit status. Raises CannotListen if the address is not available."""
-        # Until Celery takes the signals over there is nothing to end in order.
+        """Run until SIGTERM or SIGINT, and return the exit status. Raises CannotListen if the address is not available."""
+        # Until Celery installs its signal handlers, there is nothing to shut down gracefully.
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, lambda *_: os._exit(0))
         with bound(host, port):
             health = HealthServer(host, port, self.problems)
         health.start()
-        # Only the login at first: which rights are needed depends on the cluster.
+        # At first only the login is checked, because the required ACLs depend on the cluster's features.
         end_check = self._check_access(access_to([]))
         self._app = wait_for_cluster(threading.Event())
         end_check.set()
@@ -271,14 +267,14 @@ class JobWorker:
         return int(worker.exitcode or 0)
 
     def _check_access(self, access: Component | None) -> threading.Event:
-        """Until the event is set."""
+        """Check the Kafka login and ACLs in a thread, until the returned event is set."""
         self._access, end = access, threading.Event()
         if access is not None:
             threading.Thread(target=access.run, args=(end,), daemon=True).start()
         return end
 
     def start_beat(self) -> None:
-        """A thread, not a process of its own as with `celery worker --beat`: it cannot outlive a worker that is killed."""
+        """Start beat in a thread. The process that `celery worker --beat` starts could outlive a killed worker."""
         # Beat's default scheduler would keep a file in the working directory.
         beat = EmbeddedService(self._app, thread=True, scheduler_cls=_Scheduler)
         beat.start()

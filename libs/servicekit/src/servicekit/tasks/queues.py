@@ -1,4 +1,4 @@
-"""Where a service's Celery queue is on Kafka, and how the transport reaches it."""
+"""The names of a service's Celery queue and its Kafka topics, and the broker URL and options for reaching it."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ SEND_SECONDS = 20
 
 
 def queue() -> str:
-    """The name of the service's queue: QUEUE, or SERVICE-jobs. Without share groups also of its topic and its consumer group."""
+    """Return the queue's name: QUEUE, or SERVICE-jobs. Without share groups it also names the topic and the consumer group."""
     return getattr(settings, "QUEUE", "") or f"{settings.SERVICE.replace('_', '-')}-jobs"
 
 
@@ -35,7 +35,7 @@ def group() -> str:
 
 
 def topics() -> list[str]:
-    """Those of the queue: what waits, what waits for its time, and dead letters."""
+    """Return the queue's topics, for waiting, delayed and dead tasks."""
     return [topic.name for topic in QueueTopics.of(Options((), NAMESPACE), queue()).always]
 
 

@@ -1,4 +1,4 @@
-"""What the rest of the code needs to report metrics, without importing Prometheus's library."""
+"""The functions for recording metrics. They do nothing while metrics are off, and do not import Prometheus's library."""
 
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, Protocol

@@ -1,6 +1,6 @@
 """Starts metrics and tracing in a server, worker or jobs process, as its environment asks.
 
-The commands call this, and not `AppConfig.ready`: a fork server loads the apps, and its copies would lack the threads. If either
+The commands call this, and not `AppConfig.ready`: a fork server loads the apps, and threads do not survive a fork. If either
 cannot start, the process logs an error and does its work without it.
 """
 

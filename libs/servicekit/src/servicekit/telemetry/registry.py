@@ -70,8 +70,8 @@ class Registry(CollectorRegistry):
             sampled[sample.name].add_sample(*sample)
         for metric in (*super().collect(), *sampled.values()):
             # The time of creation would be another series for each counter, and nothing uses it.
-            samples = [one for one in metric.samples if not one.name.endswith("_created")]
-            metric.samples = [one._replace(labels=self._labels | one.labels) for one in samples]
+            samples = [sample for sample in metric.samples if not sample.name.endswith("_created")]
+            metric.samples = [sample._replace(labels=self._labels | sample.labels) for sample in samples]
             yield metric
 
     def _read_sources(self) -> list[Sample]:

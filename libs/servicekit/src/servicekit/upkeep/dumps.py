@@ -1,4 +1,4 @@
-"""The rows of a service's database as JSON lines, the same for SQLite and PostgreSQL (ADR 0047).
+"""Dumps and loads a service's database as JSON lines, in the same format for SQLite and PostgreSQL (ADR 0047).
 
     {"migrations": [["article", "0001_initial"], …], "rows": 2}
     {"table": "board", "columns": ["id", "slug"]}
@@ -26,7 +26,7 @@ from django.db.models import Field, Model, QuerySet
 from servicekit.outbox.faults import Fault
 
 BATCH_ROWS = 200
-# Whose app it is, and its name.
+# The app label and the name of a migration.
 Migration = tuple[str, str]
 
 
@@ -36,7 +36,7 @@ class BadDump(Exception):
 
 @dataclass(frozen=True)
 class Header:
-    """The first line."""
+    """The first line of a dump: the applied migrations and the total number of rows."""
 
     migrations: list[Migration]
     rows: int
@@ -56,8 +56,8 @@ def dump() -> Iterator[bytes]:
     migrations = sorted(MigrationRecorder(connection).applied_migrations())
     if not migrations:
         raise BadDump("the database is empty: it was never migrated")
-    tables = {name: _kept(model) for name, model in _tables(migrations).items()}
-    # A nightly job would go on until it had replaced every backup that has the lost rows.
+    tables = {name: _rows_to_dump(model) for name, model in _tables(migrations).items()}
+    # Otherwise a nightly backup would eventually replace every backup that still has the lost rows.
     if "log_standing" in tables and tables["log_standing"].filter(fault=Fault.LOST_DATABASE.value).exists():
         raise BadDump("it was lost, so a backup would be incomplete; restore an earlier backup, or republish with --accept-loss")
     yield _line({"migrations": migrations, "rows": sum(rows.count() for rows in tables.values())})
@@ -70,7 +70,7 @@ def dump() -> Iterator[bytes]:
         yield from map(_line, rows.values_list(*(field.attname for field in fields.values())).iterator(BATCH_ROWS))
 
 
-def _kept(model: type[Model]) -> QuerySet[Any]:
+def _rows_to_dump(model: type[Model]) -> QuerySet[Any]:
     rows = model._base_manager.order_by("pk")
     match model._meta.db_table:
         case "outbox_event":  # a sent event may have a text that was deleted since
@@ -81,7 +81,7 @@ def _kept(model: type[Model]) -> QuerySet[Any]:
 
 
 def _text(value: object) -> str:
-    """What JSON has no type for, in the form that the `to_python` of its field reads."""
+    """Encode a value that JSON has no type for, in the form that its field's `to_python` reads."""
     return base64.b64encode(value).decode() if isinstance(value, bytes | memoryview) else str(value)
 
 
@@ -93,13 +93,13 @@ def _line(content: object) -> bytes:
 
 
 def known(migrations: list[Migration]) -> list[Migration]:
-    """These migrations, without those that a squashed one stands for. Raises BadDump if one is of a newer release."""
+    """Return these migrations without those that a squashed one replaces. Raises BadDump if one is from a newer release."""
     loader = MigrationLoader(None)
     replaced = {old for squashed in loader.replacements.values() for old in squashed.replaces}
     for app, name in migrations:
         if (app, name) not in loader.graph.nodes and (app, name) not in replaced:
             raise BadDump(f"a newer release has written the data (migration {app}.{name}); install that release or a later one")
-    return [one for one in migrations if one in loader.graph.nodes]
+    return [migration for migration in migrations if migration in loader.graph.nodes]
 
 
 def _tables(migrations: list[Migration]) -> dict[str, type[Model]]:
@@ -113,7 +113,7 @@ def _fields(model: type[Model]) -> "dict[str, Field[Any, Any]]":
 
 
 def load(header: Header, lines: Iterable[bytes]) -> None:
-    """Make the tables in an empty database, and fill them. After a failure the database is of no use.
+    """Create the tables in an empty database, and fill them. After a failure the database is unusable.
 
     Raises BadDump if rows are missing or of a newer release, and DatabaseError if the database rejects them.
     """
@@ -135,7 +135,7 @@ def load(header: Header, lines: Iterable[bytes]) -> None:
 
 
 def _migrate(migrations: list[Migration]) -> None:
-    """With a plan of its own: the executor would go back to a target that it has passed on its way to another."""
+    """Apply these migrations with an explicit plan. Given targets, the executor would unapply migrations between two of them."""
     executor = MigrationExecutor(connection)
     graph = executor.loader.graph
     order = dict.fromkeys(step for target in migrations for step in graph.forwards_plan(target))
@@ -143,7 +143,7 @@ def _migrate(migrations: list[Migration]) -> None:
 
 
 def _batches(lines: Iterator[bytes]) -> Iterator[tuple[str, list[str], list[list[Any]]]]:
-    """Rows, with their table and its columns."""
+    """Yield batches of rows, each with its table and columns."""
     table, columns = "", list[str]()
     while contents := [json.loads(line) for line in islice(lines, BATCH_ROWS)]:
         rows: list[list[Any]] = []
@@ -159,7 +159,7 @@ def _batches(lines: Iterator[bytes]) -> Iterator[tuple[str, list[str], list[list
 
 
 def _insert(model: type[Model], columns: list[str], rows: list[list[Any]]) -> int:
-    """Not by `bulk_create`, which would give the present time to fields with `auto_now_add`."""
+    """Insert rows with raw SQL, because `bulk_create` would overwrite fields that have `auto_now_add`."""
     database = connections[DEFAULT_DB_ALIAS]
     quote, by_column = database.ops.quote_name, _fields(model)
     fields = [by_column[column] for column in columns]

@@ -1,4 +1,4 @@
-"""`manage.py import_…`: records from elsewhere, one JSON object a line on standard input. All of them or none."""
+"""The base class of the `manage.py import_…` commands, which atomically import one JSON object per line of standard input."""
 
 import json
 import sys
@@ -11,7 +11,7 @@ from rest_framework.exceptions import ValidationError
 
 
 class ImportCommand(BaseCommand):
-    """A service names what it imports, and the function that does: it returns how many there were."""
+    """A subclass sets `noun` to what it imports, and `take` to the function that imports the objects and returns their number."""
 
     requires_system_checks: list[str] = []  # noqa: RUF012 - Django's own shape
     noun: ClassVar[str]

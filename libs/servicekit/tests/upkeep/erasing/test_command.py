@@ -117,7 +117,7 @@ def test_a_key_loses_the_hash_of_its_text_and_still_keeps_a_request_from_being_r
 def test_a_table_that_takes_too_long_fails_the_purge_until_more_time_is_allowed(
     database: Database, monkeypatch, settings
 ) -> None:
-    ask = postgresql._ask
+    ask = postgresql._query
 
     def slowly(statement: str, *values: str) -> list[object]:
         is_rewrite = statement.startswith("VACUUM") and "outbox_event" in statement
@@ -125,7 +125,7 @@ def test_a_table_that_takes_too_long_fails_the_purge_until_more_time_is_allowed(
             ask("SELECT pg_sleep(0.6)")
         return ask(statement, *values)
 
-    monkeypatch.setattr(postgresql, "_ask", slowly)
+    monkeypatch.setattr(postgresql, "_query", slowly)
     monkeypatch.setattr(postgresql, "REWRITE_MS", 500)
     sent(SECRET)
     with pytest.raises(CommandError, match=r"still in .*outbox_event.* at a quiet hour with BOARD_PURGE_LOCK_SECONDS"):
@@ -149,7 +149,7 @@ def test_a_rewrite_gives_way_to_a_waiting_request_and_is_tried_again(database: D
             )
             OutboxEvent.objects.count()
 
-    postgresql._ask("CREATE TEMPORARY SEQUENCE tries")
+    postgresql._query("CREATE TEMPORARY SEQUENCE tries")
     slow_at_first = "DO $$ BEGIN LOCK outbox_event; PERFORM pg_sleep(60 * (2 - nextval('tries'))); END $$"
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(request)

@@ -136,7 +136,7 @@ def test_deferred_cleanup_is_named(server: Server) -> None:
     def defer(transactions: int) -> None:
         server.superuser.execute(f"ALTER SYSTEM SET vacuum_defer_cleanup_age = {transactions}")
         server.superuser.execute("SELECT pg_reload_conf()")
-        wait_until(lambda: postgresql._ask("SHOW vacuum_defer_cleanup_age") == [(str(transactions),)], "the new setting")
+        wait_until(lambda: postgresql._query("SHOW vacuum_defer_cleanup_age") == [(str(transactions),)], "the new setting")
 
     # PostgreSQL 16 and later have no such setting, and there the purge has to work without it.
     if server.has("SELECT 1 FROM pg_settings WHERE name = 'vacuum_defer_cleanup_age'"):

@@ -70,22 +70,22 @@ def _shares_sessions(connection: psycopg.Connection[Any], other: psycopg.Connect
     With session pooling each client stays with a server process of its own. Otherwise `other` is given the process that
     `connection` has just used, or, if the pooler rotates them, `connection` changes its process.
     """
-    ours, theirs = {_backend(connection)}, set()
+    own_pids, other_pids = {_backend_pid(connection)}, set()
     for _ in range(PROBE_ROUNDS):
         other.pgconn.send_query(_BACKEND)
         # A pooler that shares sessions serves the waiting query before these, however slow the machine is.
-        ours |= {_backend(connection), _backend(connection)}
-        if (answer := _answer(other)) is None:
+        own_pids |= {_backend_pid(connection), _backend_pid(connection)}
+        if (pid := _pending_result(other)) is None:
             break
-        theirs.add(answer)
-    return len(ours) > 1 or len(theirs) > 1 or ours == theirs
+        other_pids.add(pid)
+    return len(own_pids) > 1 or len(other_pids) > 1 or own_pids == other_pids
 
 
-def _backend(connection: psycopg.Connection[Any]) -> int:
+def _backend_pid(connection: psycopg.Connection[Any]) -> int:
     return int(connection.execute(_BACKEND).fetchall()[0][0])
 
 
-def _answer(connection: psycopg.Connection[Any]) -> int | None:
+def _pending_result(connection: psycopg.Connection[Any]) -> int | None:
     """Return the number that the pending query selects, or None if it fails or takes longer than PROBE_SECONDS."""
     libpq, poll, deadline = connection.pgconn, select.poll(), time.monotonic() + PROBE_SECONDS
     poll.register(libpq.socket, select.POLLIN)
@@ -102,7 +102,7 @@ def _answer(connection: psycopg.Connection[Any]) -> int | None:
 
 
 def _apply(connection: psycopg.Connection[Any], options: str) -> None:
-    """Make the settings of `options` for the session. Raises OperationalError if it has anything else."""
+    """Apply the settings in `options` to the session. Raises OperationalError if it has anything else."""
     if rest := _SETTING.sub("", options):
         raise psycopg.OperationalError(f"behind a pooler, `options` in DATABASE_URL may only have -c name=value, not {rest!r}")
     for name, value in _SETTING.findall(options):

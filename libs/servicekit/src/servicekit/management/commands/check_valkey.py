@@ -1,4 +1,4 @@
-"""`manage.py check_valkey`: whether the server at VALKEY_URL has what the services need."""
+"""`manage.py check_valkey` checks that the server at VALKEY_URL has the settings and commands that the services need."""
 
 from typing import Any
 

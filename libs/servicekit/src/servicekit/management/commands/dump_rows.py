@@ -1,8 +1,8 @@
-"""`manage.py dump_rows`: one service's part of `./board backup`, which gives the orders on standard input, one a line.
-It begins with `ready`, or with `empty` if its database was never migrated.
+"""`manage.py dump_rows` writes one service's database for `./board backup`, which controls it through standard input.
+It first prints `ready`, or `empty` if the database was never migrated. Then it reads one command per line:
 
-hold       holds the writers and takes a snapshot; answers `held`, or `busy`
-release    answers `released` if they were held until now, or `late`
+hold       blocks all writers and takes a snapshot; prints `held`, or `busy` if it could not get the lock
+release    prints `released` if the writers were blocked until now, or `late` if that has timed out
 dump       writes the rows of the last snapshot (`servicekit.upkeep.dumps`), and ends
 """
 
@@ -16,7 +16,7 @@ from django.db.migrations.recorder import MigrationRecorder
 
 from servicekit.upkeep import dumps, snapshots
 
-# Writers are held no longer than this, whatever happens to the other services or to the one who gives the orders.
+# Writers are blocked no longer than this, whatever happens to the other services or to the backup command.
 HOLD_SECONDS_MAX = 1.0
 
 
@@ -41,7 +41,7 @@ class Command(BaseCommand):
 
 
 def _hold() -> bool:
-    """Whether the writers were held until the next order came."""
+    """Block the writers and take a snapshot. Return whether the next command arrived within HOLD_SECONDS_MAX."""
     try:
         with snapshots.writers_held():
             snapshots.begin()

@@ -1,4 +1,4 @@
-"""`manage.py jobs --health-port PORT`: Celery's worker and beat of this service. `manage.py jobs --now`: run all jobs now."""
+"""`manage.py jobs` runs Celery's worker and beat for this service's periodic jobs. With `--now` it enqueues each job once."""
 
 import logging
 import os
@@ -25,7 +25,7 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         if not settings.JOBS:
             raise CommandError(f"{settings.SERVICE} has no periodic jobs")
-        # Celery is loaded where it is used.
+        # Celery is imported only when it is needed.
         from kombu.exceptions import OperationalError  # noqa: PLC0415
 
         from servicekit.tasks import jobs, queues  # noqa: PLC0415

@@ -1,6 +1,6 @@
-"""`manage.py load_rows`: one service's part of `./board restore`; standard input has the lines of `servicekit.upkeep.dumps`.
+"""`manage.py load_rows` fills one service's database for `./board restore`, from a dump on standard input (`upkeep/dumps.py`).
 
-After the first line it answers `ready`, or ends because it cannot load such rows. It changes nothing before the second line.
+After reading the header line it prints `ready`, or fails if it cannot load this dump. It changes nothing before the second line.
 """
 
 import itertools
@@ -55,7 +55,7 @@ def _after_restore() -> None:
 
 
 def _is_empty() -> bool:
-    """Without connecting to SQLite, which would make the file."""
+    """Return whether the database has no tables. This does not connect to SQLite, which would create the file."""
     if connection.vendor == "sqlite":
         return not Path(connection.settings_dict["NAME"]).exists()
     return not connection.introspection.table_names()

@@ -1,4 +1,4 @@
-"""`manage.py web --host HOST --port PORT`: the service's web process."""
+"""`manage.py web --host HOST --port PORT` serves the service's REST API."""
 
 from typing import Any
 
@@ -27,14 +27,14 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         use_pools()
-        public_key()  # Without it no request can be authenticated; better to know now.
+        public_key()  # Fail at startup if the key that verifies tokens is missing.
         if (url := valkey_url()) and (faults := valkey_requirements.wrong_settings(url)):
             raise CommandError("\n".join(faults))
         revocations.known.follow()
         for name in getattr(settings, "SERVER_HOOKS", ()):
             import_string(name)()
         try:
-            kafka_config.client_file()  # Publishing reads it; better to know now.
+            kafka_config.client_file()  # Fail at startup, and not at the first event, if this file is invalid.
             with observed("server"):
                 serve_web(options["host"], options["port"])
         except (CannotListen, ImproperlyConfigured) as error:

@@ -1,4 +1,4 @@
-"""`manage.py worker`: the service's worker process."""
+"""`manage.py worker` runs the service's background components, such as the outbox relay and the Kafka consumers."""
 
 import logging
 import os
@@ -23,7 +23,7 @@ class Command(BaseCommand):
         parser.add_argument("--health-port", type=port_number, help="serve /livez and /readyz here")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        # Where the settings leave the logs to Django, they would say nothing of what a worker does.
+        # With Django's default logging settings, the worker would log nothing.
         logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
         use_pools()
         try:

@@ -1,1 +1,1 @@
-"""Erasing what was deleted: the part of a purge that happens in a service's database."""
+"""A service's part of a purge, which erases every remaining copy of deleted data from its database files."""

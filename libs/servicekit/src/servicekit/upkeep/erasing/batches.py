@@ -1,4 +1,4 @@
-"""Going through a table of any size with flat memory and short transactions."""
+"""Iterates over a table of any size in batches, with constant memory and short transactions."""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -14,7 +14,7 @@ BATCH_ROWS = 500
 
 
 def batches(rows: QuerySet[M]) -> Iterator[QuerySet[M]]:
-    """The rows by primary key, few enough at a time that other writers hardly wait."""
+    """Yield the rows in the order of their primary keys, in batches that are small enough not to block other writers."""
     rest = rows
     while keys := list(rest.order_by("pk").values_list("pk", flat=True)[:BATCH_ROWS]):
         yield rows.filter(pk__in=keys)

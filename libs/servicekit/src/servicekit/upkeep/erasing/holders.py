@@ -1,4 +1,4 @@
-"""Finds what keeps deleted rows in a database, so that a purge can wait for it and name it.
+"""Finds the sessions, replication slots and readers that keep deleted rows in a database's files, so that a purge can wait.
 
 PostgreSQL keeps a deleted row until its vacuum horizon has passed the deletion (`ComputeXidHorizons` in procarray.c). The queries
 use only columns that every role may read.
@@ -37,7 +37,7 @@ _READ_LOCK_BYTES = range(123, 128)
 
 
 class Holder(NamedTuple):
-    """`description` names it and the remedy. One that `is_active` usually lets go by itself, and is worth a long wait."""
+    """Something that prevents erasing, with the remedy in `description`. An active one usually ends by itself."""
 
     description: str
     is_active: bool

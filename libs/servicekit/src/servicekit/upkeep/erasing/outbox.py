@@ -1,4 +1,4 @@
-"""The outbox in a purge: its rows are copies of events, and its idempotency keys have hashes of texts."""
+"""The outbox's steps of a purge, which erases deleted data: its rows are copies of events, and idempotency keys hash texts."""
 
 from datetime import datetime
 
@@ -10,12 +10,12 @@ from servicekit.outbox.models import IdempotencyKey, OutboxEvent
 from servicekit.upkeep.erasing.batches import batches, written_before
 from servicekit.upkeep.erasing.waiting import NotErased, wait_until
 
-# For each further batch of the relay.
+# How long to wait for the relay to send at least one more event.
 SEND_SECONDS = 60.0
 
 
 def wait_until_sent(began: datetime) -> None:
-    """An event that reached the log after the cut would bring its text back. Raises NotErased if events stay unsent."""
+    """Wait for unsent events, which would bring deleted text back if sent after the purge. Raises NotErased on a timeout."""
     for alias in databases.migrated():
         _wait_until_sent(alias)
 
@@ -35,7 +35,7 @@ def _wait_until_sent(alias: str) -> None:
 
 
 def forget(began: datetime) -> None:
-    """The keys stay, so that a repeated request still creates nothing. A short text could be guessed from its hash."""
+    """Delete sent events, and clear the hashes of idempotency keys, from which a short text could be guessed. The keys stay."""
     for alias in databases.migrated():
         for events in batches(
             OutboxEvent.objects.using(alias).filter(written_before("created_at", began), sent_at__isnull=False)

@@ -1,7 +1,7 @@
-"""Removes what a PostgreSQL database still has of deleted rows, as far as its owner can: dead tuples, and samples in statistics.
+"""Erases what a PostgreSQL database still has of deleted rows: dead tuples, and samples in the planner's statistics.
 
 Plain VACUUM frees the space of dead tuples and leaves their bytes, so tables with texts are rewritten by VACUUM FULL. That locks
-a table, and is given up before a waiting request would be refused. Leaves out: the WAL, which belongs to the superuser.
+a table, and is given up before a waiting request would be refused. The WAL stays: only a superuser can erase it.
 
 Invariant: `scrub` returns only when the catalog shows that every table was rewritten without the rows deleted before the call.
 """
@@ -50,20 +50,20 @@ def scrub() -> list[str]:
 
     Raises NotErased, which names the cause, if something holds the rows for too long or a table cannot be rewritten.
     """
-    columns = _ask(_TEXT_COLUMNS)
+    columns = _query(_TEXT_COLUMNS)
     tables = sorted({table for table, _, _ in columns})
-    wal_position = _ask("SELECT pg_current_wal_flush_lsn()::text")[0][0]
+    wal_position = _query("SELECT pg_current_wal_flush_lsn()::text")[0][0]
     # ANALYZE blocks nobody, and on a large search index it can take longer than a request may.
     with _timeouts(statement_timeout=ANALYZE_MS):
         for table in tables:
-            _ask(f"ANALYZE {table}")
+            _query(f"ANALYZE {table}")
     too_slow = set()
     for table, column, kind in columns:
         # ANALYZE keeps the statistics of an empty table. Setting a column's type drops them, also when it is the same type.
-        is_empty = not _ask(f"SELECT 1 FROM {table} LIMIT 1")  # noqa: S608 - PostgreSQL has quoted the name (regclass)
+        is_empty = not _query(f"SELECT 1 FROM {table} LIMIT 1")  # noqa: S608 - PostgreSQL has quoted the name (regclass)
         if is_empty and not _run_on(table, f"ALTER TABLE {table} ALTER COLUMN {column} TYPE {kind}"):
             too_slow.add(table)
-    xid = _ask("SELECT pg_current_xact_id()::xid::text")[0][0]
+    xid = _query("SELECT pg_current_xact_id()::xid::text")[0][0]
     too_slow |= {table for table in (*tables, _STATISTICS) if not _rewrite(table, xid)}
     if too_slow:
         raise NotErased(
@@ -79,10 +79,10 @@ def _rewrite(table: str, xid: str) -> bool:
     # The horizon can move back between the wait and the rewrite, as when a standby connects.
     for _ in range(TRIES_MAX):
         _wait_for(partial(holders.of_deleted_rows, xid, is_catalog=table == _STATISTICS), table)
-        ((old_file, _),) = _ask(_FILE_AND_HORIZON, xid, table)
+        ((old_file, _),) = _query(_FILE_AND_HORIZON, xid, table)
         if not _run_on(table, f"VACUUM FULL {table}"):
             return False
-        ((new_file, is_erased),) = _ask(_FILE_AND_HORIZON, xid, table)
+        ((new_file, is_erased),) = _query(_FILE_AND_HORIZON, xid, table)
         if new_file == old_file:
             # PostgreSQL skips the table with a mere warning.
             raise NotErased(f"deleted rows are still in {table}, which this role may not vacuum; make it the database's owner")
@@ -96,8 +96,8 @@ def _wait_for(find_holders: Callable[[], list[holders.Holder]], place: str) -> N
     """Wait until nothing holds the deleted rows. Raises NotErased, which names the holders, when the time is over."""
     began = time.monotonic()
     while found := find_holders():
-        patience = READERS_SECONDS if all(holder.is_active for holder in found) else min(INACTIVE_SECONDS, READERS_SECONDS)
-        if time.monotonic() - began >= patience:
+        timeout = READERS_SECONDS if all(holder.is_active for holder in found) else min(INACTIVE_SECONDS, READERS_SECONDS)
+        if time.monotonic() - began >= timeout:
             raise NotErased(f"deleted rows are still in {place}, held by {_named(found)}")
         time.sleep(POLL_SECONDS)
 
@@ -106,7 +106,7 @@ def _named(found: list[holders.Holder]) -> str:
     return " and by ".join(holder.description for holder in found[:NAMED_HOLDERS_MAX])
 
 
-def _ask(statement: str, *values: str) -> list[Any]:
+def _query(statement: str, *values: str) -> list[Any]:
     with connection.cursor() as cursor:
         cursor.execute(statement, values or None)
         return list(cursor.fetchall()) if cursor.description else []
@@ -115,14 +115,14 @@ def _ask(statement: str, *values: str) -> list[Any]:
 @contextmanager
 def _timeouts(**milliseconds: int) -> Iterator[None]:
     """Change timeouts for the block. RESET would lose the usual ones behind a pooler, where they are no startup options."""
-    usual = {name: _ask("SELECT current_setting(%s)", name)[0][0] for name in milliseconds}
+    usual = {name: _query("SELECT current_setting(%s)", name)[0][0] for name in milliseconds}
     try:
         for name, value in milliseconds.items():
-            _ask("SELECT set_config(%s, %s, false)", name, str(value))
+            _query("SELECT set_config(%s, %s, false)", name, str(value))
         yield
     finally:
         for name, value in usual.items():
-            _ask("SELECT set_config(%s, %s, false)", name, value)
+            _query("SELECT set_config(%s, %s, false)", name, value)
 
 
 def _run_on(table: str, statement: str) -> bool:
@@ -140,7 +140,7 @@ def _run_locked(statement: str) -> bool:
     for _ in range(TRIES_MAX):
         failures: list[str] = []
         with _timeouts(lock_timeout=LOCK_MS, statement_timeout=allowed_ms), _watching_waiters() as has_cancelled:
-            wait_until(partial(_has_had_its_lock, statement, failures), READERS_SECONDS, "the table stays locked")
+            wait_until(partial(_try_statement, statement, failures), READERS_SECONDS, "the table stays locked")
         if QUERY_CANCELED not in failures or not has_cancelled.result():
             return QUERY_CANCELED not in failures
         time.sleep(PAUSE_SECONDS)
@@ -155,7 +155,7 @@ def _allowed_seconds() -> int:
 @contextmanager
 def _watching_waiters() -> Iterator[Future[bool]]:
     """Cancel this connection's statement if it blocks another for PURGE_BLOCKING_SECONDS. The future tells whether it has."""
-    pid, done = _ask("SELECT pg_backend_pid()::text")[0][0], threading.Event()
+    pid, done = _query("SELECT pg_backend_pid()::text")[0][0], threading.Event()
     with ThreadPoolExecutor(1) as pool:
         try:
             yield pool.submit(_cancel_if_blocking, pid, done)
@@ -170,16 +170,17 @@ def _cancel_if_blocking(pid: str, done: threading.Event) -> bool:
         return False
     try:
         while not done.wait(WATCH_SECONDS):
-            if _ask(_CANCEL_IF_BLOCKING, pid, f"{seconds} seconds", pid):
+            if _query(_CANCEL_IF_BLOCKING, pid, f"{seconds} seconds", pid):
                 return True
         return False
     finally:
         connection.close()
 
 
-def _has_had_its_lock(statement: str, failures: list[str]) -> bool:
+def _try_statement(statement: str, failures: list[str]) -> bool:
+    """Run the statement, and return False if it did not get its lock. The SQLSTATE of a timeout is added to `failures`."""
     try:
-        _ask(statement)
+        _query(statement)
     except OperationalError as error:
         failures.append(getattr(error.__cause__, "sqlstate", ""))
         if failures[-1] not in (LOCK_NOT_AVAILABLE, QUERY_CANCELED):

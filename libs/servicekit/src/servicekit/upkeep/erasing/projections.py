@@ -1,4 +1,4 @@
-"""After a purge has cut the log: removes generations that a killed rebuild has left, which no deletion reaches."""
+"""A step of the purge that deletes the partial copies (generations) of a projection that killed rebuilds have left in Valkey."""
 
 from datetime import datetime
 

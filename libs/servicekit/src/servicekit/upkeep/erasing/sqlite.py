@@ -31,7 +31,7 @@ PAGES_MAX = 1 << 25
 
 
 def scrub(path: Path, progress: Callable[[int, int], None] = lambda done, total: None) -> None:
-    """`progress` is told pages. Raises NotErased if it cannot finish.
+    """Zero the unused bytes of all pages, calling `progress` with page counts. Raises NotErased if it cannot finish.
 
     No other connection of this process may be open: closing any descriptor of the file ends all their locks.
     """
@@ -59,7 +59,7 @@ def _pragma(database: sqlite3.Connection, name: str) -> str:
 
 
 def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, first: int) -> bool:
-    """False when a reader or a writer is in the way."""
+    """Scrub up to BATCH_PAGES pages from the page `first` on. Return False if a reader or a writer prevents it."""
     try:
         _pragma(database, "wal_checkpoint(PASSIVE)")  # most of the work, and it holds up nobody
         with write_lock(), database:
@@ -83,7 +83,7 @@ def _scrub_batch(database: sqlite3.Connection, path: Path, descriptor: int, firs
 
 
 def _zero_gap(descriptor: int, position: int, size: int) -> None:
-    """Between the pointers to a page's cells, and the first of the cells."""
+    """Zero the unused space between a b-tree page's cell pointers and its first cell."""
     page = os.pread(descriptor, size, position)
     if not page or page[0] not in HEADER_BYTES:
         return

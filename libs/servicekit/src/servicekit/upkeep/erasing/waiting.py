@@ -1,4 +1,4 @@
-"""How the steps of a purge wait for others, and how they give up."""
+"""The timeouts and the error of a purge, whose steps wait for other processes before they can erase deleted data."""
 
 from collections.abc import Callable
 

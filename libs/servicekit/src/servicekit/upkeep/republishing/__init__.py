@@ -1,1 +1,1 @@
-"""Publishing the present state of a database again, and noticing when the log needs it (`docs/adr/0048`)."""
+"""Detects that the Kafka log and a database disagree, and publishes the database's current state again (ADR 0048)."""

@@ -1,7 +1,8 @@
-"""The fast path of a purge's republish: events that only repeat the log go straight to Kafka, and consumers skip them (ADR 0095).
+"""A fast path for republishing a database: events that only repeat the log go straight to Kafka, and consumers skip them.
 
-They need no outbox, because they describe no change: if they are lost, the run has no end mark, and the log is not cut. Each key
-keeps its order, because they are sent while their rows are locked, and only if no event of their key waits in the outbox.
+A purge republishes the current state so that the older log can be deleted (ADR 0095). These events need no outbox, because they
+describe no change: if they are lost, the run writes no end mark, and the log is kept. Each key keeps its order, because they are
+sent while their rows are locked, and only if no event of their key waits in the outbox.
 """
 
 import json
@@ -51,11 +52,11 @@ def is_redundant(table: Table, logged: Mapping[int, Logged], restated: Restated)
     """Return whether the consumers have already applied an event that says the same."""
     fact = fact_of(table, restated.event)
     in_log = logged.get(fact.row_id)
-    if in_log is None or in_log.is_corrected or not in_log.is_applied or (said := in_log.parts.get(fact.part)) is None:
+    if in_log is None or in_log.is_corrected or not in_log.is_applied or (part := in_log.parts.get(fact.part)) is None:
         return False
     if restated.time is not None:
-        return said.first is not None and (said.first.time, said.first.number) == (restated.time, fact.value)
-    return said.digest == fact.digest
+        return part.first is not None and (part.first.time, part.first.number) == (restated.time, fact.value)
+    return part.digest == fact.digest
 
 
 class BulkSender:
@@ -77,7 +78,9 @@ class BulkSender:
             shared = [("content-type", CONTENT_TYPE), *self._sending.headers(row)]
             self._sending.record([row.id], [])
             row.delete()
-        self._headers: dict[Partition, Any] = {one: [*shared, (redundant.HEADER, str(start))] for one, start in starts.items()}
+        self._headers: dict[Partition, Any] = {
+            partition: [*shared, (redundant.HEADER, str(start))] for partition, start in starts.items()
+        }
 
     def prepare(self) -> None:
         """Begin a batch."""
@@ -120,7 +123,7 @@ class BulkSender:
             (OutboxEvent(topic=topic, value=message.value() or b""), number, int(message.offset() or 0))
             for (topic, number), message in self._last.items()
         ]
-        for one in placed:
+        for placement in placed:
             # With one row in each transaction, this cannot deadlock with the relay.
             with unit_of_work():
-                self._sending.record([], [one])
+                self._sending.record([], [placement])

@@ -1,6 +1,6 @@
-"""Compares the log with the outbox's position table (`servicekit.outbox.position_table`), and records the fault that it finds.
+"""Detects that the Kafka log or the database has lost data, by comparing the log with the offsets that the outbox has stored.
 
-Invariant: a fault needs proof. A broker that is silent or behind proves nothing, so outages raise no alarm.
+The fault is recorded in `servicekit.outbox.position_table`. It needs proof: a broker that is unreachable or lags raises no alarm.
 """
 
 import time
@@ -23,13 +23,13 @@ from servicekit.upkeep.republishing.reading import Records, records
 from servicekit.upkeep.republishing.tables import Publisher
 
 BATCH = 200
-# How long a command tries again: longer than the election of a leader.
+# How long a command retries. This is longer than a leader election.
 RETRY_TIMEOUT_SECONDS = 20.0
 RETRY_SECONDS = 0.5
 
 
 class Found(Exception):
-    """A fault, with its evidence."""
+    """Raised when a check finds a fault. The message is the evidence."""
 
     def __init__(self, fault: Fault, evidence: str) -> None:
         super().__init__(evidence)
@@ -37,7 +37,7 @@ class Found(Exception):
 
 
 class Examiner:
-    """Keeps its connections between two examinations."""
+    """Compares the log with the database incrementally, and keeps its Kafka connections between two examinations."""
 
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
@@ -54,11 +54,11 @@ class Examiner:
         self._consumer.close()
 
     def examine(self, seconds: float | None = None) -> bool:
-        """Whether it came to an end within `seconds`; the next call continues.
+        """Check the log and record any fault. Return False if `seconds` did not suffice; the next call then continues.
 
         Raises TopicMissing if a topic does not exist, and KafkaException or DatabaseError in an outage.
         """
-        # Read before the log, which then has all that the positions say.
+        # Read the positions before the log, so that an intact log has everything that they refer to.
         standing, positions = position_table.standing(), position_table.positions()
         try:
             self.ranges = ranges = self._ranges()
@@ -91,7 +91,7 @@ class Examiner:
         self.examine()
 
     def has_same_topic(self) -> bool:
-        """Whether the last examination found any topic that the database has known."""
+        """Return whether any topic still had the id that the database has stored, at the last examination."""
         return any(self.topic_ids.get(partition) == known.topic_id for partition, known in position_table.positions().items())
 
     def _ranges(self) -> dict[Partition, range]:
@@ -114,7 +114,7 @@ class Examiner:
             raise Found(Fault.LOST_LOG, f"{known.topic} had the id {known.topic_id} and has {topic_id}")
 
     def _check_last_event(self, known: LogPosition, offsets: range) -> None:
-        """The last event that the relay has sent must be where the broker has put it."""
+        """Check that the last event that the relay has sent is still at the offset that the broker acknowledged."""
         partition, name = (known.topic, known.partition), f"{known.topic}-{known.partition}"
         if known.sent <= offsets.start or self._confirmed.get(partition) == (offsets.stop, known.sent):
             return
@@ -122,13 +122,15 @@ class Examiner:
             if self._is_out_of_range(partition, known.sent):
                 raise Found(Fault.OLDER_LOG, f"{name} ends at offset {offsets.stop}, and had reached {known.sent}")
             return
-        found = [position_table.digest(one.value()) for _, one in self._read({partition: range(known.sent - 1, known.sent)})]
+        found = [
+            position_table.digest(message.value()) for _, message in self._read({partition: range(known.sent - 1, known.sent)})
+        ]
         if found != [known.digest]:
             raise Found(Fault.OLDER_LOG, f"{name} has another record at offset {known.sent - 1} than was sent")
         self._confirmed[partition] = (offsets.stop, known.sent)
 
     def _is_out_of_range(self, partition: Partition, offset: int) -> bool:
-        """A new leader may tell a high watermark below what was acknowledged. It refuses a Fetch only beyond its log's end."""
+        """Return whether a Fetch at this offset is rejected. A new leader's high watermark may lag, and so proves nothing."""
         self._consumer.assign([TopicPartition(*partition, offset)])
         message = self._consumer.poll(TIMEOUT_SECONDS)
         self._consumer.unassign()
@@ -145,9 +147,12 @@ class Examiner:
         ranges: Mapping[Partition, range],
         seconds: float | None,
     ) -> bool:
-        """Every event of this source must come from this database. Whether all records were read in time."""
+        """Check that all new events of this service come from this database. Return whether all were read in time."""
         began = time.monotonic()
-        new = {one: range(max(offsets.start, positions[one].examined), offsets.stop) for one, offsets in ranges.items()}
+        new = {
+            partition: range(max(offsets.start, positions[partition].examined), offsets.stop)
+            for partition, offsets in ranges.items()
+        }
         reached: dict[Partition, int] = {}
         is_done = True
         with closing(self._read(new)) as found:
@@ -183,7 +188,7 @@ class Examiner:
                 raise Found(Fault.OLDER_DATABASE, f"it knows nothing of its event at {_address(message)}")
 
     def _is_of_source(self, message: Message) -> bool:
-        """For records of releases that wrote no such header."""
+        """Return whether this service has published a record, for records from releases that wrote no `outbox` header."""
         with suppress(BadEvent):
             return parse_object(message.value()).get("source") == self._publisher.source
         return False

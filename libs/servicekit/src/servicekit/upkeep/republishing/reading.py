@@ -1,4 +1,4 @@
-"""Reading parts of the log without a consumer group."""
+"""Reads ranges of offsets from Kafka without a consumer group."""
 
 import time
 from collections.abc import Generator, Mapping
@@ -14,18 +14,18 @@ Records = Generator[tuple[Partition, Message], None, None]
 
 
 def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_seconds: float = TIMEOUT_SECONDS) -> Records:
-    """The records at these offsets, those of a partition in order. Raises KafkaException on an error or a timeout.
+    """Yield the records in these ranges, in order within each partition. Raises KafkaException on an error or a timeout.
 
-    Only a consumer that tells the end of a partition gets through one that ends in markers.
+    The consumer needs `enable.partition.eof`, or it would wait forever in a range that ends with transaction markers.
     """
     left = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
     consumer.assign([TopicPartition(*partition, ranges[partition].start) for partition in left])
     try:
-        heard_at = time.monotonic()
+        received_at = time.monotonic()
         while left:
             message = consumer.poll(POLL_SECONDS)
             if message is None:
-                if time.monotonic() - heard_at > timeout_seconds:
+                if time.monotonic() - received_at > timeout_seconds:
                     raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"nothing came from {sorted(left)}"))
                 continue
             if (error := message.error()) is not None and not is_end(message):
@@ -33,7 +33,7 @@ def records(consumer: Consumer, ranges: Mapping[Partition, range], timeout_secon
             partition, offset = (str(message.topic()), int(message.partition() or 0)), int(message.offset() or 0)
             if error is None and offset < left.get(partition, 0):
                 yield partition, message
-                heard_at = time.monotonic()
+                received_at = time.monotonic()
             if (offset + 1 if error is None else offset) >= left.get(partition, 0):
                 left.pop(partition, None)
     finally:

@@ -1,4 +1,4 @@
-"""One republish: the present state of a service's database goes to the log, between two marks.
+"""Republishes a service's database: its current state goes to Kafka as events, between a begin mark and an end mark.
 
 Invariants: the first mark is written before any row is read, so every change is either in the rows or behind the mark. Rows are
 read under their locks and published through the outbox, so each key keeps its order while people write. Nothing needs undoing
@@ -37,14 +37,14 @@ from servicekit.upkeep.republishing.reading import TIMEOUT_SECONDS, records
 from servicekit.upkeep.republishing.summary import Summary
 from servicekit.upkeep.republishing.tables import Publisher, Table, configured_publisher
 
-# Rows of one transaction. People who write wait for one of them at most.
+# The number of rows in one transaction. A concurrent request waits for at most one such batch.
 BATCH_ROWS = 50
 # A transaction may lose a deadlock, or wait too long for a lock.
 TRIES_MAX = 3
 # How long the relay may send nothing; longer than the election of a leader and the lease of a killed relay.
 RELAY_SECONDS = 60.0
 POLL_SECONDS = 0.02
-# Is told how many records and rows are done, and how many there are.
+# A callback that gets the number of finished records and rows, and their total.
 Progress = Callable[[int, int], None]
 
 
@@ -54,9 +54,9 @@ class RepublishFailed(Exception):
 
 @dataclass
 class Result:
-    """`begins`: the offsets of the first mark. `fault`: what was repaired, if anything.
+    """The result of a republish. `begins` has the offsets of the begin mark, and `fault` is what was repaired, if anything.
 
-    `raised`: rows that differed in the log. `deleted`: those that only the log had.
+    `raised` counts the rows that differed in the log and got a higher version, and `deleted` those that only the log had.
     """
 
     source: str
@@ -141,8 +141,11 @@ class _Run:
         """Summarize the log, and return the offsets at which it begins."""
         with closing(reader(bootstrap_servers(), "republish", tells_end=True, is_quiet=True)) as consumer:
             ranges = log_ranges(consumer, self._publisher.topics, TIMEOUT_SECONDS)
-            # A new leader may tell an end before the mark.
-            ranges = {one: range(ranges[one].start, max(ranges[one].stop, begin)) for one, begin in self._result.begins.items()}
+            # A new leader may report an end offset before the mark.
+            ranges = {
+                partition: range(ranges[partition].start, max(ranges[partition].stop, begin))
+                for partition, begin in self._result.begins.items()
+            }
             rows = sum(model._default_manager.count() for table in self._publisher.tables for model in table.models)
             self._total = rows + sum(map(len, ranges.values()))
             with closing(records(consumer, ranges)) as found:
@@ -165,7 +168,7 @@ class _Run:
         sender.record_positions()
 
     def _publish_table(self, table: Table) -> None:
-        """The relay sends one batch while the next is made; so events of people never wait behind more than two."""
+        """Publish a table in batches. At most two are in the outbox at a time, so that they hardly delay live events."""
         waiting: list[int] = []
         for ids in self._batches(table, BATCH_ROWS):
             written = self._publish_batch(table, ids)
@@ -175,7 +178,7 @@ class _Run:
         self._remove_when_sent(waiting)
 
     def _batches(self, table: Table, size: int) -> Iterator[list[int]]:
-        """All ids of the database and of the log, in their order."""
+        """Yield all row ids that the database or the log has, in ascending batches."""
         after = 0
         while True:
             found = set(self._summary.ids(table, after, size))
@@ -189,7 +192,7 @@ class _Run:
             after = ids[-1]
 
     def _publish_batch(self, table: Table, ids: Sequence[int], sender: bulk.BulkSender | None = None) -> list[int]:
-        """Returns the ids of the outbox's rows."""
+        """Publish these rows, with retries after a deadlock or lock timeout. Return the ids of the new outbox rows."""
         for _ in range(TRIES_MAX - 1):
             with suppress(OperationalError):
                 return self._try_batch(table, ids, sender)
@@ -203,18 +206,18 @@ class _Run:
             present = max(now(), run, self._summary.latest)
             rows = [outbox_row(event, time or present, republished=run) for event, time in restated]
             if sender is not None:
-                changed = {row.key for row, one in zip(rows, restated, strict=True) if not bulk.is_redundant(table, logged, one)}
+                changed = {row.key for row, new in zip(rows, restated, strict=True) if not bulk.is_redundant(table, logged, new)}
                 rows = sender.send(rows, changed)
             OutboxEvent.objects.bulk_create(rows)
         if rows:
             wake_relay()
         self._result.events += len(restated)
-        self._result.deleted += sum(one.is_gone for one in logged.values())
-        self._result.raised += sum(one.is_corrected and not one.is_gone for one in logged.values())
+        self._result.deleted += sum(in_log.is_gone for in_log in logged.values())
+        self._result.raised += sum(in_log.is_corrected and not in_log.is_gone for in_log in logged.values())
         return [row.id for row in rows]
 
     def _remove_when_sent(self, row_ids: Sequence[int]) -> None:
-        """Otherwise the outbox would hold a second copy of the database for a day."""
+        """Delete these outbox rows once they are sent. Otherwise the outbox would hold a copy of the database for a day."""
         if row_ids:
             self._wait_until_sent(max(row_ids))
             with write_lock():

@@ -1,6 +1,6 @@
-"""A summary of the log in a temporary database: for each part of each row its newest version, and a digest of what that says.
+"""Summarizes the Kafka log for a republish: for each part of each database row, its newest version and a digest of its value.
 
-SQLite keeps it in a file that has no name, so memory stays flat and a killed process leaves nothing behind.
+The summary is an anonymous temporary SQLite file, so memory use is constant and a killed process leaves nothing behind.
 """
 
 import json
@@ -9,28 +9,28 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from servicekit.envelope import Envelope
-from servicekit.upkeep.republishing.tables import CONFLICT, Count, Logged, Said, Table, day_of
+from servicekit.upkeep.republishing.tables import CONFLICT, Count, Logged, LoggedPart, Table, day_of
 
 # No column of a service holds more, so no service has published it.
 NUMBER_MAX = 2**63 - 2
 _SCHEMA = """
-    CREATE TABLE said (tbl, id, part, version, digest, keep, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
+    CREATE TABLE newest (tbl, id, part, version, digest, keep, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
     CREATE TABLE first (tbl, id, part, day, time, version, number, PRIMARY KEY (tbl, id, part)) WITHOUT ROWID;
     CREATE TABLE unapplied (tbl, id, PRIMARY KEY (tbl, id)) WITHOUT ROWID;
 """
-_SAY = f"""
-    INSERT INTO said VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
+_UPSERT_NEWEST = f"""
+    INSERT INTO newest VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
         digest = CASE WHEN excluded.version > version OR excluded.digest = digest THEN excluded.digest ELSE '{CONFLICT}' END,
         version = excluded.version, keep = excluded.keep
     WHERE excluded.version >= version
 """  # noqa: S608 - CONFLICT is a constant
-_COUNT = """
+_UPSERT_FIRST_COUNT = """
     INSERT INTO first VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (tbl, id, part) DO UPDATE SET
         day = excluded.day, time = excluded.time, version = excluded.version, number = excluded.number
     WHERE excluded.day < day OR (excluded.day = day AND excluded.version > version)
 """
 _READ = """
-    SELECT id, part, said.version, digest, keep, time, first.version, number FROM said LEFT JOIN first USING (tbl, id, part)
+    SELECT id, part, newest.version, digest, keep, time, first.version, number FROM newest LEFT JOIN first USING (tbl, id, part)
     WHERE tbl = ? AND id BETWEEN ? AND ?
 """
 
@@ -49,7 +49,7 @@ class Summary:
         self._database.close()
 
     def __contains__(self, event_type: object) -> bool:
-        """Whether events of this type say something about a table."""
+        """Return whether events of this type describe one of the tables."""
         return any(event_type in table.types for table in self._tables)
 
     def take(self, event: Envelope, *, is_applied: bool = True) -> None:
@@ -62,27 +62,29 @@ class Summary:
             if max(fact.row_id, version, fact.value if fact.is_count else 0) > NUMBER_MAX:
                 continue
             key = (number, fact.row_id, fact.part)
-            self._database.execute(_SAY, (*key, version, fact.digest, json.dumps(fact.keep)))
+            self._database.execute(_UPSERT_NEWEST, (*key, version, fact.digest, json.dumps(fact.keep)))
             if not is_applied:
                 self._database.execute("INSERT OR IGNORE INTO unapplied VALUES (?, ?)", (number, fact.row_id))
-            # The present state of an earlier republish does not say that anything was counted on that day.
+            # An event of an earlier republish restates the total, and does not mean that anything was counted on that day.
             if fact.is_count and (event.republished is None or event.time < event.republished):
-                self._database.execute(_COUNT, (*key, str(day_of(event.time)), event.time.isoformat(), version, fact.value))
+                self._database.execute(
+                    _UPSERT_FIRST_COUNT, (*key, str(day_of(event.time)), event.time.isoformat(), version, fact.value)
+                )
 
     def ids(self, table: Table, after: int, limit: int) -> list[int]:
-        """The next ids that the log has, in their order."""
-        query = "SELECT DISTINCT id FROM said WHERE tbl = ? AND id > ? ORDER BY id LIMIT ?"
+        """Return up to `limit` row ids above `after` that occur in the log, in ascending order."""
+        query = "SELECT DISTINCT id FROM newest WHERE tbl = ? AND id > ? ORDER BY id LIMIT ?"
         return [found for (found,) in self._database.execute(query, (self._tables.index(table), after, limit))]
 
     def logged(self, table: Table, ids: Sequence[int]) -> dict[int, Logged]:
-        """`ids`: in their order, and with every one that the log has between them."""
-        parts: dict[int, dict[str, Said]] = {one: {} for one in ids}
+        """Return what the log has for each id. `ids` must be sorted, and include every id of the log within their range."""
+        parts: dict[int, dict[str, LoggedPart]] = {row_id: {} for row_id in ids}
         span = (self._tables.index(table), ids[0], ids[-1])
         unapplied = {
-            one for (one,) in self._database.execute("SELECT id FROM unapplied WHERE tbl = ? AND id BETWEEN ? AND ?", span)
+            row_id for (row_id,) in self._database.execute("SELECT id FROM unapplied WHERE tbl = ? AND id BETWEEN ? AND ?", span)
         }
         rows = self._database.execute(_READ, span)
         for row_id, part, version, digest, keep, time, *count in rows:
             first = Count(datetime.fromisoformat(time), *count) if time is not None else None
-            parts[row_id][part] = Said(version, digest, json.loads(keep), first)
-        return {one: Logged(table, found, is_applied=one not in unapplied) for one, found in parts.items()}
+            parts[row_id][part] = LoggedPart(version, digest, json.loads(keep), first)
+        return {row_id: Logged(table, found, is_applied=row_id not in unapplied) for row_id, found in parts.items()}

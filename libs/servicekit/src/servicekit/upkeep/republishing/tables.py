@@ -1,6 +1,7 @@
-"""What a service provides to be republished: its tables, and how their rows and their events say the same.
+"""The interface that a service implements so that its database can be republished to Kafka as events.
 
-The setting REPUBLISH names a `Publisher`. This module does not import Kafka.
+The setting REPUBLISH names a `Publisher` with one `Table` for each kind of row. A row has parts that separate events describe,
+such as an article's content and its like count. `Fact` makes the events in the log comparable with those built from the rows.
 """
 
 import hashlib
@@ -21,18 +22,18 @@ from django.utils.module_loading import import_string
 from servicekit.envelope import KINDS, SOURCES
 from servicekit.outbox.publishing import NewEvent, now
 
-# For how many days the first count of a row is published again. Rankings by day are kept for fewer.
+# For this many days a row's count at the end of its first day is republished too. Daily rankings are kept for fewer days.
 FIRST_DAYS = 9
-# In place of a digest: the log says two things in one version.
+# This replaces the digest if the log has two different values with the same version.
 CONFLICT = ""
 
 
 @dataclass(frozen=True)
 class Fact:
-    """What an event says about one part of a row. Two events that say the same have equal values.
+    """The value that an event gives one part of a row. Events with the same meaning have equal values.
 
-    `keep`: what it takes to publish the row's deletion. It is written to a temporary file, so it has no text of people.
-    `is_count`: the value is a count, and readers want to know it at the end of its first day.
+    `keep` has the fields that are needed to publish the row's deletion. It goes into a temporary file, so it must not hold
+    user-written text. `is_count` marks a counter whose value at the end of its first day matters to consumers.
     """
 
     row_id: int
@@ -47,7 +48,7 @@ class Fact:
 
 
 def day_of(time: datetime) -> date:
-    """The day in the setting BOARD_ZONE."""
+    """Return the date of a time in the time zone BOARD_ZONE."""
     return time.astimezone(ZoneInfo(settings.BOARD_ZONE)).date()
 
 
@@ -56,7 +57,7 @@ def is_recent(time: datetime) -> bool:
 
 
 class Count(NamedTuple):
-    """A count at a time."""
+    """The value and the version of a counter at some time."""
 
     time: datetime
     version: int
@@ -64,9 +65,9 @@ class Count(NamedTuple):
 
 
 def first_count(times: Iterable[datetime]) -> Count | None:
-    """The count at the end of the first day, from the times of what is counted, oldest first.
+    """Return a counter's value at the end of its first day, given the sorted times of its increments.
 
-    It lacks what was taken back since. Each one has raised the version, so the true version is no lower.
+    Increments that were undone since are missing. Each increment has raised the version, so the true version is at least as high.
     """
     found = None
     for number, time in enumerate(times, start=1):
@@ -83,8 +84,8 @@ def first_counts(rows: QuerySet[Any], group_field: str) -> dict[int, Count | Non
 
 
 @dataclass(frozen=True)
-class Said:
-    """The newest that the log says about one part of a row. `first`: its count at the end of the first day that has one."""
+class LoggedPart:
+    """The newest state of one part of a row in the log. `first` is its count at the end of the first day that has one."""
 
     version: int
     digest: str
@@ -99,57 +100,57 @@ def fact_of(table: "Table", event: NewEvent) -> Fact:
 
 
 class Logged:
-    """What the log says about one row, by part.
+    """The state of one row in the log, by part.
 
-    `is_corrected`: `version_for` has found that it says something else. `is_gone`: see `note_deletion`.
-    `is_applied` is false if a consumer may have missed one of the row's events.
+    `version_for` sets `is_corrected` if the log differs from the database, and `note_deletion` sets `is_gone` if only the log has
+    the row. `is_applied` is false if a consumer may have missed one of the row's events.
     """
 
-    def __init__(self, table: "Table", parts: Mapping[str, Said], *, is_applied: bool = True) -> None:
+    def __init__(self, table: "Table", parts: Mapping[str, LoggedPart], *, is_applied: bool = True) -> None:
         self._table, self.parts, self.is_applied = table, parts, is_applied
         self.is_corrected = self.is_gone = False
 
     def version_for(self, *events: NewEvent) -> int:
-        """The version that readers of the log will take these events in: their own, unless it has a higher or another history."""
+        """Return the version to publish these events with: their own, or a higher one if the log is newer or differs."""
         assert isinstance(events[0].aggregate, tuple)
         own = version = events[0].aggregate[1]
         for event in events:
             fact = fact_of(self._table, event)
-            said = self.parts.get(fact.part)
-            if said is not None and (said.version > own or (said.version == own and said.digest != fact.digest)):
-                version, self.is_corrected = max(version, said.version + 1), True
+            in_log = self.parts.get(fact.part)
+            if in_log is not None and (in_log.version > own or (in_log.version == own and in_log.digest != fact.digest)):
+                version, self.is_corrected = max(version, in_log.version + 1), True
         return version
 
     def note_deletion(self, deletion: NewEvent) -> bool:
-        """The database has no such row. Returns whether the log does not know that yet."""
+        """Record that the database lacks this row, and return whether the deletion still has to be published."""
         fact = fact_of(self._table, deletion)
         self.is_gone = fact.part in self.parts and self.parts[fact.part].digest != fact.digest
         return self.is_gone
 
     def first(self, part: str, own: Count | None) -> Count | None:
-        """The count at the end of its first day, by the log or by the database, whichever knows more; None when it is old."""
-        said = self.parts.get(part)
-        known = [count for count in (said.first if said is not None else None, own) if count is not None]
+        """Return a part's count at the end of its first day, from the log or the database (`own`), or None if it is old."""
+        in_log = self.parts.get(part)
+        known = [count for count in (in_log.first if in_log is not None else None, own) if count is not None]
         found = min(known, key=lambda count: (day_of(count.time), -count.version), default=None)
         return found if found is not None and is_recent(found.time) else None
 
 
 class Restated(NamedTuple):
-    """An event to publish. Without a time it is the present state."""
+    """An event to republish. Without a time it describes the current state."""
 
     event: NewEvent
     time: datetime | None = None
 
 
 class Table(ABC):
-    """Rows with whole numbers as primary keys. `types`: the events that say something about them."""
+    """Describes how to republish rows with integer primary keys. `types` are the event types that describe them."""
 
     models: ClassVar[Sequence[type[Model]]]
     types: ClassVar[Container[str]]
 
     @abstractmethod
     def fact(self, event_type: str, data: Mapping[str, Any]) -> Fact:
-        """What an event of one of `types` says."""
+        """Return the fact in an event of one of `types`."""
 
     @abstractmethod
     def restate(self, logged: Mapping[int, Logged]) -> Iterator[Restated]:
@@ -160,7 +161,7 @@ class Table(ABC):
 
 
 def set_versions(row: Model, **versions: int) -> None:
-    """Store those that differ."""
+    """Save the version fields of the row whose values have changed."""
     changed = [name for name, version in versions.items() if getattr(row, name) != version]
     for name in changed:
         setattr(row, name, versions[name])
@@ -181,6 +182,6 @@ class Publisher:
 
 
 def configured_publisher() -> Publisher | None:
-    """That of the setting REPUBLISH."""
+    """Return the publisher that the setting REPUBLISH names, or None."""
     path = getattr(settings, "REPUBLISH", None)
     return import_string(path) if path else None

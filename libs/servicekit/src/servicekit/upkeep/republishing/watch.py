@@ -1,4 +1,4 @@
-"""The component of a worker that notices a lost, older or cut log, and a lost or older database.
+"""A worker component that detects when the Kafka log or the database has been lost, truncated or restored to an older state.
 
 A fault is a warning: the worker stays ready, and writes go on. It is logged, and marked in the log so that no rebuild trusts it.
 """
@@ -21,9 +21,9 @@ from servicekit.upkeep.republishing.tables import Publisher, configured_publishe
 
 log = logging.getLogger("servicekit.republishing.watch")
 INTERVAL_SECONDS = 5.0
-# While the log stays as it is and nobody asks for the worker's health. An examination costs two requests for each partition.
+# The interval while the log is unchanged and nobody checks /readyz. An examination costs two requests for each partition.
 IDLE_INTERVAL_SECONDS = 30.0
-# Of one examination, so that a worker stops in time.
+# The time limit of one examination, so that the worker can stop promptly.
 READING_SECONDS = 1.0
 
 
@@ -37,14 +37,14 @@ class LogWatch:
         self._warning: str | None = None
         # The fault and the topics that this process has written marks for.
         self._marked: object = None
-        self._is_asked = False
+        self._health_was_checked = False
 
     def problem(self) -> str | None:
         """Always None: the relay reports outages."""
         return None
 
     def warning(self) -> str | None:
-        self._is_asked = True
+        self._health_was_checked = True
         return self._warning
 
     def run(self, stop: threading.Event) -> None:
@@ -56,19 +56,19 @@ class LogWatch:
                         close_old_connections()
                         before = examiner.ranges
                         if self.check(examiner):
-                            self._rest(stop, is_idle=examiner.ranges == before and self._warning is None)
+                            self._pause(stop, is_idle=examiner.ranges == before and self._warning is None)
             except (KafkaException, TopicMissing, Error) as error:
                 log.debug("the log was not compared with the database: %s", error)
                 stop.wait(INTERVAL_SECONDS)
 
-    def _rest(self, stop: threading.Event, *, is_idle: bool) -> None:
+    def _pause(self, stop: threading.Event, *, is_idle: bool) -> None:
         until = time.monotonic() + IDLE_INTERVAL_SECONDS
-        while not stop.wait(INTERVAL_SECONDS) and is_idle and not self._is_asked and time.monotonic() < until:
+        while not stop.wait(INTERVAL_SECONDS) and is_idle and not self._health_was_checked and time.monotonic() < until:
             pass
-        self._is_asked = False
+        self._health_was_checked = False
 
     def check(self, examiner: Examiner) -> bool:
-        """Whether the whole log is examined. Raises the errors of `Examiner.examine`."""
+        """Examine the log, and return whether its end was reached. Raises the errors of `Examiner.examine`."""
         try:
             is_done = examiner.examine(READING_SECONDS)
         finally:
@@ -90,6 +90,6 @@ class LogWatch:
 
 
 def make_log_watch() -> LogWatch | None:
-    """For the worker of a service that has the setting REPUBLISH."""
+    """Create the component for the worker, or return None without the setting REPUBLISH."""
     publisher = configured_publisher()
     return LogWatch(publisher) if publisher is not None else None

@@ -1,4 +1,4 @@
-"""`manage.py dead_letters`: the events that the inbox has given up. `--replay`: handle them again. `--drop`: close them."""
+"""`manage.py dead_letters` lists the events that the inbox has given up on. `--replay` retries them, `--drop` closes them."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -34,11 +34,11 @@ class Command(BaseCommand):
             elif options["drop"]:
                 for letter in _chosen(letters, options["drop"]):
                     letters.close(letter)
-                    self._say(f"{letter.id}: dropped")
+                    self._print(f"{letter.id}: dropped")
             elif options["show"]:
                 for letter in _chosen(letters, options["show"]):
                     value = (letter.message.value() or b"").decode(errors="backslashreplace")
-                    self._say(f"{letter.id}: {value if letter.has_value else 'the event was too large for its letter'}")
+                    self._print(f"{letter.id}: {value if letter.has_value else 'the event was too large for its letter'}")
             else:
                 self._list(letters)
         except (DependencyDown, ImproperlyConfigured) as error:
@@ -51,8 +51,8 @@ class Command(BaseCommand):
         for letter in letters.open():
             count += 1
             key = (letter.message.key() or b"").decode(errors="backslashreplace")
-            self._say(f"{letter.id}: {letter.time}, key {key}: {letter.reason}")
-        self._say(f"open dead letters: {count}")
+            self._print(f"{letter.id}: {letter.time}, key {key}: {letter.reason}")
+        self._print(f"open dead letters: {count}")
 
     def _replay(self, letters: Letters, ids: list[str]) -> None:
         replayed = failed = 0
@@ -61,17 +61,17 @@ class Command(BaseCommand):
                 letters.replay(letter)
             except (StillFails, NoRecord) as error:
                 failed += 1
-                self._say(f"{letter.id}: {error}")
+                self._print(f"{letter.id}: {error}")
             else:
                 replayed += 1
-                self._say(f"{letter.id}: replayed")
-        self._say(f"replayed dead letters: {replayed}")
+                self._print(f"{letter.id}: replayed")
+        self._print(f"replayed dead letters: {replayed}")
         if failed:
             raise CommandError(f"dead letters that failed again and stay open: {failed}")
 
-    def _say(self, line: str) -> None:
+    def _print(self, line: str) -> None:
         """Events come from other programs, so their control characters are escaped before they reach a terminal."""
-        self.stdout.write("".join(one if one.isprintable() else repr(one)[1:-1] for one in line))
+        self.stdout.write("".join(character if character.isprintable() else repr(character)[1:-1] for character in line))
 
 
 def _chosen(letters: Letters, ids: list[str]) -> Iterator[Letter]:

@@ -1,4 +1,4 @@
-"""`manage.py purge before|after --began TIME`: this service's part of `./board purge`, before and after the log is cut.
+"""`manage.py purge before|after --began TIME` erases deleted data in one service, before and after the Kafka log is truncated.
 
 Each runs the functions that the installed apps name in `before_purge` or `after_purge`, with the time at which the purge began.
 `before` completes deletions that are under way. `after` removes rows that are copies, then what the database keeps of deleted
@@ -50,7 +50,7 @@ class Command(BaseCommand):
         if options["check_log"]:
             call_command("republish", "--check", stdout=StringIO())
         if options["step"] == "needed":
-            self._say(is_needed=any(import_string(path)() for path in _named_by_apps("needs_purge")))
+            self._print_json(is_needed=any(import_string(path)() for path in _named_by_apps("needs_purge")))
             return
         paths = _named_by_apps(f"{options['step']}_purge")
         if apps.is_installed("servicekit.outbox"):
@@ -61,16 +61,16 @@ class Command(BaseCommand):
             remains = self._scrub() if options["step"] == "after" else []
         except (NotErased, Error, sqlite3.Error, OSError) as error:
             raise CommandError(" ".join(str(error).split())) from error
-        self._say(remains=remains)
+        self._print_json(remains=remains)
 
     def _scrub(self) -> list[str]:
         if connection.vendor == "postgresql":
             return postgresql.scrub()
         if connection.vendor == "sqlite":
             connection.close()
-            sqlite.scrub(Path(connection.settings_dict["NAME"]), lambda done, total: self._say(done=done, total=total))
+            sqlite.scrub(Path(connection.settings_dict["NAME"]), lambda done, total: self._print_json(done=done, total=total))
         return []
 
-    def _say(self, **fields: object) -> None:
+    def _print_json(self, **fields: object) -> None:
         self.stdout.write(json.dumps(fields))
         self.stdout.flush()
