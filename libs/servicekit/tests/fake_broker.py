@@ -1,4 +1,4 @@
-"""A broker in a list, and producers that behave as confluent-kafka's: reports come in `poll`, purged records get an error."""
+"""A fake Kafka broker for the outbox tests, whose log is a list, with producers that behave like confluent-kafka's."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -20,7 +20,7 @@ class Sent:
 
 @dataclass
 class FakeBroker:
-    """`refuse`: the error for a record, None to take it. `silent`: records are taken and nobody hears of it."""
+    """`refuse` returns the error for a record, or None to store it. With `silent`, no delivery reports are sent."""
 
     log: list[Sent] = field(default_factory=list)
     refuse: Callable[[Sent], KafkaError | None] = lambda sent: None

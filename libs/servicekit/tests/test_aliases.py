@@ -1,4 +1,4 @@
-"""A service whose settings were written for an earlier release."""
+"""Tests that a service whose settings and imports use the module paths of an earlier servicekit release still runs."""
 
 import subprocess
 import sys

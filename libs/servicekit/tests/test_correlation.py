@@ -1,4 +1,4 @@
-"""The correlation id: the caller's when it is harmless, else a new one; the same in the answer and inside."""
+"""Tests the middleware for X-Correlation-Id, which keeps a caller's valid id or generates one, and returns and logs it."""
 
 import logging
 import uuid
@@ -15,17 +15,17 @@ def test_the_callers_id_is_kept_and_given_back() -> None:
 
 
 @pytest.mark.parametrize("given", ["", "a b", "x" * 65, 'a"b', "한글"])
-def test_anything_else_is_replaced(given: str) -> None:
+def test_invalid_id_is_replaced_by_a_uuid(given: str) -> None:
     answer = Client().get("/v1/things", HTTP_X_CORRELATION_ID=given)
     assert str(uuid.UUID(answer[HEADER])) == answer[HEADER]
     assert answer.json() == {"correlation_id": answer[HEADER]}
 
 
-def test_errors_carry_it_as_well() -> None:
+def test_error_response_has_the_id() -> None:
     assert Client().get("/nowhere", headers={HEADER: "mine"})[HEADER] == "mine"
 
 
-def test_what_was_asked_and_answered_is_logged_under_it(caplog: pytest.LogCaptureFixture) -> None:
+def test_request_is_logged_under_its_id(caplog: pytest.LogCaptureFixture) -> None:
     seen: list[str | None] = []
     caplog.handler.addFilter(lambda record: seen.append(current_id()) or True)
     with caplog.at_level(logging.DEBUG, "servicekit.correlation"):
@@ -37,7 +37,7 @@ def test_what_was_asked_and_answered_is_logged_under_it(caplog: pytest.LogCaptur
     assert set(seen) == {"mine"}
 
 
-def test_it_ends_with_what_it_belongs_to() -> None:
+def test_previous_id_is_restored_after_a_block() -> None:
     with correlated("outer"):
         with correlated("inner"):
             assert (current_id(), require_id()) == ("inner", "inner")
@@ -45,5 +45,5 @@ def test_it_ends_with_what_it_belongs_to() -> None:
     assert current_id() is None
 
 
-def test_outside_of_any_each_thing_has_its_own() -> None:
+def test_new_id_is_generated_each_time_outside_a_request() -> None:
     assert require_id() != require_id()

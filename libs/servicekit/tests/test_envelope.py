@@ -1,4 +1,4 @@
-"""Whatever is wrong with a record is said by the name of its field."""
+"""Tests encoding and decoding events in the CloudEvents format. `BadEvent.field` must name the field that is invalid."""
 
 import json
 from dataclasses import replace
@@ -40,30 +40,30 @@ def test_a_bad_field_is_named(change: dict[str, Any], field: str) -> None:
 
 
 @pytest.mark.parametrize("value", [None, b"", b"\xff", b"[]", b'"text"', b"[" * 100_000])
-def test_what_is_no_object_is_a_bad_body(value: bytes | None) -> None:
+def test_value_that_is_not_a_json_object_is_a_bad_body(value: bytes | None) -> None:
     with pytest.raises(BadEvent) as caught:
         decode(value)
     assert caught.value.field == "body"
 
 
-def test_an_unknown_type_is_told_apart() -> None:
+def test_unknown_type_raises_unknown_type() -> None:
     with pytest.raises(UnknownType) as caught:
         decode(json.dumps(SAMPLE | {"type": "article.pinned", "data": {}}).encode())
     assert caught.value.type == "article.pinned"
 
 
-def test_a_type_that_the_reader_does_not_handle_is_skipped_before_its_data_is_looked_at() -> None:
+def test_unhandled_type_is_skipped_before_its_data_is_validated() -> None:
     with pytest.raises(UnknownType):
         decode(json.dumps(SAMPLE | {"data": {}, "dataversion": 99}).encode(), {"article.liked"})
 
 
-def test_a_newer_version_is_told_apart_whatever_its_data() -> None:
+def test_newer_version_raises_newer_version_whatever_its_data() -> None:
     """It is no bad event: a newer release can read it."""
     with pytest.raises(NewerVersion, match=r"version 2 of article\.created"):
         decode(json.dumps(SAMPLE | {"dataversion": 2, "data": {"anything": 1}}).encode())
 
 
-def test_a_version_that_was_given_up_is_a_bad_event(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dropped_version_is_a_bad_event(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(KINDS, "article.created", replace(KINDS["article.created"], versions=(2, 3)))
     with pytest.raises(BadEvent, match="can no longer be read"):
         decode(json.dumps(SAMPLE).encode())
@@ -86,13 +86,13 @@ def test_a_publisher_cannot_encode_what_its_schema_forbids() -> None:
         {"title": ""},
     ],
 )
-def test_bad_data_is_a_bad_event_of_a_known_type(change: dict[str, Any]) -> None:
+def test_invalid_data_field_is_named(change: dict[str, Any]) -> None:
     with pytest.raises(BadEvent) as caught:
         decode(json.dumps(SAMPLE | {"data": DATA | change}).encode())
     assert caught.value.field == f"data.{next(iter(change))}"
 
 
-def test_the_subject_is_what_the_type_is_about() -> None:
+def test_subject_must_equal_the_id_in_the_data() -> None:
     user = json.loads(files("board_events").joinpath("samples/user.created.v1.json").read_text(encoding="utf-8"))
     for sample in (SAMPLE, user):
         with pytest.raises(BadEvent) as caught:
@@ -107,7 +107,7 @@ def test_a_missing_field_is_named(missing: str) -> None:
     assert caught.value.field == missing
 
 
-def test_of_a_type_that_nobody_has_described_the_data_is_any_object() -> None:
+def test_type_without_a_schema_accepts_any_object_as_data() -> None:
     """It needs no aggregate, and may have any version."""
     plain = {name: value for name, value in SAMPLE.items() if not name.startswith("aggregate")}
     plain |= {"type": "order.placed", "dataversion": 9, "data": {"total": 5}}
@@ -140,7 +140,7 @@ def test_half_of_a_surrogate_pair_is_a_bad_body() -> None:
     assert caught.value.field == "body"
 
 
-def test_an_error_is_short_however_long_the_value() -> None:
+def test_error_message_is_truncated() -> None:
     with pytest.raises(BadEvent) as caught:
         decode(json.dumps(SAMPLE | {"data": DATA | {"title": "a" * 100_000}}).encode())
     assert len(str(caught.value)) <= 300
@@ -160,7 +160,7 @@ JSON = st.recursive(
 
 @pytest.mark.full
 @given(st.dictionaries(st.sampled_from([*SAMPLE, "more"]), JSON), st.dictionaries(st.sampled_from([*DATA, "more"]), JSON))
-def test_whatever_comes_it_is_an_event_or_told_apart(fields: dict[str, Any], data: dict[str, Any]) -> None:
+def test_arbitrary_fields_either_round_trip_or_raise_a_documented_error(fields: dict[str, Any], data: dict[str, Any]) -> None:
     changed = SAMPLE | {"data": DATA | data} | fields
     try:
         found = decode(json.dumps(changed).encode())
@@ -170,13 +170,13 @@ def test_whatever_comes_it_is_an_event_or_told_apart(fields: dict[str, Any], dat
 
 
 @given(st.binary(max_size=200))
-def test_bytes_are_a_bad_body(value: bytes) -> None:
+def test_arbitrary_bytes_raise_bad_event(value: bytes) -> None:
     with pytest.raises(BadEvent):
         decode(value)
 
 
 @given(st.text(min_size=1, max_size=200).filter(str.strip), st.text(max_size=500))
-def test_texts_of_all_kinds_travel(title: str, content: str) -> None:
+def test_arbitrary_texts_round_trip(title: str, content: str) -> None:
     event = decode(json.dumps(SAMPLE).encode())
     event.data.update(title=title, content=content)
     assert decode(encode(event)) == event

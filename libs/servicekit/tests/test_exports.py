@@ -14,7 +14,7 @@ def test_every_listed_name_can_be_imported(package):
     assert names.keys() - {"__builtins__"} == set(import_module(f"servicekit.{package}").__all__)
 
 
-def test_another_name_is_the_usual_error():
+def test_unknown_name_raises_import_error():
     with pytest.raises(ImportError, match=r"cannot import name 'publsh' from 'servicekit\.outbox'"):
         from servicekit.outbox import publsh  # noqa: F401
 

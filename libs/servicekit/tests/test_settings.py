@@ -1,4 +1,4 @@
-"""What every service gets from the environment, and what must never be on."""
+"""Tests the Django settings that all services share, and how they follow environment variables."""
 
 import logging
 import runpy
@@ -13,7 +13,7 @@ def loaded() -> dict[str, Any]:
     return runpy.run_path(servicekit.settings.__file__)
 
 
-def test_requests_are_no_transactions_and_nothing_is_shown_of_defects() -> None:
+def test_atomic_requests_and_debug_are_off_and_times_are_utc() -> None:
     from sample_service import settings
 
     assert not settings.DATABASES["default"].get("ATOMIC_REQUESTS")
@@ -37,6 +37,6 @@ def test_hosts_are_separated_by_commas(monkeypatch: pytest.MonkeyPatch) -> None:
     assert loaded()["ALLOWED_HOSTS"] == ["article", "board.example"]
 
 
-def test_the_log_level_is_one_that_python_knows(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_log_level_is_case_insensitive(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOG_LEVEL", "debug")
     assert logging.getLevelName(loaded()["LOGGING"]["root"]["level"]) == logging.DEBUG

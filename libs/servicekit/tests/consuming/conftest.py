@@ -1,4 +1,4 @@
-"""A broker, a Valkey server, and a projection that remembers all it was given: what consumers are tested on."""
+"""Fixtures for the consumer tests: a Kafka broker, a Valkey server, and a projection that records every event it applies."""
 
 import itertools
 import threading
@@ -21,12 +21,12 @@ _numbers = itertools.count(1)
 
 
 class Diary:
-    """A projection whose documents list the ids of all events that took effect, in their order."""
+    """A test projection (the fixture `diary`) whose documents list the ids of the applied events in order."""
 
     def __init__(self, store: ProjectionStore) -> None:
         self.store = store
         self.types: Container[str] = CATALOG
-        # Called before each effect; a test lets it fail.
+        # A hook that is called before each event is applied. A test can make it raise or block.
         self.before: Callable[[Envelope], None] = lambda envelope: None
 
     def apply(self, step: Step, envelope: Envelope) -> None:
@@ -42,12 +42,12 @@ class Diary:
         return list(document["events"]) if document is not None else []
 
     def has_all(self, events: list[Envelope]) -> bool:
-        """Each event once, in the order of its key, and no other of these keys."""
+        """Return whether the documents of these events' subjects list exactly these events, in order."""
         subjects = {event.subject for event in events}
         return all(self.events(subject) == [event.id for event in events if event.subject == subject] for subject in subjects)
 
     def taken(self, topic: str) -> int:
-        """How many records it has taken; 0 while its store is gone."""
+        """Return how many records it has consumed, or 0 while its store is down."""
         try:
             return sum(position or 0 for position in self.store.positions([(topic, number) for number in range(3)]).values())
         except DependencyDown:
@@ -55,7 +55,7 @@ class Diary:
 
 
 class Kafka:
-    """What a test says to the broker and asks from it."""
+    """Helpers for producing to the test broker and for querying it."""
 
     def __init__(self, bootstrap_servers: str) -> None:
         self.bootstrap_servers = bootstrap_servers
@@ -112,13 +112,13 @@ def kafka() -> Iterator[Kafka]:
 
 @pytest.fixture
 def kafka_at() -> Callable[[str], Kafka]:
-    """For a broker of the test's own."""
+    """Wrap the address of a broker that a test has started itself."""
     return Kafka
 
 
 @pytest.fixture(scope="session")
 def valkey_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ValkeyServer]:
-    """For the tests that leave it as it is; each has names of its own in it."""
+    """A Valkey server shared by the tests that do not stop or flush it. Each test uses its own key prefix."""
     with valkey(tmp_path_factory.mktemp("valkey")) as server:
         yield server
 
@@ -132,7 +132,7 @@ def own_valkey(tmp_path: Path) -> Iterator[ValkeyServer]:
 
 @pytest.fixture
 def name() -> str:
-    """A name that no other test has: of a topic, a group, a projection."""
+    """A unique name for the test's topic, group and projection."""
     return f"test-{next(_numbers)}"
 
 
@@ -155,7 +155,7 @@ def diary(store: ProjectionStore) -> Diary:
 
 @pytest.fixture
 def diary_in(name: str) -> Callable[[ValkeyServer], Diary]:
-    """A diary in a server of the test's own."""
+    """Create a recording projection in a Valkey server that the test has started itself."""
     return lambda server: Diary(ProjectionStore(connect(server.url), name))
 
 
@@ -181,5 +181,5 @@ def _running(*consumers: GroupConsumer) -> Iterator[None]:
 
 @pytest.fixture
 def running() -> Callable[..., AbstractContextManager[None]]:
-    """`with running(consumer): …`: it runs in a thread, and has stopped at the end."""
+    """`with running(consumer):` runs consumers in threads, and stops them at the end of the block."""
     return _running

@@ -1,9 +1,9 @@
-"""Readers know only the initial partitions of a topic, and still learn whether all are read."""
+"""Tests that readers of a projection, who know only a topic's initial partitions, can tell whether all partitions are read."""
 
 INITIAL = [("topic", number) for number in range(3)]
 
 
-def test_an_empty_projection_waits_for_all_partitions_and_a_complete_one_stays_complete(store) -> None:
+def test_new_projection_waits_for_added_partitions_and_a_complete_one_stays_complete(store) -> None:
     store.begin([*INITIAL, ("topic", 3)])
     store.mark_ends(INITIAL)
     assert store.read("article", []).lag_ms(INITIAL) is None

@@ -1,4 +1,4 @@
-"""An admin client is replaced after a timeout or on request, but not after a refusal."""
+"""Tests that `RenewedAdminClient` replaces its Kafka client after a timeout or on request, but not after other errors."""
 
 import socket
 

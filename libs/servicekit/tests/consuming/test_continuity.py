@@ -1,4 +1,4 @@
-"""An inbox whose log is not what it was: replaced, on another cluster, or shortened by retention."""
+"""Tests the inbox's consumer on a real broker when its topic is recreated, on another cluster, or truncated by retention."""
 
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -64,18 +64,18 @@ def shop(kafka, name) -> Shop:
 
 
 @pytest.mark.full
-def test_a_topic_that_is_replaced_under_a_running_worker_is_read_from_its_beginning(shop: Shop, running, caplog) -> None:
+def test_topic_recreated_under_a_running_worker_is_read_from_its_beginning(shop: Shop, running, caplog) -> None:
     with running(shop.consumer()):
         shop.wait_for(*range(5))
         shop.replace()
-        # The relay repeats one.
+        # Event 4 is a duplicate, as the outbox relay may send it.
         shop.send(range(4, 13))
         shop.wait_for(*range(13))
     assert f"{shop.topic}-0 is read from its beginning" in caplog.text
 
 
 @pytest.mark.full
-def test_so_is_the_topic_of_another_cluster(shop: Shop, kafka_at, running) -> None:
+def test_topic_on_another_cluster_is_read_from_its_beginning(shop: Shop, kafka_at, running) -> None:
     with running(shop.consumer()):
         shop.wait_for(*range(5))
     with BrokerThread() as other:
@@ -89,7 +89,7 @@ def test_so_is_the_topic_of_another_cluster(shop: Shop, kafka_at, running) -> No
 @pytest.mark.full
 @pytest.mark.parametrize("left", [2, 0])
 def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplog, left: int) -> None:
-    """What was gone before its first start is no loss."""
+    """Records that were deleted before the consumer's first start do not count as lost."""
     shop.expire(3)
     with running(consumer := shop.consumer()):
         shop.wait_for(3, 4)
@@ -105,7 +105,9 @@ def test_records_that_were_deleted_unread_are_counted(shop: Shop, running, caplo
 
 @pytest.mark.full
 @pytest.mark.parametrize(("position", "first"), [(3, 3), (1000, 0)])
-def test_a_position_of_an_earlier_release_goes_on_if_the_log_has_it(shop: Shop, running, position: int, first: int) -> None:
+def test_position_stored_by_an_earlier_release_is_kept_if_the_log_contains_it(
+    shop: Shop, running, position: int, first: int
+) -> None:
     call_command("migrate", "servicekit_inbox", "0001", verbosity=0)
     with connection.cursor() as cursor:
         cursor.execute("INSERT INTO consumed_position (topic, partition, next) VALUES (%s, 0, %s)", [shop.topic, position])

@@ -1,4 +1,4 @@
-"""Dead letters, on a real broker: the record as it was, why it is there, and only with an acknowledgement."""
+"""Tests sending records to a dead letter topic on a real broker: their content, their headers, and failures to send."""
 
 from unittest.mock import Mock
 
@@ -28,7 +28,7 @@ def read(bootstrap_servers: str, topic: str, count: int) -> list[Message]:
 
 @pytest.mark.full
 @pytest.mark.parametrize(("key", "value"), [(b"100", b"\xff no event"), (b"100", None), (None, b"{}")])
-def test_a_letter_is_the_record_with_headers_that_say_why(kafka, name, key, value) -> None:
+def test_dead_letter_is_the_original_record_with_headers_that_give_the_reason(kafka, name, key, value) -> None:
     kafka.create(name, f"{name}.{GROUP}.dlt")
     kafka.send_raw(name, value, key, partition=1)
     message = read(kafka.bootstrap_servers, name, 1)[0]
@@ -48,8 +48,8 @@ def test_a_letter_is_the_record_with_headers_that_say_why(kafka, name, key, valu
 
 
 @pytest.mark.full
-def test_a_letter_that_is_not_acknowledged_is_no_letter(kafka, name, monkeypatch: pytest.MonkeyPatch) -> None:
-    """There is no dead letter topic, and nobody makes one; when there is one, the same sender goes on."""
+def test_unacknowledged_dead_letter_raises_and_the_sender_works_again_later(kafka, name, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first send fails because the dead letter topic does not exist yet."""
     monkeypatch.setattr(dead_letters, "ACKNOWLEDGE_SECONDS", 3.0)
     kafka.create(name)
     kafka.send_raw(name, b"no event")
@@ -65,8 +65,8 @@ def test_a_letter_that_is_not_acknowledged_is_no_letter(kafka, name, monkeypatch
 
 @pytest.mark.full
 @pytest.mark.parametrize("size", [999_900, 1_040_000])
-def test_one_that_is_too_large_is_sent_without_its_value(kafka, name, size: int) -> None:
-    """Alone, or only with its headers: it would hold up its partition for ever."""
+def test_oversized_dead_letter_is_sent_without_its_value(kafka, name, size: int) -> None:
+    """One record is too large by itself, and the other only with the added headers. Either would block its partition."""
     kafka.create(name, f"{name}.{GROUP}.dlt")
     kafka.send_raw(name, b"x" * size, partition=1)
     message = read(kafka.bootstrap_servers, name, 1)[0]
@@ -78,7 +78,7 @@ def test_one_that_is_too_large_is_sent_without_its_value(kafka, name, size: int)
     assert (headers["dlt.topic"], headers["dlt.partition"], headers["dlt.offset"]) == (name.encode(), b"1", b"0")
 
 
-def test_one_whose_key_is_too_large_is_sent_without_it(kafka, name) -> None:
+def test_dead_letter_with_an_oversized_key_is_sent_without_the_key(kafka, name) -> None:
     kafka.create(name, f"{name}.{GROUP}.dlt")
     kafka.send_raw(name, b"no event", key=b"k" * 1_010_000, partition=1)
     DeadLetters(kafka.bootstrap_servers, GROUP).send(read(kafka.bootstrap_servers, name, 1)[0], "a reason")

@@ -1,4 +1,4 @@
-"""Generations, and the projections that were written before there were shapes."""
+"""Tests the generations (builds) of a projection in Valkey across releases. A "shape" is the version of the document format."""
 
 from collections.abc import Callable
 
@@ -13,19 +13,18 @@ P0 = ("article-topic", 0)
 @pytest.mark.parametrize(
     ("label", "generation"), [("3", Generation(1, 3)), ("2.1", Generation(2, 1)), ("10.12", Generation(10, 12))]
 )
-def test_a_label_names_its_generation(label: str, generation: Generation) -> None:
+def test_generation_label_round_trips(label: str, generation: Generation) -> None:
     assert Generation.parse(label) == generation
     assert str(generation) == label
 
 
-def test_only_the_oldest_shape_has_articles_without_their_kind() -> None:
+def test_only_the_oldest_shape_omits_the_kind_from_article_keys() -> None:
     assert Generation(1, 1).key("document", "article", "7") == "document:7"
     assert Generation(1, 1).key("document", "user", "7") == "document:user:7"
     assert Generation(2, 1).key("document", "article", "7") == "document:article:7"
 
 
-def test_an_old_projection_is_adopted_once(valkey_server, name: str) -> None:
-    """The one that was live, if there is one; never after a newer one has taken its place."""
+def test_projection_of_an_old_release_is_adopted_until_a_newer_one_replaces_it(valkey_server, name: str) -> None:
     fresh = ProjectionStore(connect(valkey_server.url), f"{name}-fresh")
     fresh.adopt()
     assert (fresh.live_generation(), fresh.is_current()) == (Generation(2, 1), True)
@@ -43,7 +42,7 @@ def test_an_old_projection_is_adopted_once(valkey_server, name: str) -> None:
     assert (store.live_generation(), store.is_current()) == (Generation(2, 5), True)
 
 
-def test_a_newer_shape_makes_the_one_before_old(valkey_server, name: str) -> None:
+def test_release_with_a_newer_shape_reads_the_old_projection_until_it_is_rebuilt(valkey_server, name: str) -> None:
     client = connect(valkey_server.url)
     former, newer = ProjectionStore(client, name, shape=2), ProjectionStore(client, name, shape=3)
     # It was never rebuilt, and its release wrote no pointer.
@@ -60,8 +59,8 @@ def test_a_newer_shape_makes_the_one_before_old(valkey_server, name: str) -> Non
     assert {key.split(":")[1] for key in client.scan_iter(f"{name}:*")} == {"live", "3.2"}
 
 
-def test_a_release_before_does_not_write_to_a_newer_projection(valkey_server, name: str) -> None:
-    """It would leave out what only the newer one handles, and take the steps all the same."""
+def test_older_release_does_not_write_to_a_newer_projection(valkey_server, name: str) -> None:
+    """It would advance the positions while skipping the events that only the newer release handles."""
     client = connect(valkey_server.url)
     former, newer = ProjectionStore(client, name, shape=2), ProjectionStore(client, name, shape=3)
     former.adopt()
@@ -77,7 +76,7 @@ def test_a_release_before_does_not_write_to_a_newer_projection(valkey_server, na
     for act in acts:
         with pytest.raises(NewerShape):
             act()
-    # What an origin answers is shown, and not kept.
+    # Data fetched from the owning service is returned, but not stored.
     assert former.merge("article", "7", lambda _: Change({"title": "former"})) == {"title": "former"}
     assert newer.documents("article", ["7"]) == [None]
     assert newer.positions([P0]) == {P0: 0}

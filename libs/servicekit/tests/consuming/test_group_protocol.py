@@ -1,4 +1,4 @@
-"""Which protocol a group's consumer speaks, on clusters that offer the newer one and on others."""
+"""Tests whether a consumer chooses the classic group protocol or that of KIP-848, depending on its settings and the cluster."""
 
 from pathlib import Path
 from typing import Any
@@ -16,11 +16,11 @@ CLASSIC, CONSUMER = ConsumerGroupType.CLASSIC, ConsumerGroupType.CONSUMER
 
 
 def read_as(kafka: Any, name: str, diary: Any, expected: ConsumerGroupType) -> None:
-    """The running consumer has joined with this protocol, and reads and commits."""
+    """Assert that the running consumer has joined with this protocol, and that it consumes and commits."""
 
     def has_joined() -> bool:
         listed = kafka.admin.list_consumer_groups().result(30).valid
-        return any((one.group_id, one.type) == (name, expected) for one in listed) and any(kafka.members(name).values())
+        return any((group.group_id, group.type) == (name, expected) for group in listed) and any(kafka.members(name).values())
 
     wait_until(has_joined, f"a member of a {expected.name} group")
     kafka.send(name, *posts(2))
@@ -28,10 +28,10 @@ def read_as(kafka: Any, name: str, diary: Any, expected: ConsumerGroupType) -> N
     wait_until(lambda: diary.taken(name) == sum(ends.values()) and kafka.committed(name) == ends, "effects and offsets")
 
 
-def test_a_classic_group_keeps_its_offsets_when_it_changes(
+def test_group_keeps_its_offsets_when_it_switches_from_the_classic_protocol(
     kafka, topic, name, diary, running, settings: Any, tmp_path: Path
 ) -> None:
-    """First the operator's file chooses."""
+    """At first the client properties file selects the classic protocol."""
     (tmp_path / "client.properties").write_text("group.protocol=CLASSIC\n")
     settings.BOARD_KAFKA_CONFIG = tmp_path / "client.properties"
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
@@ -42,19 +42,19 @@ def test_a_classic_group_keeps_its_offsets_when_it_changes(
         read_as(kafka, name, diary, CONSUMER)
 
 
-def test_a_project_that_does_not_ask_for_it_stays_classic(kafka, topic, name, diary, running, settings: Any) -> None:
+def test_project_without_the_setting_uses_the_classic_protocol(kafka, topic, name, diary, running, settings: Any) -> None:
     del settings.KAFKA_PREFERS_CONSUMER_PROTOCOL
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
         read_as(kafka, name, diary, CLASSIC)
 
 
-def test_a_setting_of_the_classic_protocol_chooses_it(kafka, topic, name, diary, running) -> None:
+def test_classic_only_setting_selects_the_classic_protocol(kafka, topic, name, diary, running) -> None:
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"session.timeout.ms": 45_000})):
         read_as(kafka, name, diary, CLASSIC)
 
 
 @pytest.mark.parametrize(("first", "expected"), [(False, CLASSIC), (None, CONSUMER)], ids=["not offered", "no answer"])
-def test_only_a_cluster_that_did_not_answer_is_asked_again(
+def test_only_a_cluster_that_did_not_respond_is_asked_again_about_kip848(
     kafka, topic, name, diary, consumer, running, monkeypatch: pytest.MonkeyPatch, first: bool | None, expected: ConsumerGroupType
 ) -> None:
     answers = iter([first])
@@ -63,14 +63,14 @@ def test_only_a_cluster_that_did_not_answer_is_asked_again(
         read_as(kafka, name, diary, expected)
 
 
-def test_brokers_that_have_it_turned_off_get_a_classic_consumer_after_a_second_try(
+def test_consumer_falls_back_to_classic_after_two_rejections_by_the_brokers(
     kafka_at, name, diary, running, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """They have the API and the feature all the same."""
+    """These brokers advertise KIP-848, but have it turned off."""
     monkeypatch.setattr(group_protocol, "ASK_AGAIN_SECONDS", 0.0)
 
     def choices() -> list[str]:
-        return [one.rpartition("=")[2] for one in caplog.messages if one.startswith(f"joining {name} ")]
+        return [line.rpartition("=")[2] for line in caplog.messages if line.startswith(f"joining {name} ")]
 
     with BrokerThread({"group.coordinator.rebalance.protocols": "classic"}) as broker:
         kafka = kafka_at(broker.bootstrap_servers)
@@ -81,7 +81,9 @@ def test_brokers_that_have_it_turned_off_get_a_classic_consumer_after_a_second_t
     assert choices() == ["consumer", "classic"] * 2
 
 
-def test_a_missing_topic_is_named_and_read_when_it_exists(kafka, name, diary, running, caplog: pytest.LogCaptureFixture) -> None:
+def test_missing_topic_is_logged_and_consumed_once_it_exists(
+    kafka, name, diary, running, caplog: pytest.LogCaptureFixture
+) -> None:
     with running(GroupConsumer(kafka.bootstrap_servers, name, [name], diary, {"group.protocol": "consumer"})):
         wait_until(lambda: f"Subscribed topic not available: {name}" in caplog.text, "the trouble to be told")
         kafka.create(name)

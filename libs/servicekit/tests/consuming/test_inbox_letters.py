@@ -47,7 +47,7 @@ def dead_letters(*arguments):
 
 @pytest.mark.full
 @pytest.mark.parametrize("in_batches", [False, True])
-def test_a_caught_integrity_error_ends_in_a_dead_letter_and_the_next_event(kafka, name, running, settings, in_batches):
+def test_swallowed_integrity_error_becomes_a_dead_letter_and_later_events_are_handled(kafka, name, running, settings, in_batches):
     settings.INBOX_IN_BATCHES = in_batches
 
     @handles("joined", topic=name)
@@ -57,14 +57,14 @@ def test_a_caught_integrity_error_ends_in_a_dead_letter_and_the_next_event(kafka
 
     kafka.send(name, *map(joined, ["ada", "ada", "bob", "eve"]))
     consume(running, 4)
-    assert sorted(one.pk for one in ConsumedEvent.objects.filter(source="customers")) == ["ada", "bob", "eve"]
+    assert sorted(row.pk for row in ConsumedEvent.objects.filter(source="customers")) == ["ada", "bob", "eve"]
     letter, total = dead_letters()
     assert letter.startswith(f"{name}:0:1: ") and "key ada: the effect failed 3 times" in letter and "for rollback" in letter
     assert total == "open dead letters: 1"
 
 
 @pytest.mark.full
-def test_letters_are_replayed_once_also_after_retention_and_can_be_dropped(kafka, name, running):
+def test_dead_letters_can_be_dropped_or_replayed_once_even_after_retention(kafka, name, running):
     handled, broken = [], {"ada": RetryLater("closed", delay=0), "bob\x1b": ValueError("x" * 2_000_000)}
 
     @handles("joined", topic=name)

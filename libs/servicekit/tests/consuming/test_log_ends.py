@@ -1,4 +1,4 @@
-"""Whether a projection has read everything that is in the log."""
+"""Tests `is_read`, which reports whether a projection has applied every record that is in the Kafka log."""
 
 import pytest
 from event_histories import posts
@@ -8,7 +8,7 @@ from servicekit.consuming.runner import GroupConsumer
 
 
 @pytest.mark.full
-def test_it_is_read_when_the_consumer_has_come_to_the_end(kafka, topic, name, diary, store, running, monkeypatch) -> None:
+def test_log_counts_as_read_once_the_consumer_has_reached_its_end(kafka, topic, name, diary, store, running, monkeypatch) -> None:
     assert is_read(kafka.bootstrap_servers, [topic], store)
     kafka.send(topic, *posts(3))
     with monkeypatch.context() as patch:
@@ -20,7 +20,7 @@ def test_it_is_read_when_the_consumer_has_come_to_the_end(kafka, topic, name, di
 
 
 @pytest.mark.parametrize("missing", ["topic", "broker"])
-def test_what_cannot_be_known_is_not_read(kafka, store, missing: str, monkeypatch) -> None:
+def test_log_does_not_count_as_read_if_the_topic_or_the_broker_is_missing(kafka, store, missing: str, monkeypatch) -> None:
     monkeypatch.setattr(log_ends, "TIMEOUT_SECONDS", 0.5)
     servers = "127.0.0.1:1" if missing == "broker" else kafka.bootstrap_servers
     assert not is_read(servers, ["no-such-topic"], store)

@@ -1,4 +1,4 @@
-"""Partitions that end in markers of transactions, as those of a mirrored log do: every reader comes to their end."""
+"""Tests partitions that end in transaction markers, as in a mirrored log. The markers take up offsets but are never delivered."""
 
 from contextlib import closing
 
@@ -14,7 +14,9 @@ from waiting import wait_until
 
 
 @pytest.mark.full
-def test_every_reader_comes_to_the_end(kafka, topic, name, diary, store, running) -> None:
+def test_consumer_rebuild_and_reader_all_reach_the_end_behind_transaction_markers(
+    kafka, topic, name, diary, store, running
+) -> None:
     kept, aborted, *_ = posts(2)
     writer = Transacting(kafka.bootstrap_servers)
     writer.write(topic, encode(kept), key=kept.subject).commit()

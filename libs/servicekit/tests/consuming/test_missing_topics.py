@@ -1,4 +1,4 @@
-"""A consumer that does not need all its topics reads those that exist, and the others once they do."""
+"""Tests that a consumer with `needs_all_topics=False` reads the topics that exist, and the others once they are created."""
 
 import itertools
 import uuid
@@ -25,13 +25,13 @@ def consumer_of(request, name, diary):
 
 
 def send(kafka, topic, diary):
-    """Returns when the event has taken effect."""
+    """Send an event, and wait until the projection has applied it."""
     event = Envelope(str(uuid.uuid4()), "shop", "noted", 1, datetime.now(UTC), str(next(subjects)), None, None, "a-test", {})
     kafka.send(topic, event)
     wait_until(lambda: diary.has_all([event]), f"the event on {topic}")
 
 
-def test_the_others_go_on_and_it_is_read_when_it_appears(kafka, topic, diary, consumer_of, running, caplog):
+def test_missing_topic_does_not_block_others_and_is_read_once_it_exists(kafka, topic, diary, consumer_of, running, caplog):
     late = f"{topic}-late"
     consumer = consumer_of(kafka, topic, late, creates=True)
     with running(consumer):
@@ -45,14 +45,14 @@ def test_the_others_go_on_and_it_is_read_when_it_appears(kafka, topic, diary, co
         send(kafka, topic, diary)
 
 
-def test_a_pattern_without_a_match_stops_nothing(kafka, topic, diary, consumer_of, running, caplog):
+def test_topic_pattern_without_a_match_does_not_stop_the_consumer(kafka, topic, diary, consumer_of, running, caplog):
     with running(consumer_of(kafka, topic, "^nothing-.*")):
         send(kafka, topic, diary)
     assert "restarts" not in caplog.text
 
 
 @pytest.mark.parametrize("creates", [True, False])
-def test_the_broker_creates_it_only_if_the_consumer_allows(creates, kafka_at, consumer_of, running):
+def test_missing_topic_is_auto_created_only_if_the_consumer_allows_it(creates, kafka_at, consumer_of, running):
     with BrokerThread({"auto.create.topics.enable": "true"}) as broker:
         kafka = kafka_at(broker.bootstrap_servers)
         consumer = consumer_of(kafka, "payments", creates=creates)

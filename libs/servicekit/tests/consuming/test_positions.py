@@ -1,4 +1,4 @@
-"""Steps and what is told about positions."""
+"""Tests the types that a consumer shares with the store of its positions (offsets)."""
 
 import dataclasses
 
@@ -6,13 +6,13 @@ import pytest
 from servicekit.consuming.positions import DependencyDown, PositionMoved, Step
 
 
-def test_a_step_cannot_be_changed() -> None:
+def test_step_is_immutable() -> None:
     step = Step("article-topic", 1, 5, 6)
     with pytest.raises(dataclasses.FrozenInstanceError):
         step.next = 9  # type: ignore[misc]
 
 
-def test_a_moved_position_and_a_lost_store_are_told_apart() -> None:
-    """One is answered by a seek, the other by waiting: neither may be caught as the other."""
+def test_position_moved_and_dependency_down_are_unrelated_exceptions() -> None:
+    """The consumer seeks after the first and waits after the second, so neither may be caught as the other."""
     assert not issubclass(PositionMoved, DependencyDown)
     assert not issubclass(DependencyDown, PositionMoved)

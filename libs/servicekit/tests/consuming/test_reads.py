@@ -1,4 +1,4 @@
-"""One round trip for one answer: documents by id or by place, what they refer to, and how current they are."""
+"""Tests `ProjectionStore.read` on a real Valkey: documents by id or by index page, joined documents, and the reported lag."""
 
 import os
 import signal
@@ -16,7 +16,7 @@ WRITER = Reference("writer_id", "user")
 
 @pytest.fixture
 def store(valkey_server, name: str) -> ProjectionStore:
-    """With three articles, two of them by one person, and texts that are apart."""
+    """A store with three articles, two of them by the same writer. Their texts are stored under separate keys."""
     found = ProjectionStore(connect(valkey_server.url), name, apart=("text",))
     found.begin([("article-topic", 0)])
     for offset, (article_id, writer_id) in enumerate((("7", "70"), ("8", "71"), ("9", "70"))):
@@ -30,20 +30,20 @@ def store(valkey_server, name: str) -> ProjectionStore:
     return found
 
 
-def test_documents_come_with_what_they_refer_to(store: ProjectionStore) -> None:
-    """Also when a text looks like a reference; and without what is apart."""
+def test_documents_are_joined_with_the_documents_that_they_refer_to(store: ProjectionStore) -> None:
+    """The titles look like references, and must not be taken for them. Separately stored parts are left out."""
     result = store.read("article", Ranking("all", 2), reference=WRITER)
-    assert [(one.id, one.other, one.event) for one in result.found] == [
+    assert [(hit.id, hit.other, hit.event) for hit in result.found] == [
         ("9", {"name": "민지"}, ("article-topic", 0, 2)),
         ("8", None, ("article-topic", 0, 1)),
     ]
     assert result.total == 3
-    assert not any("text" in (one.document or {}) for one in result.found)
+    assert not any("text" in (hit.document or {}) for hit in result.found)
 
 
 def test_documents_by_id_come_in_the_order_asked_for(store: ProjectionStore) -> None:
     result = store.read("article", ["8", "99", "7"], whole=True)
-    assert [(one.id, (one.document or {}).get("text")) for one in result.found] == [
+    assert [(hit.id, (hit.document or {}).get("text")) for hit in result.found] == [
         ("8", {"content": "글"}),
         ("99", None),
         ("7", {"content": "글"}),
@@ -51,31 +51,33 @@ def test_documents_by_id_come_in_the_order_asked_for(store: ProjectionStore) -> 
     assert store.read("article", []).found == []
 
 
-def test_a_page_is_found_by_its_number_or_by_what_is_before_it(store: ProjectionStore) -> None:
-    assert [one.id for one in store.read("article", Ranking("all", 2, skip=2)).found] == ["7"]
-    assert [one.id for one in store.read("article", Ranking("all", 2, before="9")).found] == ["8", "7"]
+def test_page_is_selected_by_offset_or_by_the_previous_id(store: ProjectionStore) -> None:
+    assert [hit.id for hit in store.read("article", Ranking("all", 2, skip=2)).found] == ["7"]
+    assert [hit.id for hit in store.read("article", Ranking("all", 2, before="9")).found] == ["8", "7"]
 
 
 @pytest.mark.parametrize("size", [1, 2, 3, 7])
-def test_pages_of_an_index_with_scores_neither_lose_nor_repeat(store: ProjectionStore, size: int) -> None:
-    scores = {one: 1_772_334_060_000 + one % 3 for one in range(8, 20)}
-    for one, score in scores.items():
-        store.merge("article", str(one), lambda _, score=score: Change({"value": 1}, {"active": score}))
+def test_keyset_pagination_over_equal_scores_neither_skips_nor_repeats(store: ProjectionStore, size: int) -> None:
+    scores = {article_id: 1_772_334_060_000 + article_id % 3 for article_id in range(8, 20)}
+    for article_id, score in scores.items():
+        store.merge("article", str(article_id), lambda _, score=score: Change({"value": 1}, {"active": score}))
     found, ranking = [], Ranking("active", size)
     while page := store.read("article", ranking).found:
         found += page
         ranking = Ranking("active", size, before=page[-1].id, score=page[-1].score)
-    assert [(one.score, int(one.id)) for one in found] == sorted(((score, one) for one, score in scores.items()), reverse=True)
+    assert [(hit.score, int(hit.id)) for hit in found] == sorted(
+        ((score, article_id) for article_id, score in scores.items()), reverse=True
+    )
 
 
-def test_a_page_is_found_behind_one_that_has_left(store: ProjectionStore) -> None:
-    for one, score in ((10, 5), (11, 5), (12, 4)):
-        store.merge("article", str(one), lambda _, score=score: Change({"value": 1}, {"liked": score}))
+def test_keyset_pagination_continues_after_a_document_that_has_moved(store: ProjectionStore) -> None:
+    for article_id, score in ((10, 5), (11, 5), (12, 4)):
+        store.merge("article", str(article_id), lambda _, score=score: Change({"value": 1}, {"liked": score}))
     store.merge("article", "11", lambda _: Change({"value": 1}, {"liked": 6}))
-    assert [one.id for one in store.read("article", Ranking("liked", 5, before="11", score=5)).found] == ["10", "12"]
+    assert [hit.id for hit in store.read("article", Ranking("liked", 5, before="11", score=5)).found] == ["10", "12"]
 
 
-def test_an_answer_is_one_round_trip_and_the_script_is_sent_once(store: ProjectionStore, valkey_server) -> None:
+def test_read_takes_one_round_trip_and_the_script_is_sent_once(store: ProjectionStore, valkey_server) -> None:
     def calls() -> dict[str, int]:
         found = client.info("commandstats")
         return {name: found.get(f"cmdstat_{name}", {}).get("calls", 0) for name in ("eval", "evalsha", "get")}
@@ -90,7 +92,7 @@ def test_an_answer_is_one_round_trip_and_the_script_is_sent_once(store: Projecti
     assert (after["eval"] - before["eval"], after["evalsha"] - before["evalsha"]) == (0, 5)
 
 
-def test_without_a_mark_for_each_partition_there_is_no_lag(store: ProjectionStore) -> None:
+def test_lag_is_unknown_until_the_end_of_every_partition_was_reached(store: ProjectionStore) -> None:
     both = [("article-topic", 0), ("article-topic", 1)]
     store.mark_ends(both[:1])
     result = store.read("article", [])
@@ -107,9 +109,9 @@ def test_a_thread_that_ends_leaves_no_connection_behind(own_valkey, name: str) -
     thread = Thread(target=store.read, args=("article", ["1"]))
     thread.start()
     thread.join()
-    wait_until(lambda: len(watcher.client_list()) == 2, "only this thread and who watches are connected")
+    wait_until(lambda: len(watcher.client_list()) == 2, "only this thread and the watcher to be connected")
     del store
-    wait_until(lambda: len(watcher.client_list()) == 1, "who watches is alone")
+    wait_until(lambda: len(watcher.client_list()) == 1, "only the watcher to be connected")
     watcher.close()
 
 

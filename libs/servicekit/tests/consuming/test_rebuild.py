@@ -1,4 +1,8 @@
-"""Building a projection anew beside the live one: the same documents, byte by byte, and a swap without a gap."""
+"""Tests rebuilding a projection from the Kafka log into a new generation (copy) in Valkey, and switching to it.
+
+The fixture `diary` is a projection that lists the ids of applied events. "Marks" are control records with which a service
+brackets a republish of its whole state, or reports that the log is incomplete. A rebuild must reject an incomplete log.
+"""
 
 import threading
 from datetime import UTC, datetime
@@ -19,7 +23,7 @@ from waiting import wait_until
 
 
 def contents(client, name: str, generation: str) -> dict[str, str]:  # type: ignore[no-untyped-def]
-    """Every key of a generation, as it is in Valkey, but for those that say when something happened."""
+    """Return all keys and values of a generation, except for those that hold times."""
     prefix = f"{name}:{generation}:"
     keys = [
         key for key in client.scan_iter(f"{prefix}*", count=1000) if key.removeprefix(prefix) not in ("ends", "last-event-ms")
@@ -48,8 +52,7 @@ def test_the_rebuilt_projection_equals_the_live_one(kafka, topic, name, diary, s
 
 
 @pytest.mark.full
-def test_it_can_be_swapped_in_under_load(kafka, topic, name, diary, store, running) -> None:
-    """The live consumer goes on behind it: no event is lost or twice."""
+def test_rebuild_under_load_neither_loses_nor_repeats_an_event(kafka, topic, name, diary, store, running) -> None:
     events = posts(60)
     subjects = {event.subject for event in events}
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
@@ -62,8 +65,8 @@ def test_it_can_be_swapped_in_under_load(kafka, topic, name, diary, store, runni
     assert store.live_generation().number == 1 + len(events) // 90
 
 
-def test_what_a_killed_rebuild_left_is_removed(kafka, name, valkey_server) -> None:
-    """It died between the swap and the removal of the former projection; another one while it was building."""
+def test_generations_left_by_a_killed_rebuild_are_removed(kafka, name, valkey_server) -> None:
+    """One rebuild died between the swap and deleting the former generation, and another while it was building."""
     store = ProjectionStore(connect(valkey_server.url), name)
     store.adopt()
     for article_id in ("7", "8"):
@@ -94,7 +97,7 @@ def test_a_rebuild_can_be_stopped_and_leaves_the_lock_free(kafka, topic, diary, 
     assert rebuild(kafka.bootstrap_servers, [topic], store, type(diary)).records == 12
 
 
-def test_a_rebuild_for_which_there_is_no_room_leaves_it_to_the_live_one(
+def test_rebuild_that_runs_out_of_memory_deletes_its_partial_generation(
     kafka, topic, name, own_valkey, diary_in, monkeypatch
 ) -> None:
     monkeypatch.setattr("servicekit.consuming.store.EVICTION_WAIT_SECONDS", 0)
@@ -116,7 +119,7 @@ def test_a_rebuild_for_which_there_is_no_room_leaves_it_to_the_live_one(
 
 
 @pytest.mark.full
-def test_a_rebuild_that_has_lost_its_lock_removes_nothing_of_the_next_one(
+def test_rebuild_that_has_lost_its_lock_does_not_delete_the_next_rebuilds_data(
     kafka, topic, name, diary, store, valkey_server
 ) -> None:
     kafka.send(topic, *posts(30))
@@ -139,7 +142,7 @@ def test_an_empty_log_gives_an_empty_projection(kafka, topic, diary, store) -> N
 
 
 @pytest.mark.full
-def test_what_is_a_dead_letter_of_the_live_one_is_left_out(kafka, topic, name, diary, store, running) -> None:
+def test_rebuild_leaves_out_and_reports_the_records_that_were_dead_letters(kafka, topic, name, diary, store, running) -> None:
     """A record of another key, and an event whose effect fails: both projections are the same, and the rebuild names them."""
     history = History("100")
     first, poison, last = history.create(), history.update(), history.update()
@@ -167,7 +170,7 @@ def test_what_is_a_dead_letter_of_the_live_one_is_left_out(kafka, topic, name, d
     assert reasons == ["it has no effect: ValueError('a defect')", "subject: it is '100', the record's key is b'101'"]
 
 
-def test_a_rebuild_that_fails_leaves_the_live_one_as_it_is(kafka, topic, name, diary, store, running) -> None:
+def test_failed_rebuild_leaves_the_live_projection_unchanged(kafka, topic, name, diary, store, running) -> None:
     events = posts(2)
     kafka.send(topic, *events)
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
@@ -191,12 +194,14 @@ def mark(kafka, topic: str, mark_type: str, source: str = "one", *, run: str = "
 
 
 def cut(kafka, offsets: dict) -> None:
-    for future in kafka.admin.delete_records([TopicPartition(*one, offset) for one, offset in offsets.items()]).values():
+    for future in kafka.admin.delete_records(
+        [TopicPartition(*partition, offset) for partition, offset in offsets.items()]
+    ).values():
         future.result(30)
 
 
-def test_without_its_first_records_a_log_gives_no_projection(kafka, topic, diary, store) -> None:
-    """As on a Kafka that keeps records for a week: reading would jump over what is gone."""
+def test_rebuild_rejects_a_log_whose_first_records_were_deleted(kafka, topic, diary, store) -> None:
+    """This happens with Kafka's default retention of a week."""
     diary.store.merge("article", "7", lambda document: Change({"events": ["old"]}))
     for _ in range(6):
         kafka.send_raw(topic, b"{}", partition=0)
@@ -207,7 +212,7 @@ def test_without_its_first_records_a_log_gives_no_projection(kafka, topic, diary
 
 
 @pytest.mark.full
-def test_a_cut_log_is_complete_once_every_source_has_republished(kafka, topic, diary, store, monkeypatch) -> None:
+def test_truncated_log_is_accepted_once_every_source_has_republished(kafka, topic, diary, store, monkeypatch) -> None:
     monkeypatch.setitem(SOURCES, topic, ("one", "other"))
     events = posts(3)
     kafka.send(topic, *events)
@@ -228,7 +233,7 @@ def test_a_cut_log_is_complete_once_every_source_has_republished(kafka, topic, d
 
 
 @pytest.mark.full
-def test_a_complaint_stands_until_a_later_republish_has_ended(kafka, topic, diary, store) -> None:
+def test_incomplete_mark_blocks_a_rebuild_until_a_later_republish_has_ended(kafka, topic, diary, store) -> None:
     mark(kafka, topic, marks.BEGAN)
     mark(kafka, topic, marks.INCOMPLETE, minute=1)
     mark(kafka, topic, marks.ENDED)
@@ -243,8 +248,8 @@ def test_a_complaint_stands_until_a_later_republish_has_ended(kafka, topic, diar
 
 
 @pytest.mark.full
-def test_the_live_projection_is_a_witness_of_the_log(kafka, topic, diary, store) -> None:
-    """While no worker of a source runs, nobody marks a log as lost or older."""
+def test_rebuild_rejects_a_log_that_contradicts_the_live_projections_positions_or_topic_id(kafka, topic, diary, store) -> None:
+    """This check is needed because a lost log gets no mark while the publishing service's worker is down."""
     store.begin([(topic, 0)])
     store.skip(Step(topic, 0, 0, 7))
     with pytest.raises(RebuildFailed, match="ends at offset 0, and the projection has read it up to 7"):
@@ -262,8 +267,7 @@ def test_the_live_projection_is_a_witness_of_the_log(kafka, topic, diary, store)
 
 
 @pytest.mark.full
-def test_two_rebuilds_at_once_do_not_mix(kafka, topic, diary, store) -> None:
-    """The second is refused; when the first was killed, the lock it held expires."""
+def test_second_concurrent_rebuild_is_rejected(kafka, topic, diary, store) -> None:
     kafka.send(topic, *posts(2))
     refused = []
 

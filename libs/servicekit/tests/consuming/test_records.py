@@ -30,7 +30,7 @@ def test_the_sdk_reads_our_events() -> None:
 
 
 @pytest.mark.parametrize("mode", [binding.to_structured_event, binding.to_binary_event])
-def test_we_read_those_of_the_sdk(mode: Callable[[CloudEvent], binding.KafkaMessage]) -> None:
+def test_events_of_the_sdk_are_read_in_both_modes(mode: Callable[[CloudEvent], binding.KafkaMessage]) -> None:
     attributes = PLACED | {"subject": "7", "time": TIME, "datacontenttype": "application/json", "dataversion": 2}
     sent = mode(CloudEvent(attributes, {"item": "차"}))
     found = open_record(record(sent.value, sent.headers, b"another key"), TYPES)
@@ -42,13 +42,15 @@ BINARY = {f"ce_{name}": text.encode() for name, text in PLACED.items()}
 
 
 @pytest.mark.parametrize(("value", "headers"), [(json.dumps(PLACED).encode(), {}), (None, BINARY)])
-def test_what_cloudevents_leaves_optional_comes_from_the_record(value: bytes | None, headers: dict[str, bytes]) -> None:
+def test_missing_subject_and_time_default_to_the_records_key_and_timestamp(
+    value: bytes | None, headers: dict[str, bytes]
+) -> None:
     found = open_record(record(value, headers, b"7"), TYPES)
     assert (found.subject, found.time, found.dataversion, found.data) == ("7", TIME, 1, {})
     assert open_record(record(value, headers), TYPES).subject == ""
 
 
-def test_data_that_is_no_json_object_matters_only_to_who_handles_its_type() -> None:
+def test_non_json_data_is_an_error_only_for_a_handled_type() -> None:
     with pytest.raises(UnknownType):
         open_record(record(b"\xff", BINARY), {"order.paid"})
     others: list[dict[str, Any]] = [{"data": "text"}, {"data_base64": "AA=="}]
@@ -57,6 +59,6 @@ def test_data_that_is_no_json_object_matters_only_to_who_handles_its_type() -> N
             open_record(message, TYPES)
 
 
-def test_a_described_event_needs_its_subject_as_key() -> None:
+def test_event_type_with_a_schema_needs_its_subject_as_the_key() -> None:
     with pytest.raises(BadEvent, match="the record's key is b'7'"):
         open_record(record(encode(History("100").create()), {}, b"7"), KINDS)

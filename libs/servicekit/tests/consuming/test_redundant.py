@@ -1,4 +1,4 @@
-"""A purge's redundant records are skipped only by a consumer that asks for it, and only until the log is cut."""
+"""Tests skipping records with the header `redundant-from`, which repeat earlier events so that the older log can be deleted."""
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -11,7 +11,9 @@ from waiting import wait_until
 
 @pytest.mark.full
 @pytest.mark.parametrize(("skips", "cut", "expected"), [(True, 0, [0, 3]), (True, 1, [1, 2, 3, 4]), (False, 0, [0, 1, 2, 3, 4])])
-def test_which_records_are_applied(kafka, topic, name, diary, running, settings, skips, cut, expected) -> None:
+def test_redundant_records_are_skipped_only_if_enabled_and_the_log_is_not_truncated(
+    kafka, topic, name, diary, running, settings, skips, cut, expected
+) -> None:
     settings.SKIPS_REDUNDANT_EVENTS = skips
     events, applied = posts(5)[:5], []
     diary.before = lambda event: applied.append(event.id)

@@ -1,4 +1,4 @@
-"""A dead letter's record is handled again: once in effect, without moving the group, and never half."""
+"""Tests replaying one record after it has become a dead letter, on a real broker. The group's offsets must not change."""
 
 import pytest
 from event_histories import History
@@ -10,8 +10,8 @@ from waiting import wait_until
 
 
 @pytest.fixture(autouse=True)
-def patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A machine may be slow, and a broker that is silent is no part of most of these tests."""
+def long_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Allow for a slow machine. The one test of a timeout sets its own."""
     monkeypatch.setattr("servicekit.consuming.replaying.TIMEOUT_SECONDS", 60.0)
 
 
@@ -24,12 +24,12 @@ def letters(kafka, name: str) -> int:
 
 
 def place_of(kafka, name: str) -> int:
-    """The partition that has records."""
+    """Return the number of the one partition that has records."""
     return next(number for (_, number), end in kafka.ends(name).items() if end)
 
 
 @pytest.mark.full
-def test_a_record_takes_effect_once_what_was_broken_is_mended(kafka, name, topic, diary, consumer, running) -> None:
+def test_replay_applies_the_record_once_the_failure_is_fixed(kafka, name, topic, diary, consumer, running) -> None:
     history = History("100")
     first, second = history.create(), history.like()
     with running(consumer):
@@ -51,25 +51,25 @@ def test_a_record_takes_effect_once_what_was_broken_is_mended(kafka, name, topic
     assert kafka.committed(name)[topic, partition] == 2
 
 
-def test_what_no_group_can_read_stays_a_dead_letter(kafka, topic, diary) -> None:
+def test_replay_of_an_unreadable_record_fails_again(kafka, topic, diary) -> None:
     kafka.send_raw(topic, b"no event", partition=1)
     with pytest.raises(StillFails, match="it is not JSON"):
         replay(kafka.bootstrap_servers, diary, topic, 1, 0)
 
 
 @pytest.mark.parametrize("offset", [1, 7])
-def test_a_record_that_does_not_exist(kafka, topic, diary, offset: int) -> None:
+def test_replay_of_a_missing_offset_raises_no_record(kafka, topic, diary, offset: int) -> None:
     kafka.send_raw(topic, b"no event", partition=1)
     with pytest.raises(NoRecord, match=f"{topic}-1"):
         replay(kafka.bootstrap_servers, diary, topic, 1, offset)
 
 
-def test_a_partition_that_does_not_exist(kafka, topic, diary) -> None:
+def test_replay_from_a_missing_partition_raises_no_record(kafka, topic, diary) -> None:
     with pytest.raises(NoRecord, match=f"{topic} has no partition 2747"):
         replay(kafka.bootstrap_servers, diary, topic, 2747, 0)
 
 
-def test_without_an_answer_nobody_knows_whether_there_is_a_record(topic, diary, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_replay_without_a_broker_raises_dependency_down(topic, diary, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("servicekit.consuming.replaying.TIMEOUT_SECONDS", 0.1)
     with pytest.raises(DependencyDown, match="cannot be read"):
         replay("127.0.0.1:1", diary, topic, 0, 0)

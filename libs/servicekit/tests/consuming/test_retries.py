@@ -1,4 +1,4 @@
-"""A failed event waits for its retry without holding up other partitions, the group, or a shutdown."""
+"""Tests the consumer's retries of a failed event: the delays, and that waiting blocks neither other partitions nor a shutdown."""
 
 import threading
 from datetime import timedelta
@@ -28,7 +28,7 @@ def test_failures_follow_the_delays_and_each_event_has_its_own_count():
     assert [retries.schedule(PLACE, RECORD, event, ValueError()) for event in "aab"] == [1, 2, 1]
 
 
-def test_a_later_retry_uses_up_no_try_and_has_its_own_bound():
+def test_retry_later_uses_up_no_attempt_and_has_its_own_time_limit():
     policy = RetryPolicy((7,), later_seconds=200)
     assert delays(policy, [RetryLater()] * 10) == [1, 2, 4, 8, 16, 32, 60, 60, 17, None]
     asked = [RetryLater(delay=timedelta(seconds=50)), ValueError(), RetryLater(delay=float("inf")), RetryLater(delay=1)]
@@ -36,7 +36,7 @@ def test_a_later_retry_uses_up_no_try_and_has_its_own_bound():
     assert delays(policy, [RetryLater(delay=0), RetryLater(delay=-5)]) == [0.1, 0.1]
 
 
-def test_a_wrong_delay_is_refused():
+def test_invalid_retry_later_delay_is_rejected():
     for delay in ("30", float("nan")):
         with pytest.raises(ValueError, match="a number of seconds"):
             RetryLater(delay=delay)
@@ -45,7 +45,7 @@ def test_a_wrong_delay_is_refused():
 
 
 def failing(diary, event, times):
-    """The effect of this event fails so often; returns the list of its tries."""
+    """Make applying this event fail `times` times. Return a list that collects its attempts."""
     tries = []
 
     def before(envelope):
@@ -72,7 +72,7 @@ def test_a_retried_event_keeps_its_place_in_the_order(kafka, topic, name, diary,
 
 
 @pytest.mark.full
-def test_while_an_event_waits_other_partitions_go_on_and_the_consumer_is_not_ready(kafka, topic, name, diary, running, settings):
+def test_waiting_event_blocks_only_its_partition_and_makes_the_consumer_not_ready(kafka, topic, name, diary, running, settings):
     """It waits for an hour, so the end of `running` also shows that a shutdown does not wait for it."""
     settings.CONSUMER_STALL_SECONDS = 2
     stuck, other = History("100"), History("200")
@@ -93,8 +93,8 @@ def test_while_an_event_waits_other_partitions_go_on_and_the_consumer_is_not_rea
 
 
 @pytest.mark.full
-def test_a_partition_that_was_taken_away_while_it_waited_is_read_when_it_comes_back(kafka, topic, name, diary, running):
-    histories, is_mended = [History(str(100 + number)) for number in range(3)], threading.Event()
+def test_partition_revoked_during_a_retry_is_consumed_when_it_is_assigned_again(kafka, topic, name, diary, running):
+    histories, is_fixed = [History(str(100 + number)) for number in range(3)], threading.Event()
 
     def send(events):
         for number, event in enumerate(events):
@@ -103,13 +103,13 @@ def test_a_partition_that_was_taken_away_while_it_waited_is_read_when_it_comes_b
     def member():
         return GroupConsumer(kafka.bootstrap_servers, name, [topic], diary, {"heartbeat.interval.ms": 100}, retries=AN_HOUR)
 
-    diary.before = lambda envelope: is_mended.is_set() or 1 / 0
-    send([one.create() for one in histories])
+    diary.before = lambda envelope: is_fixed.is_set() or 1 / 0
+    send([history.create() for history in histories])
     with running(consumer := member()):
         wait_until(lambda: (consumer.warning() or "").count("waits") == 3, "three waiting events")
-        is_mended.set()
+        is_fixed.set()
         with running(member()):
             wait_until(lambda: diary.taken(topic) == 1, "the other member's effect")
-        send([one.update() for one in histories])
+        send([history.update() for history in histories])
         wait_until(lambda: diary.taken(topic) == 2, "the next event of the partition that came back")
         assert consumer.warning().count("waits") == 2

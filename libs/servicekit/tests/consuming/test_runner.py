@@ -1,4 +1,8 @@
-"""The consumer of a group, on a real broker and a real Valkey: every record has its effect once, whatever happens between."""
+"""Tests `GroupConsumer` on a real broker and a real Valkey: each event is applied once, and bad records become dead letters.
+
+The fixture `diary` is a projection that lists the ids of applied events and stores the consumer's positions with them. Its hook
+`before` runs before each event. `running` runs consumers in threads (see conftest.py).
+"""
 
 import json
 import threading
@@ -16,7 +20,7 @@ from waiting import wait_until
 
 
 @pytest.mark.full
-def test_it_starts_at_the_earliest_record_and_commits_behind_the_effects(kafka, topic, name, diary, consumer, running) -> None:
+def test_consumer_starts_at_the_earliest_record_and_commits_after_applying(kafka, topic, name, diary, consumer, running) -> None:
     events = posts(3)
     kafka.send(topic, *events)
     with running(consumer):
@@ -29,15 +33,14 @@ def test_it_starts_at_the_earliest_record_and_commits_behind_the_effects(kafka, 
     assert kafka.committed(name) == kafka.ends(topic) == diary.store.positions(list(kafka.ends(topic)))
 
 
-def test_the_end_of_every_partition_is_marked(kafka, topic, diary, consumer, running) -> None:
-    """Also of those that have no records."""
+def test_end_of_every_partition_is_recorded_even_if_it_is_empty(kafka, topic, diary, consumer, running) -> None:
     kafka.send(topic, posts()[0])
     with running(consumer):
         wait_until(lambda: diary.store.read("article", []).has_seen_end([(topic, number) for number in range(3)]), "the ends")
     assert sum(position or 0 for position in diary.store.positions(list(kafka.ends(topic))).values()) == 1
 
 
-def test_the_effect_runs_under_the_correlation_id_of_its_event(kafka, topic, diary, consumer, running) -> None:
+def test_event_is_applied_under_its_correlation_id(kafka, topic, diary, consumer, running) -> None:
     seen: list[str | None] = []
     diary.before = lambda envelope: seen.append(current_id())
     kafka.send(topic, posts()[0])
@@ -46,9 +49,7 @@ def test_the_effect_runs_under_the_correlation_id_of_its_event(kafka, topic, dia
     assert seen == ["a-test"]
 
 
-def test_the_projection_decides_where_reading_goes_on_not_the_committed_offset(
-    kafka, topic, name, diary, consumer, running
-) -> None:
+def test_stored_position_wins_over_the_committed_offset(kafka, topic, name, diary, consumer, running) -> None:
     """Committed offsets ahead of an empty projection, as after a lost disk of Valkey: nothing is left out."""
     events = posts(2)
     kafka.send(topic, *events)
@@ -57,7 +58,7 @@ def test_the_projection_decides_where_reading_goes_on_not_the_committed_offset(
         wait_until(lambda: diary.has_all(events), "all effects")
 
 
-def test_kafkas_offset_goes_back_to_an_empty_projection_at_once(kafka, topic, name, diary, consumer, running) -> None:
+def test_committed_offset_is_reset_at_once_for_an_empty_projection(kafka, topic, name, diary, consumer, running) -> None:
     """Otherwise the lag would be 0 while nearly everything is missing."""
     kafka.send(topic, *posts(2))
     kafka.commit(name, kafka.ends(topic))
@@ -73,34 +74,34 @@ def test_kafkas_offset_goes_back_to_an_empty_projection_at_once(kafka, topic, na
 
 
 @pytest.mark.full
-def test_kafkas_offset_is_never_ahead_of_the_projection(kafka, topic, name, diary, consumer, running) -> None:
-    """Looked at all the time while records flow and consumers come and go."""
+def test_committed_offset_is_never_ahead_of_the_projection(kafka, topic, name, diary, consumer, running) -> None:
+    """The offsets are checked continuously while records flow and a second consumer joins and leaves."""
     events = posts(40)
     second = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)
     ahead = []
 
-    def look() -> None:
+    def check_offsets() -> None:
         committed = kafka.committed(name)
         positions = diary.store.positions(list(committed))
         ahead.extend((p, offset, positions[p]) for p, offset in committed.items() if offset > (positions[p] or 0))
 
     with running(consumer):
         kafka.send(topic, *events[:200])
-        look()
+        check_offsets()
         with running(second):
             kafka.send(topic, *events[200:])
             while not diary.has_all(events):
-                look()
-        # Who leaves in the middle of a rebalance cannot commit; the one that stays does it afterwards.
+                check_offsets()
+        # A consumer that leaves during a rebalance cannot commit. The remaining one commits afterwards.
         while kafka.committed(name) != kafka.ends(topic):
-            look()
-    look()
+            check_offsets()
+    check_offsets()
     assert ahead == []
     assert kafka.committed(name) == kafka.ends(topic)
 
 
 @pytest.mark.full
-def test_a_rebalance_neither_repeats_nor_leaves_out(kafka, topic, name, diary, consumer, running) -> None:
+def test_rebalance_neither_repeats_nor_skips_events(kafka, topic, name, diary, consumer, running) -> None:
     events = posts(60)
     half = len(events) // 2
     second = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)
@@ -119,10 +120,10 @@ def test_a_rebalance_neither_repeats_nor_leaves_out(kafka, topic, name, diary, c
 
 
 @pytest.mark.full
-def test_what_is_revoked_is_committed_before_the_next_owner_has_it(
+def test_revoked_partitions_are_committed_before_the_next_owner_gets_them(
     kafka, topic, name, diary, consumer, running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Even if no commit before got through: the one on revoke is synchronous. The next owner is any consumer of Kafka's."""
+    """Asynchronous commits are disabled here, so only the synchronous commit on revocation can have stored the offsets."""
     commit = GroupConsumer._commit
 
     def only_synchronous(self, consumer, partitions, *, asynchronous: bool) -> None:
@@ -163,7 +164,7 @@ def test_what_is_revoked_is_committed_before_the_next_owner_has_it(
 
 
 @pytest.mark.full
-def test_stopped_in_the_middle_it_commits_what_it_has_done_and_leaves(kafka, topic, name, diary, consumer) -> None:
+def test_stopped_consumer_commits_its_progress_and_leaves_the_group(kafka, topic, name, diary, consumer) -> None:
     events = posts(30)
     kafka.send(topic, *events)
     stop, begun = threading.Event(), threading.Event()
@@ -201,8 +202,9 @@ def bad_bodies() -> Iterator[tuple[str, bytes | None]]:
 
 @pytest.mark.full
 @pytest.mark.parametrize(("what", "value"), list(bad_bodies()))
-def test_a_bad_body_is_a_dead_letter_and_the_rest_goes_on(kafka, topic, name, diary, consumer, running, what, value) -> None:
-    """With headers that say why; the record counts as done."""
+def test_invalid_record_becomes_a_dead_letter_and_consuming_continues(
+    kafka, topic, name, diary, consumer, running, what, value
+) -> None:
     history = History("100")
     before, after = history.create(), history.update()
     kafka.send(topic, before)
@@ -230,7 +232,7 @@ def test_an_unknown_type_is_skipped_and_counted(kafka, topic, name, diary, consu
 
 @pytest.mark.full
 def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, name, diary, consumer, running) -> None:
-    """Before its data is looked at, and however many come in a row; another group reads them."""
+    """Its data is not validated, and any number of such records may come in a row."""
     diary.types = {"article.created"}
     history = History("100")
     first, other = history.create(), history.update()
@@ -245,10 +247,10 @@ def test_a_type_that_the_projection_does_not_handle_is_skipped(kafka, topic, nam
 
 
 @pytest.mark.full
-def test_a_newer_version_stops_the_consumer_until_a_newer_release_takes_over(
+def test_newer_data_version_stops_the_consumer_until_a_newer_release_takes_over(
     kafka, topic, name, diary, consumer, running, monkeypatch
 ) -> None:
-    """It leaves the group, says why, and buries nothing: every event has its effect after the upgrade."""
+    """The consumer leaves the group and sends no dead letter, so every event is applied after the upgrade."""
     history = History("100")
     first, newer, last = history.create(), history.update(), history.update()
     kafka.send(topic, first)
@@ -266,13 +268,13 @@ def test_a_newer_version_stops_the_consumer_until_a_newer_release_takes_over(
 
 
 def _of_a_newer_release(value: bytes) -> dict[str, object]:
-    """It reads version 2 as well, which is as version 1."""
+    """Parse a record as a newer release would, which also accepts version 2."""
     return parse_object(value.replace(b'"dataversion": 2', b'"dataversion": 1'))
 
 
 @pytest.mark.full
-def test_an_effect_that_always_fails_is_a_dead_letter(kafka, topic, name, diary, consumer, running) -> None:
-    """After a bounded number of tries; one that fails at first only has its effect."""
+def test_event_that_always_fails_becomes_a_dead_letter_after_its_retries(kafka, topic, name, diary, consumer, running) -> None:
+    """An event that fails only at its first attempt is applied."""
     history = History("100")
     poison, shaky, good = history.create(), history.update(), history.update()
     tries: dict[str, int] = {}
@@ -292,10 +294,10 @@ def test_an_effect_that_always_fails_is_a_dead_letter(kafka, topic, name, diary,
 
 
 @pytest.mark.full
-def test_the_letter_is_acknowledged_before_the_offset_is_committed(
+def test_dead_letter_is_acknowledged_before_the_offset_is_committed(
     kafka, name, store, diary, running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """While there is no dead letter topic the record is not done with, and nothing behind it either."""
+    """While the dead letter topic is missing, the consumer does not get past the bad record."""
     monkeypatch.setattr(dead_letters, "ACKNOWLEDGE_SECONDS", 2.0)
     kafka.create(name, partitions=1)
     history = History("100")
@@ -305,7 +307,7 @@ def test_the_letter_is_acknowledged_before_the_offset_is_committed(
     kafka.send(name, last)
     consumer = GroupConsumer(kafka.bootstrap_servers, name, [name], diary)
     with running(consumer):
-        wait_until(lambda: "dead letter" in (consumer.problem() or ""), "the trouble to be told")
+        wait_until(lambda: "dead letter" in (consumer.problem() or ""), "the problem to be reported")
         wait_until(lambda: kafka.committed(name) == {(name, 0): 1}, "the first committed")
         assert diary.events("100") == [first.id]
         assert store.positions([(name, 0)]) == {(name, 0): 1}
@@ -317,18 +319,20 @@ def test_the_letter_is_acknowledged_before_the_offset_is_committed(
 
 
 @pytest.mark.full
-def test_the_brake_stops_the_consumer_and_leaves_the_rest_for_later(kafka, topic, name, diary, consumer, running) -> None:
+def test_too_many_consecutive_dead_letters_stop_the_consumer_until_a_restart(
+    kafka, topic, name, diary, consumer, running
+) -> None:
     good = History("100").create()
     for _ in range(runner.DEAD_IN_A_ROW_MAX + 3):
         kafka.send_raw(topic, b"no event")
     kafka.send(topic, good)
     with running(consumer):
-        wait_until(lambda: "in a row" in (consumer.problem() or ""), "the brake")
+        wait_until(lambda: "in a row" in (consumer.problem() or ""), "the consumer to stop")
         wait_until(lambda: kafka.members(name) == {}, "it has left the group")
         assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == runner.DEAD_IN_A_ROW_MAX
         assert sum(kafka.committed(name).values()) == runner.DEAD_IN_A_ROW_MAX
         assert diary.events("100") == []
-    # Whoever has seen to it starts it again: it goes on where it stopped.
+    # After a restart the consumer continues where it stopped.
     again = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)
     with running(again):
         wait_until(lambda: diary.events("100") == [good.id], "the good event")
@@ -336,7 +340,7 @@ def test_the_brake_stops_the_consumer_and_leaves_the_rest_for_later(kafka, topic
 
 
 @pytest.mark.full
-def test_a_good_event_between_releases_the_brake(kafka, topic, name, diary, consumer, running) -> None:
+def test_good_event_resets_the_count_of_consecutive_dead_letters(kafka, topic, name, diary, consumer, running) -> None:
     history = History("100")
     history.create()
     for _ in range(3):

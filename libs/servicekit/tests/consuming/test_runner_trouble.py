@@ -1,4 +1,7 @@
-"""The consumer of a group in trouble: its store is gone, emptied or another, its broker dies, its log is not what it was."""
+"""Tests `GroupConsumer` when its Valkey store is down, full, flushed or restored, and when its broker dies or loses its log.
+
+The fixture `diary` is a projection that lists the ids of applied events and stores the consumer's positions with them.
+"""
 
 import threading
 import time
@@ -19,7 +22,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.full
 
 
-def test_while_valkey_is_down_it_waits_and_stays_a_member(
+def test_consumer_pauses_and_stays_in_its_group_while_valkey_is_down(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
 ) -> None:
     """Longer than max.poll.interval.ms and the session time-out: it polls while it is paused, and is not thrown out."""
@@ -34,7 +37,7 @@ def test_while_valkey_is_down_it_waits_and_stays_a_member(
         own_valkey.kill()
         more = posts(2)
         kafka.send(topic, *more)
-        wait_until(lambda: "valkey" in (consumer.problem() or ""), "the trouble to be told")
+        wait_until(lambda: "valkey" in (consumer.problem() or ""), "the problem to be reported")
         time.sleep(CLASSIC_SESSION_TIMEOUT_MS / 1000 + 2)
         assert kafka.members(name) == members
         own_valkey.start()
@@ -45,7 +48,7 @@ def test_while_valkey_is_down_it_waits_and_stays_a_member(
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
-def test_partitions_that_it_lost_while_it_waited_are_read_when_they_come_back(
+def test_partitions_revoked_during_a_pause_are_consumed_when_they_are_assigned_again(
     kafka, topic, name, own_valkey: ValkeyServer, diary, diary_in, running
 ) -> None:
     own = diary_in(own_valkey)
@@ -64,7 +67,9 @@ def test_partitions_that_it_lost_while_it_waited_are_read_when_they_come_back(
         wait_until(lambda: own.taken(topic) == 3, "a record of each partition")
 
 
-def test_a_full_valkey_is_read_and_events_wait_for_room(kafka, topic, name, own_valkey: ValkeyServer, diary_in, running) -> None:
+def test_full_valkey_stays_readable_and_events_wait_for_free_memory(
+    kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
+) -> None:
     diary = diary_in(own_valkey)
     consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)
     events, more = posts(2), posts(2)
@@ -73,9 +78,9 @@ def test_a_full_valkey_is_read_and_events_wait_for_room(kafka, topic, name, own_
         wait_until(lambda: diary.has_all(events), "the first effects")
         client.config_set("maxmemory", "1mb")
         kafka.send(topic, *more)
-        wait_until(lambda: "raise its maxmemory" in (consumer.problem() or ""), "the trouble to be told with its remedy")
+        wait_until(lambda: "raise its maxmemory" in (consumer.problem() or ""), "the problem to be reported with its remedy")
         assert diary.store.read("article", [events[0].subject]).found[0].document is not None
-        # What an origin answers is shown, though it cannot be kept.
+        # Data fetched from the owning service is returned, although it cannot be stored.
         assert diary.store.merge("article", "7", lambda document: Change({"value": 1})) == {"value": 1}
         client.config_set("maxmemory", "0")
         wait_until(lambda: diary.has_all(events + more), "the rest")
@@ -83,7 +88,9 @@ def test_a_full_valkey_is_read_and_events_wait_for_room(kafka, topic, name, own_
     assert sum(kafka.ends(f"{topic}.{name}.dlt").values()) == 0
 
 
-def test_without_valkey_it_does_not_even_join(kafka, topic, name, own_valkey: ValkeyServer, diary_in, running) -> None:
+def test_consumer_does_not_join_its_group_while_valkey_is_down(
+    kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
+) -> None:
     """A member that cannot work would only hold partitions that another could read."""
     own_valkey.kill()
     diary = diary_in(own_valkey)
@@ -91,13 +98,13 @@ def test_without_valkey_it_does_not_even_join(kafka, topic, name, own_valkey: Va
     events = posts(1)
     kafka.send(topic, *events)
     with running(consumer):
-        wait_until(lambda: "valkey" in (consumer.problem() or ""), "the trouble to be told")
+        wait_until(lambda: "valkey" in (consumer.problem() or ""), "the problem to be reported")
         assert name not in {group.group_id for group in kafka.admin.list_consumer_groups().result(30).valid}
         own_valkey.start()
         wait_until(lambda: diary.has_all(events), "the effects")
 
 
-def test_killed_under_load_valkey_comes_back_and_nothing_is_lost_or_twice(
+def test_valkey_killed_under_load_neither_loses_nor_repeats_an_event(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
 ) -> None:
     diary = diary_in(own_valkey)
@@ -115,10 +122,9 @@ def test_killed_under_load_valkey_comes_back_and_nothing_is_lost_or_twice(
 
 
 @pytest.mark.parametrize("under_load", [True, False])
-def test_emptied_it_is_built_anew_by_itself(
+def test_flushed_projection_is_rebuilt_automatically(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running, under_load: bool
 ) -> None:
-    """Also when nothing new comes that would show it."""
     diary = diary_in(own_valkey)
     consumer = GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)
     events = posts(30)
@@ -133,7 +139,9 @@ def test_emptied_it_is_built_anew_by_itself(
         wait_until(lambda: diary.store.read("article", []).has_seen_end(list(kafka.ends(topic))), "the ends")
 
 
-def test_an_older_projection_catches_up(kafka, topic, diary, store, consumer, running, valkey_server: ValkeyServer, name) -> None:
+def test_projection_restored_to_an_older_state_catches_up(
+    kafka, topic, diary, store, consumer, running, valkey_server: ValkeyServer, name
+) -> None:
     """As a Valkey that lost its last second: documents and positions go back together."""
     history = History("100")
     first, second = history.create(), history.update()
@@ -147,7 +155,7 @@ def test_an_older_projection_catches_up(kafka, topic, diary, store, consumer, ru
         wait_until(lambda: diary.events("100") == [first.id, second.id], "the second effect again")
 
 
-def test_a_swapped_in_projection_is_gone_on_with(kafka, topic, diary, store, consumer, running) -> None:
+def test_consumer_continues_in_a_newly_swapped_in_generation(kafka, topic, diary, store, consumer, running) -> None:
     history = History("100")
     first = history.create()
     kafka.send(topic, first)
@@ -162,8 +170,8 @@ def test_a_swapped_in_projection_is_gone_on_with(kafka, topic, diary, store, con
         wait_until(lambda: diary.events("100") == [first.id, second.id], "the next effect")
 
 
-def test_a_record_from_before_a_seek_is_asked_for_anew(consumer, topic, diary, store) -> None:
-    """It would leave out all between; when it comes again, there is nothing between."""
+def test_unexpected_offset_is_accepted_only_when_it_is_fetched_a_second_time(consumer, topic, diary, store) -> None:
+    """The record may have been fetched before a seek, and applying it would skip others. The second time the gap is real."""
     store.begin([(topic, 0)])
     consumer._next = {(topic, 0): 0}
     event = History("100").create()
@@ -176,8 +184,8 @@ def test_a_record_from_before_a_seek_is_asked_for_anew(consumer, topic, diary, s
     assert store.positions([(topic, 0)]) == {(topic, 0): 6}
 
 
-def test_what_could_not_be_committed_is_committed_when_the_broker_is_back(kafka_at, name, diary, running) -> None:
-    """Although nothing new comes that would be a reason to commit."""
+def test_failed_commit_is_repeated_when_the_broker_is_back(kafka_at, name, diary, running) -> None:
+    """No new record arrives that would trigger a commit."""
     history = History("100")
     events = [history.create(), *(history.update() for _ in range(9))]
     with BrokerProcess() as process:
@@ -231,8 +239,7 @@ def test_a_log_that_ends_before_the_position_is_read_from_its_beginning(kafka, t
         wait_until(lambda: diary.has_all(events), "all effects")
 
 
-def test_a_commit_that_was_refused_is_made_again(consumer, topic) -> None:
-    """Unless the partition is another's by now."""
+def test_rejected_commit_is_repeated_for_partitions_that_are_still_assigned(consumer, topic) -> None:
     consumer._next = {(topic, 0): 5}
     refusal = KafkaError(KafkaError.REBALANCE_IN_PROGRESS)
     consumer._on_commit(refusal, [TopicPartition(topic, 0, 5), TopicPartition(topic, 1, 7)])
@@ -242,56 +249,56 @@ def test_a_commit_that_was_refused_is_made_again(consumer, topic) -> None:
     assert consumer._uncommitted == set()
 
 
-def test_one_commit_at_a_time_tells_where_things_stand_by_then(consumer, topic) -> None:
-    """While the coordinator moves, those that wait would be sent one by one."""
+def test_only_one_asynchronous_commit_is_in_flight_and_the_next_has_the_latest_offsets(consumer, topic) -> None:
+    """Otherwise librdkafka would queue commits while the coordinator moves, and then send them one by one."""
     sent: list[dict[int, int]] = []
 
     class Kafka:
         def commit(self, *, offsets: list[TopicPartition], asynchronous: bool) -> None:
             sent.append({p.partition: p.offset for p in offsets})
 
-    def stand(partition: int, offset: int, *, asynchronous: bool = True) -> None:
+    def commit_position(partition: int, offset: int, *, asynchronous: bool = True) -> None:
         consumer._next[topic, partition] = offset
         consumer._uncommitted.add((topic, partition))
         consumer._commit(Kafka(), consumer._next, asynchronous=asynchronous)
 
-    stand(0, 5)
-    stand(0, 6)
-    stand(1, 7)
+    commit_position(0, 5)
+    commit_position(0, 6)
+    commit_position(1, 7)
     assert sent == [{0: 5}]
     consumer._on_commit(None, [TopicPartition(topic, 0, 5)])
     consumer._commit(Kafka(), consumer._next, asynchronous=True)
     assert sent == [{0: 5}, {0: 6, 1: 7}]
-    # What is revoked is told at once, whatever is under way.
-    stand(1, 8, asynchronous=False)
+    # The synchronous commit on revocation is sent at once, even with another in flight.
+    commit_position(1, 8, asynchronous=False)
     assert sent[2:] == [{1: 8}]
 
 
-def test_an_emptied_projection_does_not_claim_to_know_all_before_it_does(
+def test_flushed_projection_is_not_reported_complete_before_it_has_caught_up(
     kafka, topic, name, own_valkey: ValkeyServer, diary_in, running
 ) -> None:
-    """Lists are asked from their origin meanwhile."""
+    """Until then, readers fetch their lists from the owning service."""
     diary = diary_in(own_valkey)
     events = posts(20)
     kafka.send(topic, *events)
     partitions = list(kafka.ends(topic))
     early = []
 
-    def look(envelope: Envelope) -> None:
+    def check_completeness(envelope: Envelope) -> None:
         if diary.store.read("article", []).has_seen_end(partitions):
             early.append(diary.taken(topic))
 
     with running(GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)), own_valkey.client() as client:
         wait_until(lambda: diary.store.read("article", []).has_seen_end(partitions), "the ends")
-        diary.before = look
+        diary.before = check_completeness
         client.flushall()
         wait_until(lambda: diary.taken(topic) == len(events), "all effects once more")
         wait_until(lambda: diary.store.read("article", []).has_seen_end(partitions), "the ends once more")
     assert early == []
 
 
-def test_steady_traffic_is_no_lag(kafka, topic, diary, consumer, running) -> None:
-    """While each fetch brings a record, the client never tells of an end."""
+def test_partition_ends_keep_being_recorded_under_steady_traffic(kafka, topic, diary, consumer, running) -> None:
+    """While each fetch returns a record, librdkafka never reports the end of the partition."""
     history, is_over = History("100"), threading.Event()
 
     def write() -> None:

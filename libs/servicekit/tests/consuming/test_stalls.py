@@ -1,4 +1,4 @@
-"""A consumer that makes no progress while it has lag is not ready."""
+"""Tests the detection of a stalled consumer, which has lag but makes no progress, and is then reported as not ready."""
 
 import threading
 
@@ -49,19 +49,19 @@ def test_one_unfinished_record_is_a_stall_although_others_advance(afterwards):
 
 @pytest.mark.full
 @pytest.mark.parametrize("trouble", ["hangs", "loops"])
-def test_a_consumer_that_is_stuck_is_not_ready_until_it_goes_on(kafka, topic, name, diary, running, settings, trouble):
+def test_stuck_consumer_is_not_ready_until_it_continues(kafka, topic, name, diary, running, settings, trouble):
     settings.CONSUMER_STALL_SECONDS = 2
-    is_mended, events = threading.Event(), posts(1)
+    is_fixed, events = threading.Event(), posts(1)
 
     def before(envelope):
-        if not is_mended.wait(60 if trouble == "hangs" else 0):
+        if not is_fixed.wait(60 if trouble == "hangs" else 0):
             raise PositionMoved("again")
 
     diary.before = before
     kafka.send(topic, *events)
     with running(consumer := GroupConsumer(kafka.bootstrap_servers, name, [topic], diary)):
         wait_until(lambda: f"s in {topic}-" in (consumer.problem() or ""), "the stall")
-        is_mended.set()
+        is_fixed.set()
         wait_until(lambda: diary.has_all(events) and consumer.problem() is None, "all effects, and no problem")
 
 
@@ -78,9 +78,9 @@ def test_an_idle_member_and_one_without_partitions_are_ready(kafka, name, diary,
     kafka.create(name, partitions=1)
     options = {"group.protocol": protocol} | ({"heartbeat.interval.ms": 100} if protocol == "classic" else {})
     both, clock = [GroupConsumer(kafka.bootstrap_servers, name, [name], diary, options) for _ in range(2)], Clock()
-    for one in both:
-        one._stalls = StallWatch(20, clock)
+    for member in both:
+        member._stalls = StallWatch(20, clock)
     with running(*both):
         wait_until(lambda: sorted(map(len, kafka.members(name).values())) == [0, 1], "a member without partitions")
         clock.now = 1000
-        wait_until(lambda: [one.problem() for one in both] == [None, None], "both to be ready")
+        wait_until(lambda: [member.problem() for member in both] == [None, None], "both to be ready")

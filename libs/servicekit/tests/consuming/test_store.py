@@ -1,4 +1,8 @@
-"""The projection's store, on a real Valkey: documents and positions change together or not at all."""
+"""Tests `ProjectionStore` on a real Valkey, where documents and the consumer's positions change in one transaction.
+
+A `Step` moves a partition's position from one offset to the next. `merge` changes a document without an event. A generation is
+one build of the projection; a rebuild fills a new one and swaps it in.
+"""
 
 import json
 import threading
@@ -33,7 +37,7 @@ def count(document: Document | None) -> Change:
     return Change({"count": (document or {"count": 0})["count"] + 1})
 
 
-def test_partitions_begin_at_0_and_stay_where_they_are(store: ProjectionStore) -> None:
+def test_new_partitions_start_at_0_and_known_ones_keep_their_position(store: ProjectionStore) -> None:
     assert store.positions([P0]) == {P0: None}
     assert store.begin([P0, (TOPIC, 1)]) == {P0: 0, (TOPIC, 1): 0}
     store.skip(step(0))
@@ -42,7 +46,7 @@ def test_partitions_begin_at_0_and_stay_where_they_are(store: ProjectionStore) -
     assert store.positions([]) == {}
 
 
-def test_an_effect_and_its_position_come_together(store: ProjectionStore) -> None:
+def test_apply_changes_the_document_and_the_position_together(store: ProjectionStore) -> None:
     store.begin([P0])
     store.apply(step(0), ARTICLE, "7", count, 1000)
     assert store.documents(ARTICLE, ["7", "8"]) == [{"count": 1}, None]
@@ -50,7 +54,7 @@ def test_an_effect_and_its_position_come_together(store: ProjectionStore) -> Non
 
 
 @pytest.mark.parametrize("expected", [0, 2])
-def test_from_another_position_nothing_is_applied(store: ProjectionStore, expected: int) -> None:
+def test_step_from_an_unexpected_position_is_rejected(store: ProjectionStore, expected: int) -> None:
     """Neither a record that was taken before nor one behind a gap."""
     store.begin([P0])
     store.apply(step(0), ARTICLE, "7", count, 1000)
@@ -61,21 +65,21 @@ def test_from_another_position_nothing_is_applied(store: ProjectionStore, expect
     assert store.begin([P0]) == {P0: 1}
 
 
-def test_without_a_position_nothing_is_applied(store: ProjectionStore) -> None:
-    """As after FLUSHALL: whoever went on would leave out all that was before."""
+def test_step_without_a_stored_position_is_rejected(store: ProjectionStore) -> None:
+    """This happens after FLUSHALL, when continuing would skip all earlier events."""
     with pytest.raises(PositionMoved):
         store.apply(step(0), ARTICLE, "7", count, 1000)
     assert store.documents(ARTICLE, ["7"]) == [None]
 
 
-def test_no_change_still_takes_the_step(store: ProjectionStore) -> None:
+def test_event_without_a_change_still_advances_the_position(store: ProjectionStore) -> None:
     store.begin([P0])
     store.apply(step(0), ARTICLE, "7", lambda document: None, 1000)
     assert store.documents(ARTICLE, ["7"]) == [None]
     assert store.begin([P0]) == {P0: 1}
 
 
-def test_a_failing_decision_changes_nothing(store: ProjectionStore) -> None:
+def test_exception_in_the_update_function_changes_nothing(store: ProjectionStore) -> None:
     def fail(document: Document | None) -> Change:
         raise ZeroDivisionError
 
@@ -85,7 +89,7 @@ def test_a_failing_decision_changes_nothing(store: ProjectionStore) -> None:
     assert store.begin([P0]) == {P0: 0}
 
 
-def test_one_record_in_two_consumers_has_one_effect(store: ProjectionStore) -> None:
+def test_record_applied_by_two_consumers_at_once_takes_effect_once(store: ProjectionStore) -> None:
     """A member that was thought dead and its successor apply the same records at the same time."""
     store.begin([P0])
     refused = []
@@ -107,7 +111,7 @@ def test_one_record_in_two_consumers_has_one_effect(store: ProjectionStore) -> N
     assert applied["count"] == store.begin([P0])[P0] == 100 - len(refused)
 
 
-def test_a_record_that_is_repeated_is_not_overtaken_by_the_next_ones(store: ProjectionStore) -> None:
+def test_replay_does_not_conflict_with_concurrent_position_changes(store: ProjectionStore) -> None:
     store.begin([P0])
     tried = []
 
@@ -120,8 +124,7 @@ def test_a_record_that_is_repeated_is_not_overtaken_by_the_next_ones(store: Proj
     assert len(tried) == 1 and store.documents(ARTICLE, ["7"]) == [{"count": 1}]
 
 
-def test_changes_apart_from_records_lose_nothing(store: ProjectionStore) -> None:
-    """An origin's answer and events meet on one document: neither overwrites the other."""
+def test_concurrent_merges_and_events_lose_no_update(store: ProjectionStore) -> None:
     store.begin([P0])
 
     def merge() -> None:
@@ -137,26 +140,25 @@ def test_changes_apart_from_records_lose_nothing(store: ProjectionStore) -> None
     assert store.begin([P0]) == {P0: 50}
 
 
-def test_a_merge_answers_what_is_there_afterwards(store: ProjectionStore) -> None:
+def test_merge_returns_the_resulting_document(store: ProjectionStore) -> None:
     assert store.merge(ARTICLE, "7", lambda document: None) is None
     assert store.merge(ARTICLE, "7", put(1)) == {"value": 1}
     assert store.merge(ARTICLE, "7", lambda document: None) == {"value": 1}
 
 
-def test_a_document_has_one_form(store: ProjectionStore, valkey_server: ValkeyServer, name: str) -> None:
-    """Whatever order its parts came in: rebuilt and live ones are compared byte by byte."""
+def test_documents_are_stored_as_canonical_json(store: ProjectionStore, valkey_server: ValkeyServer, name: str) -> None:
+    """The order of the keys must not matter, because rebuilt and live documents are compared byte by byte."""
     store.merge(ARTICLE, "7", lambda document: Change({"b": 1, "a": {"d": "글", "c": 2}}))
     store.merge(ARTICLE, "8", lambda document: Change({"a": {"c": 2, "d": "글"}, "b": 1}))
     with valkey_server.client() as client:
-        texts = [client.get(f"{name}:2.1:document:article:{one}") for one in ("7", "8")]
+        texts = [client.get(f"{name}:2.1:document:article:{article_id}") for article_id in ("7", "8")]
     assert texts[0] == texts[1] == '{"a":{"c":2,"d":"글"},"b":1}'
     assert json.loads(texts[0]) == store.documents(ARTICLE, ["7"])[0]
 
 
-def test_indexes_list_the_newest_first_page_by_page(store: ProjectionStore) -> None:
-    """Ids of any length, in the order of numbers."""
-    for one in ("9", "10", "999", "1000", "9223372036854775807"):
-        store.merge(ARTICLE, one, put(1, {"board:1": 0}))
+def test_index_pages_are_ordered_by_descending_numeric_id(store: ProjectionStore) -> None:
+    for article_id in ("9", "10", "999", "1000", "9223372036854775807"):
+        store.merge(ARTICLE, article_id, put(1, {"board:1": 0}))
     assert listed(store, Ranking("board:1", 2, before=None)) == ["9223372036854775807", "1000"]
     assert listed(store, Ranking("board:1", 2, before="1000")) == ["999", "10"]
     assert listed(store, Ranking("board:1", 2, before="10")) == ["9"]
@@ -165,16 +167,16 @@ def test_indexes_list_the_newest_first_page_by_page(store: ProjectionStore) -> N
     assert listed(store, Ranking("board:2", 2, before=None)) == []
 
 
-def test_the_best_come_first_and_of_equals_the_newer(store: ProjectionStore) -> None:
-    for one, score in (("9", 5), ("10", 5), ("11", 2), ("12", 7)):
-        store.merge(ARTICLE, one, put(1, {"day": score}))
+def test_index_is_ordered_by_score_and_then_by_descending_id(store: ProjectionStore) -> None:
+    for article_id, score in (("9", 5), ("10", 5), ("11", 2), ("12", 7)):
+        store.merge(ARTICLE, article_id, put(1, {"day": score}))
     assert listed(store, Ranking("day", 10)) == ["12", "10", "9", "11"]
     assert listed(store, Ranking("day", 2)) == ["12", "10"]
     store.merge(ARTICLE, "12", put(1, {"day": None}))
     assert listed(store, Ranking("day", 2)) == ["10", "9"]
 
 
-def test_the_end_is_seen_when_all_partitions_have_been(store: ProjectionStore) -> None:
+def test_end_counts_as_reached_only_when_all_partitions_are_marked(store: ProjectionStore) -> None:
     both = [P0, (TOPIC, 1)]
     assert not store.read(ARTICLE, []).has_seen_end(both)
     store.mark_ends([P0])
@@ -198,7 +200,7 @@ def test_the_age_is_that_of_the_last_applied_event(store: ProjectionStore) -> No
     assert store.read(ARTICLE, []).age_ms() == 0
 
 
-def test_a_new_generation_is_apart_until_it_is_swapped_in(store: ProjectionStore) -> None:
+def test_new_generation_is_invisible_until_it_is_swapped_in(store: ProjectionStore) -> None:
     store.begin([P0])
     store.apply(step(0), ARTICLE, "7", put("live", {"board:1": 0}), 1000)
     built = store.next_generation()
@@ -214,7 +216,7 @@ def test_a_new_generation_is_apart_until_it_is_swapped_in(store: ProjectionStore
     assert store.generation(before).documents(ARTICLE, ["7"]) == [None]
 
 
-def test_after_a_swap_the_live_consumer_hears_that_it_stands_elsewhere(store: ProjectionStore) -> None:
+def test_step_after_a_swap_raises_position_moved(store: ProjectionStore) -> None:
     store.begin([P0])
     store.apply(step(0), ARTICLE, "7", count, 1000)
     built = store.next_generation()
@@ -224,8 +226,7 @@ def test_after_a_swap_the_live_consumer_hears_that_it_stands_elsewhere(store: Pr
         store.apply(step(1), ARTICLE, "7", count, 1000)
 
 
-def test_a_swap_in_the_middle_of_a_transaction_sends_it_to_the_new_one(store: ProjectionStore) -> None:
-    """What was decided on the old generation is decided again on the new one."""
+def test_swap_during_a_transaction_retries_it_on_the_new_generation(store: ProjectionStore) -> None:
     store.begin([P0])
     built = store.next_generation()
     built.begin([P0])
@@ -244,7 +245,7 @@ def test_a_swap_in_the_middle_of_a_transaction_sends_it_to_the_new_one(store: Pr
     assert store.generation(Generation(2, 1)).documents(ARTICLE, ["7"]) == [None]
 
 
-def test_a_generation_that_was_left_half_built_is_no_part_of_the_next(store: ProjectionStore) -> None:
+def test_next_generation_does_not_inherit_a_half_built_one(store: ProjectionStore) -> None:
     left = store.next_generation()
     left.begin([P0])
     left.merge(ARTICLE, "7", put("left"))
@@ -254,9 +255,7 @@ def test_a_generation_that_was_left_half_built_is_no_part_of_the_next(store: Pro
 
 
 @pytest.mark.full
-def test_clearing_takes_all_of_a_generation_and_nothing_else(
-    store: ProjectionStore, valkey_server: ValkeyServer, name: str
-) -> None:
+def test_clear_deletes_only_the_keys_of_its_generation(store: ProjectionStore, valkey_server: ValkeyServer, name: str) -> None:
     store.merge(ARTICLE, "7", put("live"))
     built = store.next_generation()
     for number in range(1200):
@@ -277,7 +276,7 @@ def test_a_scan_finds_every_document_of_the_live_generation(store: ProjectionSto
     assert set(found) == {str(number + 1) for number in range(50)}
 
 
-def test_a_document_that_is_elsewhere_in_an_index_is_found(store: ProjectionStore) -> None:
+def test_misplaced_finds_a_document_with_a_wrong_index_score(store: ProjectionStore) -> None:
     store.merge(ARTICLE, "7", put("a", {"day": 3, "hidden": None}))
     right, wrong = Change({"value": "a"}, {"day": 3, "hidden": None}), Change({"value": "a"}, {"day": 4})
     assert store.misplaced(ARTICLE, {"7": right}) == set()
@@ -287,7 +286,7 @@ def test_a_document_that_is_elsewhere_in_an_index_is_found(store: ProjectionStor
     assert store.misplaced(ARTICLE, {}) == set()
 
 
-def test_a_note_outlives_the_generations(store: ProjectionStore) -> None:
+def test_metadata_survives_a_change_of_generation(store: ProjectionStore) -> None:
     assert store.noted("page") is None
     store.note("page", {"number": 5})
     store.next_generation().swap()
@@ -295,7 +294,7 @@ def test_a_note_outlives_the_generations(store: ProjectionStore) -> None:
     assert store.noted("page") == {"number": 5}
 
 
-def test_news_are_published_with_the_event(valkey_server: ValkeyServer, name: str) -> None:
+def test_update_is_published_for_each_event_of_the_live_generation(valkey_server: ValkeyServer, name: str) -> None:
     """Once for each event, whether or not it changed anything, and not while a generation is built."""
     store = ProjectionStore(connect(valkey_server.url), name, tell=lambda document: document if "value" in document else None)
     with valkey_server.client() as client, client.pubsub() as subscription:
@@ -314,7 +313,7 @@ def test_news_are_published_with_the_event(valkey_server: ValkeyServer, name: st
         assert list(heard) == ['{"id":"7","value":1}'] * 2
 
 
-def test_a_valkey_that_is_gone_is_a_dependency_that_is_down(own_valkey: ValkeyServer, name: str) -> None:
+def test_every_method_raises_dependency_down_while_valkey_is_down(own_valkey: ValkeyServer, name: str) -> None:
     store = ProjectionStore(connect(own_valkey.url), name)
     store.begin([P0])
     own_valkey.kill()

@@ -1,11 +1,11 @@
-"""A projection's topic that is deleted, created in another shape, or replaced."""
+"""Tests `TopicWatch`, which notices that a projection's topic is missing, has too few partitions, or was recreated."""
 
 from servicekit.consuming.positions import Step
 from servicekit.consuming.topic_watch import TopicWatch
 from servicekit.consuming.topics import Topics
 
 
-def test_it_is_named_while_it_is_wrong_and_read_again_when_it_is_new(kafka, topic, store) -> None:
+def test_missing_or_too_small_topic_is_reported_and_a_recreated_one_is_rewound(kafka, topic, store) -> None:
     partitions = [(topic, number) for number in range(3)]
     watch = TopicWatch(Topics(kafka.bootstrap_servers, "a test"), partitions, store)
     store.begin(partitions)

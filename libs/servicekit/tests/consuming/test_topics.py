@@ -1,4 +1,4 @@
-"""The offsets of partitions, as admin clients that live as long as a worker report them."""
+"""Tests that long-lived admin clients report offsets and consumer lag correctly after brokers were killed and restarted."""
 
 from contextlib import suppress
 

@@ -1,4 +1,4 @@
-"""`migrate` in several replicas at once."""
+"""Tests the lock that lets several replicas run `manage.py migrate` at the same time."""
 
 import io
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +11,7 @@ from service_suite import Database
 from servicekit.db.management.commands import migrate
 
 
-def test_only_one_runs_and_a_failure_frees_the_lock(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_second_migrate_waits_for_the_lock_and_a_failure_releases_it(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     output = io.StringIO()
 
     def second() -> None:

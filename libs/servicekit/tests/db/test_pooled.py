@@ -1,4 +1,4 @@
-"""Transaction pooling on a real PostgreSQL."""
+"""Tests the connection pool on a real PostgreSQL. A thread holds a connection only during a transaction or for a cursor."""
 
 import threading
 from collections.abc import Iterator
@@ -60,7 +60,7 @@ def test_a_transaction_or_a_cursor_keeps_its_connection(pool: Any) -> None:
             assert other.submit(session).result() == ours
 
 
-def test_a_connection_that_the_server_has_closed_costs_no_query(database: Database) -> None:
+def test_connection_closed_by_the_server_is_replaced_without_an_error(database: Database) -> None:
     first = session()
     with psycopg.connect(database.url) as administrator:
         administrator.execute("SELECT pg_terminate_backend(%s, 60000)", [first])

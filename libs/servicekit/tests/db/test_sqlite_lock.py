@@ -1,4 +1,4 @@
-"""Writers of an SQLite database come one after the other."""
+"""Tests the file lock on which the writers of an SQLite database queue."""
 
 import fcntl
 import threading
@@ -14,7 +14,7 @@ from waiting import wait_until
 
 @pytest.fixture
 def queue(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The file in which writers of this database wait."""
+    """The lock file of the test's database."""
     monkeypatch.setitem(connection.settings_dict, "NAME", str(tmp_path / "db.sqlite3"))
     return tmp_path / "db.sqlite3-turn"
 
@@ -28,7 +28,7 @@ def is_taken(queue: Path) -> bool:
     return False
 
 
-def test_a_turn_lasts_as_long_as_its_transaction(queue: Path) -> None:
+def test_lock_is_held_until_the_block_ends(queue: Path) -> None:
     with write_lock():
         assert is_taken(queue)
     assert not is_taken(queue)
@@ -37,19 +37,19 @@ def test_a_turn_lasts_as_long_as_its_transaction(queue: Path) -> None:
     assert not is_taken(queue)
 
 
-def test_where_nobody_can_queue_the_database_decides(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lock_is_skipped_if_its_file_cannot_be_created(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(connection.settings_dict, "NAME", str(queue.parent / "missing" / "db.sqlite3"))
     with write_lock():
         assert list(queue.parent.iterdir()) == []
 
 
 @pytest.mark.django_db
-def test_a_transaction_within_another_waits_for_nobody(queue: Path) -> None:
+def test_lock_is_skipped_inside_a_transaction(queue: Path) -> None:
     with transaction.atomic(), write_lock():
         assert not queue.exists()
 
 
-def test_a_writer_waits_for_its_turn_and_then_has_it(queue: Path) -> None:
+def test_writer_waits_for_the_lock_and_then_holds_it(queue: Path) -> None:
     with queue.open("a") as other:
         fcntl.flock(other, fcntl.LOCK_EX)
         threading.Timer(0.05, fcntl.flock, (other, fcntl.LOCK_UN)).start()
@@ -59,7 +59,7 @@ def test_a_writer_waits_for_its_turn_and_then_has_it(queue: Path) -> None:
 
 
 @pytest.mark.full
-def test_the_wait_has_a_bound_and_nobody_joins_a_queue_that_is_stuck(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wait_times_out_and_later_writers_fail_at_once(queue: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sqlite_lock, "WAIT_SECONDS", 0.2)
 
     def waiters() -> int:

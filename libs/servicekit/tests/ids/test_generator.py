@@ -1,4 +1,4 @@
-"""Ids: unique over threads and processes, growing, and none when it is not certain that they are."""
+"""Tests the snowflake id generator: ids increase and are unique, and none is issued while uniqueness is uncertain."""
 
 import os
 import subprocess
@@ -28,7 +28,7 @@ START_MS = EPOCH_MS + 1_000_000
 
 
 class Leases:
-    """Numbers that are given out as told; renewing fails as told."""
+    """A fake of the worker number leases, whose results and failures the test controls."""
 
     def __init__(self) -> None:
         self.free: Iterator[int | None] = count(5)
@@ -77,14 +77,14 @@ def parts(made: int) -> tuple[int, int, int]:
     return (made >> 22) + EPOCH_MS, made >> 12 & 1023, made & SEQUENCE_MAX
 
 
-def test_an_id_says_when_and_by_whom_it_was_made(generator: Generator, clock: Clock) -> None:
+def test_id_contains_its_time_worker_number_and_sequence(generator: Generator, clock: Clock) -> None:
     assert parts(generator.next_id()) == (START_MS, 5, 0)
     assert parts(generator.next_id()) == (START_MS, 5, 1)
     clock.now += 1
     assert parts(generator.next_id()) == (START_MS + 1, 5, 0)
 
 
-def test_a_clock_that_goes_back_stops_it_until_it_has_caught_up(generator: Generator, clock: Clock) -> None:
+def test_generator_raises_until_a_clock_that_went_back_has_caught_up(generator: Generator, clock: Clock) -> None:
     last = generator.next_id()
     clock.now -= 40
     for _ in range(3):
@@ -94,7 +94,7 @@ def test_a_clock_that_goes_back_stops_it_until_it_has_caught_up(generator: Gener
     assert generator.next_id() > last
 
 
-def test_a_full_millisecond_is_waited_out(numbers: Leases) -> None:
+def test_generator_waits_for_the_next_millisecond_when_the_sequence_is_exhausted(numbers: Leases) -> None:
     times = iter([*[START_MS] * (SEQUENCE_MAX + 1), START_MS, START_MS, START_MS, START_MS + 1])
     generator = Generator(lambda: next(times), numbers.take, numbers.renew)
     made = [generator.next_id() for _ in range(SEQUENCE_MAX + 2)]
@@ -103,7 +103,7 @@ def test_a_full_millisecond_is_waited_out(numbers: Leases) -> None:
     assert made == sorted(set(made))
 
 
-def test_a_clock_that_goes_back_within_a_full_millisecond_stops_it_too(numbers: Leases) -> None:
+def test_clock_going_back_while_the_sequence_is_exhausted_raises(numbers: Leases) -> None:
     times = iter([*[START_MS] * (SEQUENCE_MAX + 2), START_MS - 7, START_MS])
     generator = Generator(lambda: next(times), numbers.take, numbers.renew)
     for _ in range(SEQUENCE_MAX + 1):
@@ -122,14 +122,16 @@ def test_the_lease_is_renewed_long_before_it_ends(generator: Generator, clock: C
     )
 
 
-def test_a_lost_lease_means_another_number(generator: Generator, clock: Clock, numbers: Leases) -> None:
+def test_lost_lease_is_replaced_by_a_new_worker_number(generator: Generator, clock: Clock, numbers: Leases) -> None:
     assert parts(generator.next_id())[1] == 5
     numbers.renews = False
     clock.now += leases.LEASE_MS
     assert parts(generator.next_id())[1] == 6
 
 
-def test_without_the_database_it_goes_on_until_the_lease_ends(generator: Generator, clock: Clock, numbers: Leases) -> None:
+def test_generator_works_without_the_database_until_the_lease_expires(
+    generator: Generator, clock: Clock, numbers: Leases
+) -> None:
     generator.next_id()
     numbers.down = OperationalError("no route to host")
     clock.now += leases.LEASE_MS - 1
@@ -148,22 +150,22 @@ def test_when_all_numbers_are_leased_there_are_no_ids(generator: Generator, numb
         generator.next_id()
 
 
-def test_the_caller_may_ask_again() -> None:
+def test_generator_errors_count_as_temporarily_unavailable() -> None:
     assert issubclass(ClockWentBack, IdsUnavailable)
     assert issubclass(LeaseLost, IdsUnavailable)
     assert issubclass(IdsUnavailable, Unavailable)
 
 
-def test_threads_get_different_ids_and_each_its_own_in_order(database: Database) -> None:
+def test_threads_get_unique_increasing_ids(database: Database) -> None:
     per_thread: list[list[int]] = [[] for _ in range(8)]
 
-    def make(mine: list[int]) -> None:
-        mine.extend(next_id() for _ in range(2000))
+    def make(thread_ids: list[int]) -> None:
+        thread_ids.extend(next_id() for _ in range(2000))
 
-    at_once([lambda mine=mine: make(mine) for mine in per_thread])
-    made = [one for mine in per_thread for one in mine]
+    at_once([lambda thread_ids=thread_ids: make(thread_ids) for thread_ids in per_thread])
+    made = [snowflake for thread_ids in per_thread for snowflake in thread_ids]
     assert len(made) == len(set(made)) == 16_000
-    assert all(mine == sorted(mine) for mine in per_thread)
+    assert all(thread_ids == sorted(thread_ids) for thread_ids in per_thread)
     assert WorkerLease.objects.count() == 1
 
 
@@ -180,5 +182,5 @@ def test_processes_get_different_ids(database: Database) -> None:
     assert [process.returncode for process in processes] == [0, 0, 0, 0]
     made = [int(text) for output in outputs for text in output]
     assert len(made) == len(set(made)) == 12_000
-    assert {parts(one)[1] for one in made} == set(WorkerLease.objects.values_list("number", flat=True))
+    assert {parts(snowflake)[1] for snowflake in made} == set(WorkerLease.objects.values_list("number", flat=True))
     assert WorkerLease.objects.count() == 4

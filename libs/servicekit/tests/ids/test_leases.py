@@ -1,4 +1,4 @@
-"""A worker number has one holder at a time."""
+"""Tests the database leases on the worker numbers of snowflake ids. A number has one holder at a time."""
 
 import uuid
 
@@ -24,25 +24,25 @@ def test_a_number_is_free_again_only_after_its_lease() -> None:
     assert not leases.renew(0, first, NOW_MS + leases.LEASE_MS + 2)
 
 
-def test_a_lease_is_renewed_while_it_holds() -> None:
+def test_lease_can_be_renewed_before_it_expires() -> None:
     holder = uuid.uuid4()
     assert leases.take(holder, NOW_MS) == 0
     assert leases.renew(0, holder, NOW_MS + leases.LEASE_MS)
     assert leases.take(uuid.uuid4(), NOW_MS + leases.LEASE_MS * 2) == 1
 
 
-def test_a_lease_that_is_over_is_not_renewed_even_if_nobody_took_it() -> None:
+def test_expired_lease_is_not_renewed_even_if_nobody_took_it() -> None:
     holder = uuid.uuid4()
     assert leases.take(holder, NOW_MS) == 0
     assert not leases.renew(0, holder, NOW_MS + leases.LEASE_MS + 1)
 
 
-def test_another_holder_renews_nothing() -> None:
+def test_another_holder_cannot_renew_a_lease() -> None:
     assert leases.take(uuid.uuid4(), NOW_MS) == 0
     assert not leases.renew(0, uuid.uuid4(), NOW_MS)
 
 
-def test_when_all_are_taken_there_is_none() -> None:
+def test_take_returns_none_when_all_numbers_are_leased() -> None:
     WorkerLease.objects.bulk_create(
         WorkerLease(number=number, holder=uuid.uuid4(), expires_ms=NOW_MS) for number in range(leases.NUMBERS)
     )
@@ -52,7 +52,7 @@ def test_when_all_are_taken_there_is_none() -> None:
 
 @pytest.mark.parametrize("expired", [0, 3, 12])
 @pytest.mark.full
-def test_many_at_once_never_share(expired: int, database: Database) -> None:
+def test_concurrent_holders_never_get_the_same_number(expired: int, database: Database) -> None:
     WorkerLease.objects.bulk_create(
         WorkerLease(number=number, holder=uuid.uuid4(), expires_ms=NOW_MS - 1) for number in range(expired)
     )

@@ -1,4 +1,7 @@
-"""Handlers as Django teams write them either take effect once, or fail so that the consumer can count it."""
+"""Tests the inbox with handlers that use common Django patterns: caught database errors, async code, routers and replicas.
+
+Each handler must either take effect exactly once, or fail with an exception so that the consumer can retry it.
+"""
 
 import asyncio
 import functools
@@ -101,7 +104,7 @@ async def is_cancelled(event):
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("habit", "told"),
+    ("faulty_handler", "message"),
     [
         (catches_integrity_error, "catches_integrity_error returned, but left its transaction marked for rollback"),
         (catches_it_in_a_coroutine, "marked for rollback"),
@@ -111,19 +114,19 @@ async def is_cancelled(event):
         (rolls_back_and_goes_on, "rolled back"),
         (lambda event: sys.exit(0), "SystemExit"),
         (is_cancelled, "CancelledError"),
-        (lambda event: (one for one in ()), "is a generator"),
+        (lambda event: (value for value in ()), "is a generator"),
     ],
 )
-def test_a_handler_that_returns_without_its_effect_has_failed(shop, habit, told):
+def test_handler_that_returns_without_committing_its_work_raises_handler_failed(shop, faulty_handler, message):
     shop.on(add)
-    shop.on(habit)
-    with pytest.raises(HandlerFailed, match=told):
+    shop.on(faulty_handler)
+    with pytest.raises(HandlerFailed, match=message):
         shop.deliver(joined("ada"))
     assert (customers(), shop.position(), ConsumedEvent.objects.count()) == ([], 0, 0)
 
 
 @on_postgresql
-def test_a_caught_error_of_raw_sql_is_a_failure(shop):
+def test_caught_raw_sql_error_raises_handler_failed(shop):
     def handler(event):
         add(event)
         with suppress(DatabaseError):
@@ -204,7 +207,7 @@ def test_an_async_handler_runs_in_the_transaction_of_its_event(shop, handler):
 
 
 @on_sqlite
-def test_what_cannot_be_a_handler_is_refused_when_it_is_registered(shop):
+def test_invalid_handler_is_rejected_at_registration(shop):
     def generator(event):
         yield
 
@@ -294,7 +297,7 @@ def second_database(database):
 
 @on_postgresql
 @pytest.mark.parametrize("catches", [False, True])
-def test_a_second_database_reconnects(shop, second_database, catches):
+def test_second_database_reconnects_after_its_connection_was_terminated(shop, second_database, catches):
     second, counts = second_database(), []
 
     def handler(event):

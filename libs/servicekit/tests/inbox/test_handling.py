@@ -1,4 +1,4 @@
-"""An event has its effect once, or it is as if it had never come."""
+"""Tests the inbox, which commits a handler's writes, the event's id and the consumer's position in one transaction."""
 
 import itertools
 from collections.abc import Callable
@@ -25,7 +25,7 @@ _numbers = itertools.count(1)
 
 
 def placed() -> Envelope:
-    """An event of a type that nobody has described."""
+    """Return a new event of a type that has no schema."""
     return Envelope(
         id=f"event-{next(_numbers)}",
         source="shop",
@@ -41,7 +41,7 @@ def placed() -> Envelope:
 
 
 def pack(event: Envelope) -> None:
-    """Its effect is a row: an event that follows from the one it is given."""
+    """A handler whose effect is one row in the outbox."""
     publish(NewEvent("parcel.packed", event.subject, event.data, topic="parcels"))
 
 
@@ -55,7 +55,7 @@ def effects() -> int:
     return OutboxEvent.objects.count()
 
 
-def test_effect_position_and_id_are_there_together() -> None:
+def test_handler_writes_position_and_event_id_are_committed_together() -> None:
     inbox, event = inbox_of(pack), placed()
     inbox.apply(Step(*PLACE, 0, 1), event)
     assert [decode(bytes(row.value), {"parcel.packed"}).data for row in OutboxEvent.objects.all()] == [{"item": "tea"}]
@@ -63,7 +63,7 @@ def test_effect_position_and_id_are_there_together() -> None:
     assert ConsumedEvent.objects.get().event_id == event.id
 
 
-def test_a_function_that_fails_leaves_nothing_of_itself_or_of_those_before_it() -> None:
+def test_failing_handler_rolls_back_itself_and_earlier_handlers() -> None:
     def fail(event: Envelope) -> None:
         raise ZeroDivisionError
 
@@ -82,7 +82,7 @@ def test_an_event_that_was_sent_twice_has_one_effect() -> None:
 
 
 def test_a_record_that_is_read_again_has_no_effect() -> None:
-    """Also when its event is as good as new, because ids are not kept for ever."""
+    """The position alone protects against it, which matters because event ids are not kept forever."""
     inbox = inbox_of(pack)
     inbox.apply(Step(*PLACE, 0, 1), placed())
     with pytest.raises(PositionMoved):
@@ -90,7 +90,7 @@ def test_a_record_that_is_read_again_has_no_effect() -> None:
     assert effects() == 1
 
 
-def test_of_two_workers_that_both_have_a_record_one_takes_it() -> None:
+def test_only_one_of_several_workers_applies_the_same_record() -> None:
     """As when one slept for so long that its partitions were given to the other."""
     inbox, event = inbox_of(pack), placed()
     moved: list[str] = []
@@ -105,8 +105,7 @@ def test_of_two_workers_that_both_have_a_record_one_takes_it() -> None:
     assert (effects(), len(moved)) == (1, 3)
 
 
-def test_a_database_that_does_not_answer_is_waited_for() -> None:
-    """It is no reason to give the event up."""
+def test_database_outage_raises_dependency_down_and_the_event_is_retried() -> None:
     answers = iter([False, True])
 
     def shaky(event: Envelope) -> None:
@@ -121,7 +120,7 @@ def test_a_database_that_does_not_answer_is_waited_for() -> None:
     assert effects() == 1
 
 
-def test_a_wrong_name_in_a_statement_is_no_database_that_is_down() -> None:
+def test_wrong_column_name_is_not_treated_as_an_outage() -> None:
     def misspell(event: Envelope) -> None:
         raise OperationalError("no such column: ordr")
 
@@ -153,8 +152,7 @@ def running(*statements: str) -> Callable[[Envelope], None]:
     ],
     indirect=["database"],
 )
-def test_an_error_that_the_event_causes_is_its_failure(statements: list[str]) -> None:
-    """Although the drivers call it an error of operation."""
+def test_operational_error_caused_by_the_event_is_not_treated_as_an_outage(statements: list[str]) -> None:
     with pytest.raises(OperationalError):
         inbox_of(running(*statements)).apply(Step(*PLACE, 0, 1), placed())
 
@@ -171,7 +169,7 @@ def test_an_error_that_the_event_causes_is_its_failure(statements: list[str]) ->
     ],
     indirect=["database"],
 )
-def test_an_outage_is_told_by_its_code(statements: list[str]) -> None:
+def test_outage_is_recognized_by_its_error_code(statements: list[str]) -> None:
     inbox, event = inbox_of(running(*statements)), placed()
     with pytest.raises(DependencyDown):
         inbox.apply(Step(*PLACE, 0, 1), event)
@@ -189,7 +187,7 @@ def test_an_id_is_unique_only_within_its_source() -> None:
     assert effects() == 3
 
 
-def test_functions_are_registered_by_type_and_topic(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_handlers_are_registered_by_type_and_topic(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(handling, "_handlers", {})
     monkeypatch.setattr(handling, "_topics", set())
     assert make_consumer() is None
@@ -202,7 +200,7 @@ def test_functions_are_registered_by_type_and_topic(monkeypatch: pytest.MonkeyPa
     assert consumer.name == "consumer of sample_service-inbox"
 
 
-def test_only_the_services_of_the_board_need_all_topics(monkeypatch: pytest.MonkeyPatch, settings) -> None:
+def test_consumer_needs_all_topics_only_with_the_setting(monkeypatch: pytest.MonkeyPatch, settings) -> None:
     monkeypatch.setattr(handling, "_topics", {"orders"})
     monkeypatch.setattr(handling, "GroupConsumer", lambda *_, needs_all_topics, **__: needs_all_topics)
     assert make_consumer() is True
@@ -210,7 +208,7 @@ def test_only_the_services_of_the_board_need_all_topics(monkeypatch: pytest.Monk
     assert make_consumer() is False
 
 
-def test_a_batch_takes_each_event_once_also_one_that_it_has_twice_or_that_came_before() -> None:
+def test_batch_handles_each_event_once_despite_duplicates() -> None:
     taken: list[Envelope] = []
     inbox, (first, second, third, fourth) = BatchInbox({"order.placed": [taken.append]}), [placed() for _ in range(4)]
     of_another_source = replace(first, source="another")

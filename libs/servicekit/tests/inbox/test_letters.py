@@ -28,7 +28,7 @@ def letter(offset: int, headers: dict[str, bytes | None] = HEADERS, **changes: A
 
 
 class Kafka:
-    """The letters have the offsets 3 and 4. Each poll takes five seconds, and returns the next of `polled`."""
+    """A fake Kafka with dead letters at the offsets 3 and 4. Each poll takes five seconds, and returns the next of `polled`."""
 
     def __init__(self) -> None:
         self.polled = [letter(3), None, letter(4, {"dlt.value": b"", "other": None}, key=None, value=None)]
@@ -98,7 +98,7 @@ def test_a_letter_that_no_handler_takes_from_its_topic_stays_open(kafka: Kafka) 
     )
 
 
-def test_reading_ends_at_the_end_of_the_partition_at_an_error_or_after_fifteen_silent_seconds(kafka: Kafka) -> None:
+def test_reading_stops_at_the_partition_end_at_an_error_or_after_a_timeout(kafka: Kafka) -> None:
     silence = [None] * 3
     kafka.polled = [*silence, letter(3), *silence, letter(5, error=KafkaError(KafkaError._PARTITION_EOF))]
     assert kafka.command()[-1] == "open dead letters: 1"

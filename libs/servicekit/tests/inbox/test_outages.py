@@ -1,4 +1,4 @@
-"""Which database errors the inbox waits out, by the codes that SQLite and PostgreSQL document."""
+"""Tests which database errors the inbox treats as a temporary outage, by the error codes of SQLite and PostgreSQL."""
 
 import sqlite3
 from unittest.mock import Mock
@@ -16,7 +16,7 @@ def caused_by(kind: type[Exception], **code: str) -> Error:
     return error
 
 
-def test_sqlite_is_waited_for_while_it_is_locked_full_or_unreadable() -> None:
+def test_locked_full_or_unreadable_sqlite_is_an_outage() -> None:
     passing = ["BUSY", "LOCKED", "FULL", "IOERR_WRITE", "CANTOPEN", "READONLY_DBMOVED", "PROTOCOL", "CORRUPT", "NOTADB"]
     errors = {name: caused_by(sqlite3.Error, sqlite_errorname=f"SQLITE_{name}") for name in [*passing, "ERROR", "TOOBIG"]}
     assert [name for name, error in errors.items() if is_outage(error, of_handler=True)] == passing

@@ -1,4 +1,4 @@
-"""Positions in tables."""
+"""Tests the tables in which the inbox stores its Kafka positions and the ids of handled events."""
 
 from datetime import timedelta
 
@@ -12,7 +12,7 @@ from servicekit.inbox.positions import KEEP, TablePositions
 pytestmark = pytest.mark.usefixtures("database")
 
 
-def test_they_begin_at_0_and_stay_where_they_are() -> None:
+def test_positions_start_at_0_and_advance_by_compare_and_set() -> None:
     first, second = ("orders", 0), ("orders", 1)
     stored = TablePositions()
     assert stored.positions([first]) == {first: None}
@@ -23,7 +23,7 @@ def test_they_begin_at_0_and_stay_where_they_are() -> None:
         stored.skip(Step(*first, 0, 5))
 
 
-def test_ids_are_kept_for_a_month() -> None:
+def test_event_ids_are_pruned_after_a_month() -> None:
     stored = TablePositions()
     for event_id, age in (("old", KEEP + timedelta(hours=1)), ("young", KEEP - timedelta(hours=1))):
         ConsumedEvent.objects.create(event_id=event_id)

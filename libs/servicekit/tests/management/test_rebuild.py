@@ -1,9 +1,9 @@
-"""`manage.py rebuild`, where there is nothing to rebuild. Building is tested with `consuming.rebuild`."""
+"""Tests the error of `manage.py rebuild` without a projection. `consuming/test_rebuild.py` tests the rebuild itself."""
 
 import pytest
 from django.core.management import CommandError, call_command
 
 
-def test_a_service_without_a_projection_says_so() -> None:
+def test_rebuild_command_fails_for_a_service_without_a_projection() -> None:
     with pytest.raises(CommandError, match="sample_service has no projection"):
         call_command("rebuild")

@@ -1,4 +1,4 @@
-"""`manage.py wait_for_setup` ends when the migrations and the topics are there, and makes neither."""
+"""Tests that `manage.py wait_for_setup` waits until another process has applied the migrations and created the topics."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -14,7 +14,9 @@ from tinykraft.testing import Cluster
 pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
 
 
-def test_it_waits_until_another_process_has_migrated(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_command_waits_until_another_process_has_migrated(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     recorder, migration = MigrationRecorder(connection), ("servicekit_erasing", "0001_vacuum")
     recorder.record_unapplied(*migration)
     with pytest.raises(CommandError, match="gave up after 0 s of waiting for the migration servicekit_erasing"):
@@ -26,7 +28,7 @@ def test_it_waits_until_another_process_has_migrated(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.full
-def test_it_waits_for_every_topic(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_command_waits_for_every_topic(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wait_for_setup, "REQUEST_SECONDS", 60)
     with Cluster(1) as cluster:
         settings.KAFKA_BOOTSTRAP_SERVERS = cluster.bootstrap_servers

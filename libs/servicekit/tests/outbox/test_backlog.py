@@ -1,4 +1,4 @@
-"""What the outbox says of itself: how much waits, and when an event was written and sent; never what it says."""
+"""Tests the monitoring queries of the outbox: the number and age of unsent events, and the recent events of a key."""
 
 import pytest
 from django.db import transaction
@@ -15,7 +15,7 @@ def write(key: str) -> None:
         publish(NewEvent("order.placed", key, {"item": "tea"}, topic="orders"))
 
 
-def test_what_waits_and_since_when() -> None:
+def test_waiting_returns_the_count_and_the_oldest_time_of_unsent_events() -> None:
     assert backlog.waiting() == backlog.Waiting(0, None)
     for key in ("7", "8", "9"):
         write(key)
@@ -25,7 +25,7 @@ def test_what_waits_and_since_when() -> None:
     assert backlog.waiting() == backlog.Waiting(2, second.created_at)
 
 
-def test_the_latest_events_of_a_key(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_events_of_a_key_are_searched_only_among_the_latest_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     for key in ("7", "8", "7", "7"):
         write(key)
     rows = list(OutboxEvent.objects.filter(key="7").order_by("id"))

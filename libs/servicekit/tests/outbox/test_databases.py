@@ -1,4 +1,4 @@
-"""With several databases an event is atomic with the rows of the one that it is published on, and no replica is read."""
+"""Tests the outbox with several databases: an event commits with the rows of its database, and no replica is read."""
 
 import sqlite3
 import threading
@@ -37,7 +37,7 @@ request_state = threading.local()
 
 
 class ReplicaRouter:
-    """That of Django's documentation, which allows migrations everywhere."""
+    """The primary/replica router from Django's documentation."""
 
     def db_for_read(self, model: Any, **hints: Any) -> str:
         return "replica"
@@ -107,7 +107,7 @@ def test_no_query_goes_to_a_replica(copy: Copy, settings: Any) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("named_by", ["router", "setting"])
-def test_each_database_commits_and_sends_its_own(
+def test_each_database_commits_and_sends_its_own_events(
     named_by: str, copy: Copy, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     copy("other")
@@ -132,10 +132,10 @@ def test_each_database_commits_and_sends_its_own(
     monkeypatch.setattr(relays, "Relay", lambda using: Relay(broker.make_producer, using))
     with running(relays.make_other_relays()):
         wait_until(lambda: not OutboxEvent.objects.using("other").filter(sent_at=None).exists(), "the other database's rows")
-    assert ([one.key for one in broker.log], sent, backlog.waiting().unsent) == (["found"], ["kept"], 1)
+    assert ([record.key for record in broker.log], sent, backlog.waiting().unsent) == (["found"], ["kept"], 1)
 
 
-def test_what_cannot_be_atomic_is_refused(copy: Copy, settings: Any) -> None:
+def test_publishing_without_a_transaction_on_an_outbox_database_is_rejected(copy: Copy, settings: Any) -> None:
     copy("other")
     for write in (lambda **using: publish(placed("a"), **using), lambda **using: tasks.enqueue("a", **using)):
         with transaction.atomic("other"), pytest.raises(ImproperlyConfigured, match=r"OUTBOX_DATABASES = \['default', 'other'\]"):
@@ -152,7 +152,7 @@ def test_what_cannot_be_atomic_is_refused(copy: Copy, settings: Any) -> None:
 
 
 @pytest.mark.parametrize("outboxes", [["default"], ["default", "other"]], ids=len)
-def test_of_several_open_transactions_that_of_default_is_meant(outboxes: list[str], copy: Copy, settings: Any) -> None:
+def test_default_database_is_chosen_among_several_open_transactions(outboxes: list[str], copy: Copy, settings: Any) -> None:
     """As with ATOMIC_REQUESTS on two databases."""
     copy("other")
     settings.OUTBOX_DATABASES = outboxes
@@ -184,7 +184,7 @@ def test_a_database_that_only_a_request_routes_to_is_refused(copy: Copy, setting
         publish(placed("a"))
 
 
-def test_transactions_that_django_opens_by_itself_are_no_ambiguity(copy: Copy) -> None:
+def test_transactions_of_atomic_requests_and_test_cases_are_not_ambiguous(copy: Copy) -> None:
     copy("replica")
     connections["replica"].settings_dict["ATOMIC_REQUESTS"] = True
     with transaction.atomic(), transaction.atomic("replica"):
@@ -235,7 +235,7 @@ def test_a_service_that_republishes_may_route_models_elsewhere(copy: Copy, setti
     assert keys("default") == ["a"] and relays.make_other_relays() is None
 
 
-def test_the_command_covers_all_databases(copy: Copy, settings: Any) -> None:
+def test_outbox_command_covers_all_databases(copy: Copy, settings: Any) -> None:
     later = timezone.now() + timedelta(hours=1)
     row = OutboxEvent.objects.create(topic="orders", key="a", value=b"event", refusal="INVALID_RECORD", retry_at=later)
     copy("other")

@@ -1,4 +1,4 @@
-"""One batch on its way to Kafka. The test plays the producer and delivers each report by hand."""
+"""Tests `Delivery`, which produces one batch of outbox rows. The tests call the delivery callbacks of a mock producer."""
 
 from typing import Any
 from unittest.mock import Mock
@@ -24,7 +24,7 @@ def take(producer: Mock) -> list[dict[str, Any]]:
 
 
 @pytest.mark.parametrize(("partition", "offset"), [(0, 0), (2, 5), (2, -1), (2, None)])
-def test_a_record_has_its_headers_and_partition_and_its_place_is_noted_if_known(partition: int, offset: int | None) -> None:
+def test_record_gets_its_headers_and_partition_and_its_offset_is_recorded_if_known(partition: int, offset: int | None) -> None:
     producer, (row,) = Mock(), rows_of("a")
     delivery = Delivery(producer, [row], lambda row: [("row", row.key)], lambda *place: {("t", b"a"): partition}[place])
     assert not delivery.advance()
@@ -75,7 +75,7 @@ def test_the_rows_of_a_refused_batch_are_sent_again_one_at_a_time() -> None:
         (ValueError("x" * 51), f"sending it raises ValueError: {'x' * 49}…; see"),
     ],
 )
-def test_a_row_that_the_producer_does_not_take_is_refused_with_its_remedy(error: Exception, reason: str) -> None:
+def test_row_that_the_producer_rejects_is_marked_refused_with_a_remedy(error: Exception, reason: str) -> None:
     producer, rows = Mock(**{"produce.side_effect": error}), rows_of("a", "a")
     delivery = Delivery(producer, rows)
     delivery.advance()
@@ -83,7 +83,7 @@ def test_a_row_that_the_producer_does_not_take_is_refused_with_its_remedy(error:
     assert reason in refusals.reason_of(delivery.refused[rows[0]])
 
 
-def test_a_subject_that_fits_is_its_own_key_and_an_unhashed_long_one_keeps_its_order() -> None:
+def test_long_subjects_are_hashed_and_share_their_order_with_unhashed_rows() -> None:
     fitting, long = "x" * 64, "x" * 65
     assert [keys.for_column(subject) == subject for subject in (fitting, long, "a\0", "(hash)")] == [True, False, False, False]
     rows = rows_of(fitting, long, keys.for_column(long))

@@ -1,4 +1,4 @@
-"""A request that is sent again creates nothing again, also when both run at once."""
+"""Tests the header `Idempotency-Key`: a repeated request creates no second object, even if both run at the same time."""
 
 import threading
 from datetime import timedelta
@@ -25,8 +25,8 @@ def find(thing_id: int) -> int | None:
     return thing_id if OutboxEvent.objects.filter(id=thing_id).exists() else None
 
 
-def ask(new_id: int, *, key: str | None = "k", caller_id: int = 7, given: tuple[object, ...] = ("title", 1)) -> int:
-    """The id of what the request has created, now or before."""
+def create(new_id: int, *, key: str | None = "k", caller_id: int = 7, given: tuple[object, ...] = ("title", 1)) -> int:
+    """Simulate a request that creates an object, and return the id of the new or the earlier object."""
     with unit_of_work():
         before = claim(key, caller_id=caller_id, new_id=new_id, given=given, find=find)
         if before is None:
@@ -34,8 +34,8 @@ def ask(new_id: int, *, key: str | None = "k", caller_id: int = 7, given: tuple[
         return before or new_id
 
 
-def test_the_same_request_finds_what_the_first_has_created() -> None:
-    assert [ask(1), ask(2), ask(3)] == [1, 1, 1]
+def test_repeated_request_returns_the_first_object() -> None:
+    assert [create(1), create(2), create(3)] == [1, 1, 1]
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -43,25 +43,26 @@ def test_on_sqlite_a_key_is_also_claimed_outside_of_a_transaction() -> None:
     assert [claim("k", caller_id=7, new_id=new_id, given=(), find=str) for new_id in (1, 2)] == [None, "1"]
 
 
-def test_another_key_another_caller_or_none_creates_anew() -> None:
-    assert [ask(1), ask(2, key="other"), ask(3, caller_id=8), ask(4, key=None), ask(5, key=None)] == [1, 2, 3, 4, 5]
+def test_another_key_another_caller_or_no_key_creates_a_new_object() -> None:
+    created = [create(1), create(2, key="other"), create(3, caller_id=8), create(4, key=None), create(5, key=None)]
+    assert created == [1, 2, 3, 4, 5]
 
 
-def test_a_key_that_came_with_something_else_is_refused() -> None:
-    ask(1)
+def test_key_reused_with_other_data_is_rejected() -> None:
+    create(1)
     with pytest.raises(BadInput, match="Idempotency-Key") as refused:
-        ask(2, given=("another title", 1))
+        create(2, given=("another title", 1))
     assert refused.value.code == "reused"
 
 
-def test_what_was_deleted_since_is_created_anew() -> None:
-    """Also with other words; and from then on the key stands for the new one."""
-    ask(1)
+def test_deleted_object_is_created_again_under_the_same_key() -> None:
+    """The request may have other data, and the key then refers to the new object."""
+    create(1)
     OutboxEvent.objects.all().delete()
-    assert [ask(2, given=("another title", 1)), ask(3, given=("another title", 1))] == [2, 2]
+    assert [create(2, given=("another title", 1)), create(3, given=("another title", 1))] == [2, 2]
 
 
-def test_what_was_rolled_back_has_left_no_key() -> None:
+def test_rolled_back_request_leaves_no_key() -> None:
     def fail() -> None:
         with unit_of_work():
             claim("k", caller_id=7, new_id=1, given=(), find=find)
@@ -69,33 +70,33 @@ def test_what_was_rolled_back_has_left_no_key() -> None:
 
     with pytest.raises(ZeroDivisionError):
         fail()
-    assert ask(2) == 2
+    assert create(2) == 2
 
 
-def test_the_same_request_many_times_at_once() -> None:
+def test_concurrent_identical_requests_create_one_object() -> None:
     numbers, found, lock = iter(range(1, 100)), list[int](), threading.Lock()
 
-    def one() -> None:
+    def send_request() -> None:
         with lock:
             new_id = next(numbers)
-        answer = ask(new_id)
+        answer = create(new_id)
         with lock:
             found.append(answer)
 
-    at_once([one] * 8)
+    at_once([send_request] * 8)
     assert len(found) == 8
     assert len(set(found)) == 1
 
 
 @pytest.mark.parametrize("key", ["", " ", "a b", "가", "k" * 256])
-def test_a_key_of_another_shape_is_refused(key: str) -> None:
+def test_malformed_key_is_rejected(key: str) -> None:
     with pytest.raises(BadInput, match="visible ASCII"):
         key_of(Request(RequestFactory().post("/", HTTP_IDEMPOTENCY_KEY=key)))
 
 
 def test_keys_are_forgotten_after_a_day() -> None:
-    ask(1)
-    ask(2, key="today")
+    create(1)
+    create(2, key="today")
     with transaction.atomic():
         IdempotencyKey.objects.filter(key="k").update(created_at=timezone.now() - relay.KEEP - timedelta(minutes=1))
     found = relay.Relay(FakeBroker().make_producer)

@@ -1,4 +1,4 @@
-"""What waits long while nothing happens is woken when something does."""
+"""Tests that idle background threads, which poll rarely, are woken through Valkey's pub/sub and survive a restart of Valkey."""
 
 import subprocess
 import sys
@@ -30,8 +30,8 @@ for user_id in (7, 8):
 """
 
 
-def test_a_revocation_is_heard_also_after_valkey_was_away(tmp_path: Path, settings: Any) -> None:
-    """In a process of its own, because nothing ends the thread that follows."""
+def test_token_revocations_are_received_after_a_valkey_restart(tmp_path: Path, settings: Any) -> None:
+    """The subscriber runs in a separate process, because its thread cannot be stopped."""
     with valkey(tmp_path) as server, server.client() as client:
         settings.VALKEY_URL = server.url
         with subprocess.Popen([sys.executable, "-c", FOLLOWER, server.url], stdout=subprocess.PIPE, text=True) as follower:
@@ -50,7 +50,7 @@ def test_a_revocation_is_heard_also_after_valkey_was_away(tmp_path: Path, settin
 
 
 @pytest.mark.usefixtures("database")
-def test_an_idle_relay_wakes_for_an_event_the_loss_of_valkey_and_its_stop(
+def test_idle_relay_wakes_for_a_new_event_a_valkey_outage_and_shutdown(
     tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module, name, value in (
@@ -80,12 +80,12 @@ def test_an_idle_relay_wakes_for_an_event_the_loss_of_valkey_and_its_stop(
         with running(relay.Relay(broker.make_producer)):
             write_when_idle()
             waking.wake_relay()
-            wait_until(lambda: len(broker.log) == 1, "the event after a ring")
+            wait_until(lambda: len(broker.log) == 1, "the event after a wake-up")
             # Left to the garbage collector, its socket would fail a later test with a ResourceWarning.
             waker._client.connection_pool.disconnect()
             write_when_idle()
             server.kill()
-            wait_until(lambda: len(broker.log) == 2, "the event without a ring")
+            wait_until(lambda: len(broker.log) == 2, "the event without a wake-up")
             server.start()
             monkeypatch.setattr(waking, "_waker", waking._Waker())
             wait_until(lambda: waits[-1] == 1000.0, "a long wait")

@@ -1,4 +1,4 @@
-"""Periodic work follows the relay's lease."""
+"""Tests that periodic work runs only in the replica whose outbox relay holds the lease."""
 
 import threading
 import time

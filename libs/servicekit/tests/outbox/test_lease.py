@@ -1,4 +1,4 @@
-"""One relay per service at a time."""
+"""Tests the database lease that lets only one outbox relay send at a time, on a fake clock."""
 
 import uuid
 
@@ -26,14 +26,14 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     return made
 
 
-def test_one_holds_it_and_the_other_does_not() -> None:
+def test_only_one_relay_holds_the_lease() -> None:
     first, second = uuid.uuid4(), uuid.uuid4()
     assert lease.hold(first)
     assert not lease.hold(second)
     assert lease.hold(first)
 
 
-def test_given_back_it_is_free_at_once() -> None:
+def test_released_lease_is_free_at_once() -> None:
     first, second = uuid.uuid4(), uuid.uuid4()
     assert lease.hold(first)
     lease.release(first)
@@ -41,7 +41,7 @@ def test_given_back_it_is_free_at_once() -> None:
     assert not lease.hold(first)
 
 
-def test_the_lease_of_a_holder_that_died_ends(clock: Clock) -> None:
+def test_lease_of_a_dead_holder_expires(clock: Clock) -> None:
     assert lease.hold(uuid.uuid4())
     second = uuid.uuid4()
     clock.ms += lease.LEASE_MS
@@ -50,7 +50,7 @@ def test_the_lease_of_a_holder_that_died_ends(clock: Clock) -> None:
     assert lease.hold(second)
 
 
-def test_it_is_renewed_while_it_is_held(clock: Clock) -> None:
+def test_holder_keeps_the_lease_by_renewing_it(clock: Clock) -> None:
     first, second = uuid.uuid4(), uuid.uuid4()
     for _ in range(20):
         assert lease.hold(first)
@@ -58,7 +58,7 @@ def test_it_is_renewed_while_it_is_held(clock: Clock) -> None:
         clock.ms += lease.RENEW_AFTER_MS
 
 
-def test_a_holder_asks_the_database_only_now_and_then(clock: Clock) -> None:
+def test_holder_queries_the_database_only_when_renewal_is_due(clock: Clock) -> None:
     first = uuid.uuid4()
     assert lease.hold(first)
     before = RelayLease.objects.get().expires_ms
@@ -70,7 +70,7 @@ def test_a_holder_asks_the_database_only_now_and_then(clock: Clock) -> None:
     assert RelayLease.objects.get().expires_ms == clock.ms + lease.LEASE_MS
 
 
-def test_a_holder_that_slept_too_long_finds_out(clock: Clock) -> None:
+def test_holder_that_stalled_too_long_learns_that_it_lost_the_lease(clock: Clock) -> None:
     first, second = uuid.uuid4(), uuid.uuid4()
     assert lease.hold(first)
     clock.ms += lease.LEASE_MS + 1
@@ -78,14 +78,14 @@ def test_a_holder_that_slept_too_long_finds_out(clock: Clock) -> None:
     assert not lease.hold(first)
 
 
-def test_nobody_gives_back_what_is_anothers() -> None:
+def test_release_by_another_relay_has_no_effect() -> None:
     first = uuid.uuid4()
     assert lease.hold(first)
     lease.release(uuid.uuid4())
     assert not lease.hold(uuid.uuid4())
 
 
-def test_of_many_at_once_one_gets_it() -> None:
+def test_only_one_of_several_concurrent_relays_gets_the_lease() -> None:
     got: list[bool] = []
     at_once([lambda: got.append(lease.hold(uuid.uuid4()))] * 6)
     assert sorted(got) == [False] * 5 + [True]
@@ -104,7 +104,7 @@ def test_a_lease_lasts_eight_seconds_and_is_renewed_after_two(clock: Clock, monk
     assert held == [(False, True), (True, True), (True, True), (False, True), (False, False)]
 
 
-def test_whoever_gives_the_lease_back_asks_the_database_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_release_clears_the_cached_lease(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lease, "_renewed_ms", {})
     first, second = uuid.uuid4(), uuid.uuid4()
     lease.hold(first)

@@ -1,4 +1,4 @@
-"""`enqueue` in a project that has its own Celery app, and not the settings of a service."""
+"""Tests the outbox's `enqueue` in an ordinary Django project with its own Celery app, on Celery's in-memory broker."""
 
 import json
 import pickle
@@ -101,13 +101,13 @@ def test_tasks_keep_their_arguments_routes_serializers_and_options(shop: Any) ->
     assert received(shop, "mails") == []
     send_all()
     mails = received(shop, "mails")
-    assert [one.headers["id"] for one in mails] == [str(task_id) for task_id in ids]
-    assert [one.decode()[:2] for one in mails] == [[[order], {"total": Decimal("9.90")}], [[2], {}]]
-    assert [pickle.loads(one.body)[0] for one in received(shop, "scales")] == [({1, 2},)]
+    assert [message.headers["id"] for message in mails] == [str(task_id) for task_id in ids]
+    assert [message.decode()[:2] for message in mails] == [[[order], {"total": Decimal("9.90")}], [[2], {}]]
+    assert [pickle.loads(message.body)[0] for message in received(shop, "scales")] == [({1, 2},)]
     (urgent,) = received(shop, "urgent")
     assert urgent.decode()[:2] == [[3], {"using": "post", "total": 4}]
     assert before <= datetime.fromisoformat(urgent.headers["eta"]) - timedelta(seconds=60) <= after
-    assert [one.headers["task"] for one in received(shop, "celery")] == ["of.another.project"]
+    assert [message.headers["task"] for message in received(shop, "celery")] == ["of.another.project"]
 
 
 def test_a_task_of_a_second_app_is_sent_by_that_app(shop: Any) -> None:
@@ -116,16 +116,16 @@ def test_a_task_of_a_second_app_is_sent_by_that_app(shop: Any) -> None:
         enqueue(shop.second.task(name="by object", shared=False)(shop.weigh.run), [])
         enqueue(shop.second.signature("by name"))
     send_all()
-    assert [one.headers["task"] for one in received(shop, "urgent")] == ["by object", "by name"]
+    assert [message.headers["task"] for message in received(shop, "urgent")] == ["by object", "by name"]
 
 
-def test_a_row_of_an_earlier_release_goes_to_the_project_s_app(shop: Any) -> None:
+def test_row_of_an_earlier_release_is_sent_by_the_projects_app(shop: Any) -> None:
     OutboxEvent.objects.create(topic=QUEUE, key="1", value=json.dumps({"task": "own_shop.tasks.mail", "arguments": [7]}).encode())
     send_all()
-    assert [(one.headers["id"], one.decode()[0]) for one in received(shop, "mails")] == [("1", [7])]
+    assert [(message.headers["id"], message.decode()[0]) for message in received(shop, "mails")] == [("1", [7])]
 
 
-def test_what_cannot_work_is_refused_at_the_call(shop: Any) -> None:
+def test_invalid_task_or_option_is_rejected_by_enqueue(shop: Any) -> None:
     shop.app.conf.update(task_create_missing_queues=False, task_routes={})
     mail = shop.mail.s()
     with transaction.atomic():
@@ -146,7 +146,7 @@ def test_what_cannot_work_is_refused_at_the_call(shop: Any) -> None:
     shop.app.amqp.queues.create_missing = True
 
 
-def test_without_an_app_the_call_is_refused_and_an_old_row_stops_nothing() -> None:
+def test_without_an_app_enqueue_raises_and_an_existing_task_row_blocks_no_event() -> None:
     with transaction.atomic(), pytest.raises(ImproperlyConfigured, match="no Celery app was found"):
         enqueue("shop.tasks.mail", 7)
     OutboxEvent.objects.create(topic=QUEUE, key="1", value=b'{"task": "shop.tasks.mail", "arguments": [7]}')
@@ -185,7 +185,7 @@ def test_a_broker_that_hangs_delays_no_event_and_is_reported(shop: Any, monkeypa
         answers.set()
         signals.before_task_publish.disconnect(hang)
     wait_until(lambda: relay._run_once(threading.Event()) == 0 and not unsent(), "the tasks")
-    assert [one.decode()[0] for one in received(shop, "mails")] == [[order] for order in range(5)]
+    assert [message.decode()[0] for message in received(shop, "mails")] == [[order] for order in range(5)]
     assert relay.problem() is None
 
 

@@ -1,4 +1,8 @@
-"""A key stays in its partition when its topic grows (ADR 0094). The comment service tests this with a real broker."""
+"""Tests that the outbox keeps a key in its partition when a topic gets more partitions (ADR 0094), on a fake cluster.
+
+Keys are snowflake ids, which contain their creation time. A history topic lists "periods": the partition count that applies to
+ids created from a given time on.
+"""
 
 import json
 from collections.abc import Iterable
@@ -45,7 +49,7 @@ class Cluster:
         return self.consumer
 
     def spread(self, topics: Iterable[str] = ("posts",)) -> list[int | None]:
-        """After a refresh: over how many partitions an old key and a new one are spread."""
+        """Refresh the partitioner, and return the partition counts that it uses for an old key and for a new one."""
         self.partitioner.refresh(self, set(topics))
         return [self.partitioner.choose("posts", key_at(made)) for made in (999, 1000)]
 
@@ -62,7 +66,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch, settings: Any) -> Cluster:
     return made
 
 
-def test_a_key_that_is_no_id_of_ours_counts_as_the_oldest() -> None:
+def test_key_that_is_not_a_snowflake_id_uses_the_oldest_partition_count() -> None:
     day_ahead = 10_000 + 24 * 3600 * 1000
     history = [Period(0, 4), Period(1, 5), Period(START_MS + 1000, 6)]
     keys = [key_at(999), key_at(day_ahead - 1), key_at(day_ahead), b"name", key_at(1000).zfill(19), key_at(1000).zfill(20)]
@@ -72,13 +76,13 @@ def test_a_key_that_is_no_id_of_ours_counts_as_the_oldest() -> None:
 @pytest.mark.parametrize(
     "value", [None, b"[]", b"{}", b'{"from_ms": 0, "partitions": 0}', b'{"from_ms": 1e999, "partitions": 1}']
 )
-def test_a_record_that_is_no_period_is_skipped(value: bytes | None) -> None:
+def test_malformed_history_record_is_skipped(value: bytes | None) -> None:
     history = History()
     history.add(value)
     assert (parse_period(value), history) == (None, History(True, [], 3))
 
 
-def test_an_announcement_only_raises_the_number_and_a_period_from_0_is_a_beginning() -> None:
+def test_announcement_never_lowers_the_count_and_a_period_from_0_completes_the_history() -> None:
     history = History(has_beginning=False)
     for value in (b'{"from_ms": 1, "partitions": 6}', b'{"raising_to": 5}'):
         history.add(value)
@@ -112,7 +116,7 @@ def test_partitions_that_the_history_does_not_explain_hold_events_back(cluster: 
     assert cluster.spread() == [3, 3]
 
 
-def test_a_history_that_disappears_stays_in_force_until_the_topics_are_new(cluster: Cluster) -> None:
+def test_cached_history_stays_in_use_after_its_topic_is_lost_until_the_topics_are_recreated(cluster: Cluster) -> None:
     for counts, history, expected in (
         ({"posts": 6}, [SIX_FROM_1000], 6),
         ({"posts": 6}, [], 6),

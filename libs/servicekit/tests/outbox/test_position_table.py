@@ -1,4 +1,4 @@
-"""What the relay notes about its place in the log, and how a recorded fault is replaced and cleared."""
+"""Tests the table in which the outbox relay stores its offsets in Kafka, to detect a lost log, and the faults recorded there."""
 
 from typing import Any
 
@@ -54,7 +54,7 @@ def test_an_offset_that_is_used_again_shows_that_the_log_has_lost_records() -> N
     assert standing().noticed_at > before.noticed_at
 
 
-def test_only_a_worse_fault_replaces_one_and_an_outdated_finding_changes_nothing() -> None:
+def test_only_a_worse_fault_replaces_the_recorded_one_and_stale_updates_are_ignored() -> None:
     outdated = standing()
     for fault, evidence in (
         (Fault.CUT_LOG, "a"),
@@ -74,7 +74,7 @@ def test_only_a_worse_fault_replaces_one_and_an_outdated_finding_changes_nothing
 
 
 @pytest.mark.parametrize("sent_ids", [(), (2, 3)])
-def test_a_repair_starts_over_in_the_partitions_that_the_log_has_now(sent_ids: tuple[int, ...]) -> None:
+def test_repair_resets_the_positions_to_the_partitions_of_the_current_log(sent_ids: tuple[int, ...]) -> None:
     for row_id in (*sent_ids, 4):
         OutboxEvent.objects.create(id=row_id, value=b"", sent_at=timezone.now() if row_id in sent_ids else None)
     for partition in (0, 1):

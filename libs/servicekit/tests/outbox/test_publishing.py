@@ -1,4 +1,4 @@
-"""An event is a row of the transaction: there when it commits, gone when it is rolled back."""
+"""Tests `publish`, which validates an event and writes it into the outbox table in the caller's transaction."""
 
 import json
 import uuid
@@ -46,7 +46,7 @@ def test_the_row_holds_the_whole_event() -> None:
     assert str(uuid.UUID(event.id)) == event.id
 
 
-def test_the_topic_may_come_first_and_the_version_by_itself() -> None:
+def test_topic_and_aggregate_version_can_be_passed_separately() -> None:
     event = NewEvent(type=article.LIKED, source="s", subject="7", aggregate=article.LIKES, aggregateversion=3, data=liked().data)
     with transaction.atomic():
         publish("likes", event, time=TIME)
@@ -57,7 +57,7 @@ def test_the_topic_may_come_first_and_the_version_by_itself() -> None:
     assert (row.topic, found.aggregate, found.aggregateversion) == ("likes", "article-likes", 3)
 
 
-def test_a_roll_back_gives_no_event() -> None:
+def test_rollback_leaves_no_event() -> None:
     def fail() -> None:
         with transaction.atomic():
             publish(liked(), time=TIME)
@@ -68,7 +68,7 @@ def test_a_roll_back_gives_no_event() -> None:
     assert OutboxEvent.objects.count() == 0
 
 
-def test_the_roll_back_of_an_inner_block_gives_none_of_its_events() -> None:
+def test_rollback_of_a_savepoint_discards_only_its_events() -> None:
     with transaction.atomic():
         publish(liked(1), time=TIME)
         with transaction.atomic():
@@ -82,7 +82,7 @@ def test_outside_of_a_transaction_nothing_is_published() -> None:
         publish(liked(), time=TIME)
 
 
-def test_what_does_not_fit_its_schema_takes_the_rows_with_it() -> None:
+def test_event_that_violates_its_schema_rolls_the_transaction_back() -> None:
     def change() -> None:
         with transaction.atomic():
             publish(liked(), time=TIME)
@@ -93,7 +93,7 @@ def test_what_does_not_fit_its_schema_takes_the_rows_with_it() -> None:
     assert OutboxEvent.objects.count() == 0
 
 
-def test_a_change_is_noted_once_it_is_committed_where_that_is_asked_for(monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
+def test_cache_invalidation_key_is_set_after_the_commit_if_enabled(monkeypatch: pytest.MonkeyPatch, settings: Any) -> None:
     noted: list[str] = []
     monkeypatch.setattr(publishing.changes, "note", noted.append)
     for settings.OUTBOX_NOTES_CHANGES in (False, True):
@@ -112,7 +112,7 @@ def test_the_relay_is_woken_once_it_is_committed_and_not_before(monkeypatch: pyt
     assert seen == [1]
 
 
-def test_a_bell_that_fails_does_no_harm(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_relay_wake_up_does_not_fail_the_commit(monkeypatch: pytest.MonkeyPatch) -> None:
     def fail() -> None:
         raise RuntimeError("the listener is broken")
 
@@ -131,7 +131,7 @@ def test_times_are_written_in_utc_to_the_millisecond() -> None:
     assert now().tzinfo is UTC
 
 
-def test_a_type_that_nobody_has_described_names_its_topic() -> None:
+def test_type_without_a_schema_takes_any_json_and_needs_a_topic() -> None:
     """Its data is any JSON object, written as Django writes JSON."""
     order = uuid.uuid4()
     data = {"total": Decimal("9.90"), "at": TIME}
@@ -180,14 +180,14 @@ def containing_itself() -> dict[str, Any]:
     ],
     ids=range(7),
 )
-def test_what_json_cannot_hold_is_refused_with_its_place(subject: Any, data: dict[str, Any], place: str) -> None:
+def test_value_that_json_cannot_encode_is_rejected_with_its_path(subject: Any, data: dict[str, Any], place: str) -> None:
     with transaction.atomic():
         with pytest.raises(BadEvent, match=f"^{place}"):
             publish(NewEvent("order.placed", subject, data, topic="orders"))
         assert OutboxEvent.objects.count() == 0
 
 
-def test_a_change_is_noted_without_an_error_where_the_url_has_valkeys_own_scheme(settings, caplog) -> None:
+def test_cache_invalidation_accepts_a_valkey_scheme_url(settings, caplog) -> None:
     settings.VALKEY_URL = "valkey://127.0.0.1:1/0"
     Changes().note("1")
     assert "connecting to 127.0.0.1:1" in caplog.text

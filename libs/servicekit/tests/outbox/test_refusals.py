@@ -1,4 +1,4 @@
-"""An event that Kafka refuses holds back the later ones of its key and topic, and nothing else; it is kept, shown and retried."""
+"""Tests outbox events that Kafka rejects: each blocks only later ones of its topic and key, and is listed and retried."""
 
 import io
 import re
@@ -31,7 +31,7 @@ on_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 
 
 def write(value: str, topic: str = "orders", size: int = 0) -> int:
-    """The first letter is the key."""
+    """Insert an outbox row and return its id. The first letter of the value is its key."""
     return OutboxEvent.objects.create(topic=topic, key=value[0], value=value.encode().ljust(size)).id
 
 
@@ -55,7 +55,7 @@ def refusing(code: int, *values: bytes) -> FakeBroker:
 
 
 @pytest.mark.parametrize("code", [KafkaError.MSG_SIZE_TOO_LARGE, KafkaError.INVALID_RECORD])
-def test_it_holds_back_its_key_in_its_topic_until_it_is_retried(code: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_refused_event_blocks_only_its_key_and_topic_until_it_is_retried(code: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "BATCH_ROWS", 2)
     broker = refusing(code, b"a2")
     relay = Relay(broker.make_producer)
@@ -69,7 +69,9 @@ def test_it_holds_back_its_key_in_its_topic_until_it_is_retried(code: int, monke
     assert relay.problem() is None
     assert "1 refused by orders" in (relay.warning() or "")
     report = OutboxView.as_view()(APIRequestFactory().get("/v1/outbox")).data
-    assert [(one["topic"], one["error"], one["count"]) for one in report["refused"]] == [("orders", KafkaError(code).name(), 1)]
+    assert [(group["topic"], group["error"], group["count"]) for group in report["refused"]] == [
+        ("orders", KafkaError(code).name(), 1)
+    ]
     broker.refuse = lambda sent: None
     outbox("--retry")
     drain(relay)
@@ -77,7 +79,7 @@ def test_it_holds_back_its_key_in_its_topic_until_it_is_retried(code: int, monke
     assert (unsent(), relay.warning(), outbox()) == ([], None, "no event is refused\n")
 
 
-def test_an_operator_sees_it_and_drops_it() -> None:
+def test_outbox_command_lists_and_drops_a_refused_event() -> None:
     broker = refusing(KafkaError.MSG_SIZE_TOO_LARGE, b"a1")
     relay, refused, behind = Relay(broker.make_producer), write("a1"), write("a2")
     drain(relay)
@@ -107,7 +109,7 @@ def test_a_forbidden_topic_is_named_and_starves_no_other(monkeypatch: pytest.Mon
 
 
 @on_sqlite
-def test_what_can_never_be_sent_is_refused_in_its_transaction(settings: Any) -> None:
+def test_oversized_event_or_invalid_topic_is_rejected_in_its_transaction(settings: Any) -> None:
     def place(size: int, topic: str = "orders") -> None:
         with transaction.atomic():
             publish(NewEvent("order.placed", 7, {"item": "차" * (size // 3)}, topic=topic))
@@ -148,16 +150,16 @@ def drain_until(relay: Relay, left: list[str]) -> None:
 
 @pytest.mark.full
 @on_sqlite
-def test_a_real_broker_refuses_whole_batches_and_only_the_cause_waits(admin: AdminClient, settings: Any) -> None:
+def test_only_the_oversized_events_of_a_rejected_batch_wait_on_a_real_broker(admin: AdminClient, settings: Any) -> None:
     admin.create_topics([NewTopic("orders", 1, config={"max.message.bytes": "2000"})])["orders"].result(30)
     for value, size in (("a1", 0), ("b1", 1_100_000), ("a2", 3000), ("a3", 0), ("b2", 0), ("c1", 1500), ("d1", 1500), ("c2", 0)):
         write(value, size=size)
     relay = Relay()
     drain_until(relay, ["b1", "a2", "a3", "b2"])
     found = records(settings.KAFKA_BOOTSTRAP_SERVERS, "orders")
-    assert sorted(one.value().strip() for one in found) == [b"a1", b"c1", b"c2", b"d1"]
+    assert sorted(message.value().strip() for message in found) == [b"a1", b"c1", b"c2", b"d1"]
     assert found[0].headers() == [("content-type", b"application/cloudevents+json; charset=UTF-8")]
-    assert [(one.error, one.count) for one in refusals.summary()] == [("MSG_SIZE_TOO_LARGE", 2)]
+    assert [(group.error, group.count) for group in refusals.summary()] == [("MSG_SIZE_TOO_LARGE", 2)]
 
 
 @pytest.mark.full
@@ -184,7 +186,7 @@ def test_a_deleted_topic_is_named_and_not_created_and_its_events_wait(
     assert "orders" not in admin.list_topics(timeout=30).topics
     admin.create_topics([NewTopic("orders", 1)])["orders"].result(30)
     drain_until(relay, [])
-    assert [one.value() for one in records(settings.KAFKA_BOOTSTRAP_SERVERS, "orders")] == [b"a2", b"a3"]
+    assert [message.value() for message in records(settings.KAFKA_BOOTSTRAP_SERVERS, "orders")] == [b"a2", b"a3"]
     assert relay.problem() is None
 
 

@@ -1,4 +1,4 @@
-"""The relay: everything that was committed is sent, per key in the order of the commits, and marked only then."""
+"""Tests the outbox relay on a fake broker: it sends every committed event in order per key, and then marks it as sent."""
 
 import logging
 import threading
@@ -46,7 +46,7 @@ def unsent() -> list[str]:
 
 @contextmanager
 def running(relay: Relay) -> Iterator[threading.Thread]:
-    """The relay in a thread, as in a worker."""
+    """Run the relay in a thread, as a worker does."""
     stop = threading.Event()
     thread = threading.Thread(target=relay.run, args=(stop,))
     thread.start()
@@ -69,7 +69,7 @@ def test_events_are_sent_in_order_and_marked(relay: Relay, broker: FakeBroker) -
     assert len(broker.log) == 30
 
 
-def test_what_was_rolled_back_is_never_sent(relay: Relay, broker: FakeBroker) -> None:
+def test_rolled_back_event_is_never_sent(relay: Relay, broker: FakeBroker) -> None:
     with transaction.atomic():
         write("a", "gone")
         transaction.set_rollback(True)
@@ -87,7 +87,7 @@ def test_a_lower_id_that_was_committed_later_is_not_passed_over(relay: Relay, br
     assert unsent() == []
 
 
-def test_an_error_stops_its_key_and_no_other(relay: Relay, broker: FakeBroker) -> None:
+def test_delivery_error_blocks_only_later_events_of_its_key(relay: Relay, broker: FakeBroker) -> None:
     for value in ("a1", "b1", "a2", "b2", "a3"):
         write(value[0], value)
     broker.refuse = lambda sent: TIMED_OUT if sent.value == b"a2" else None
@@ -113,7 +113,7 @@ def test_without_an_acknowledgement_in_time_nothing_is_marked(
 
 
 @pytest.mark.full
-def test_after_an_error_the_producer_is_thrown_away_with_all_it_holds(
+def test_producer_is_purged_and_replaced_after_an_error(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
@@ -122,13 +122,13 @@ def test_after_an_error_the_producer_is_thrown_away_with_all_it_holds(
     write("a", "a1")
     with running(relay):
         wait_until(lambda: unsent() == [], "the event to be sent")
-        wait_until(lambda: relay.problem() is None, "the relay to be well")
+        wait_until(lambda: relay.problem() is None, "the relay to be healthy")
     assert [producer.purged for producer in broker.producers] == [True, True, False]
     assert broker.values("a") == ["a1"]
 
 
 @pytest.mark.full
-def test_while_it_cannot_send_it_says_why(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_relay_reports_a_problem_while_it_cannot_send(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
     assert relay.problem() is None
     broker.refuse = lambda sent: TIMED_OUT
@@ -137,7 +137,7 @@ def test_while_it_cannot_send_it_says_why(relay: Relay, broker: FakeBroker, monk
         wait_until(lambda: relay.problem() is not None, "the relay to say what is wrong")
         assert "1 events wait" in (relay.problem() or "")
         broker.refuse = lambda sent: None
-        wait_until(lambda: relay.problem() is None, "the relay to be well")
+        wait_until(lambda: relay.problem() is None, "the relay to be healthy")
     assert unsent() == []
 
 
@@ -145,9 +145,7 @@ def test_while_it_cannot_send_it_says_why(relay: Relay, broker: FakeBroker, monk
 @pytest.mark.parametrize(
     "error", [KafkaException(KafkaError(KafkaError._ALL_BROKERS_DOWN)), BufferError("the queue is full")], ids=["kafka", "queue"]
 )
-def test_a_producer_that_takes_nothing_is_tried_again(
-    relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch, error: Exception
-) -> None:
+def test_produce_error_is_retried(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch, error: Exception) -> None:
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
     produce, errors = FakeProducer.produce, iter([error])
 
@@ -165,7 +163,7 @@ def test_a_producer_that_takes_nothing_is_tried_again(
 
 
 @pytest.mark.full
-def test_a_database_that_is_down_is_waited_out(
+def test_relay_survives_a_database_outage(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
@@ -199,7 +197,7 @@ def test_only_one_of_two_relays_sends(broker: FakeBroker) -> None:
 
 
 @pytest.mark.full
-def test_a_relay_that_stops_lets_the_next_begin_at_once(broker: FakeBroker) -> None:
+def test_stopped_relay_releases_the_lease_for_the_next_one(broker: FakeBroker) -> None:
     with running(Relay(broker.make_producer)):
         write("a", "a1")
         wait_until(lambda: unsent() == [], "the first relay to send")
@@ -212,7 +210,7 @@ def test_a_relay_that_stops_lets_the_next_begin_at_once(broker: FakeBroker) -> N
 
 
 @pytest.mark.full
-def test_it_stops_soon_while_the_broker_is_silent(relay: Relay, broker: FakeBroker) -> None:
+def test_relay_stops_promptly_while_the_broker_does_not_respond(relay: Relay, broker: FakeBroker) -> None:
     broker.silent = True
     write("a", "a1")
     started = time.monotonic()
@@ -223,7 +221,7 @@ def test_it_stops_soon_while_the_broker_is_silent(relay: Relay, broker: FakeBrok
 
 
 def test_a_standby_has_no_problem_once_its_database_answers_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Another relay holds the lease, so this one never sends, and must not tell of the past for ever."""
+    """Another relay holds the lease, so this one never sends. It must still clear its earlier error."""
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.01,))
     assert module.hold(uuid.uuid4())
     hold, errors = module.hold, iter([OperationalError("connection refused")])
@@ -241,9 +239,7 @@ def test_a_standby_has_no_problem_once_its_database_answers_again(monkeypatch: p
     assert standby.problem() is None
 
 
-def test_whoever_loses_the_lease_while_the_broker_is_silent_gives_up(
-    relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_relay_that_loses_the_lease_abandons_its_batch(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     broker.silent = True
     write("a", "a1")
     monkeypatch.setattr(module, "hold", lambda holder: broker.log == [])
@@ -259,15 +255,15 @@ def test_more_than_a_batch_is_sent_without_a_pause(relay: Relay, broker: FakeBro
     monkeypatch.setattr(module, "POLL_SECONDS", 600.0)
     for number in range(40):
         write(f"{number % 3}", f"{number}")
-    # The relay asks the listener only when nothing was left; nobody rings here, so its first wait would be its last.
-    monkeypatch.setattr(module, "WakeupListener", NoBell)
+    # The relay must wait for a wake-up only when no row is left.
+    monkeypatch.setattr(module, "WakeupListener", FakeListener)
     with running(relay):
         wait_until(lambda: unsent() == [], "all to be sent")
     assert [sent.value.decode() for sent in broker.log] == [str(number) for number in range(40)]
 
 
-class NoBell:
-    """Fails whoever waits before everything was sent."""
+class FakeListener:
+    """A wake-up listener that fails the test if the relay waits before everything is sent."""
 
     def wait(self, seconds: float) -> None:
         assert unsent() == []
@@ -277,9 +273,7 @@ class NoBell:
         pass
 
 
-def test_what_was_sent_long_ago_is_removed_and_nothing_else(
-    relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_only_events_sent_long_ago_are_pruned(relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pruning, "PRUNE_ROWS", 3)
     relay._pruning._pruned_at -= pruning.PRUNE_SECONDS
     long_ago = timezone.now() - module.KEEP - timedelta(minutes=1)
@@ -297,7 +291,7 @@ def test_what_was_sent_long_ago_is_removed_and_nothing_else(
     assert [bytes(row.value) for row in left] == [b"sent today", b"unsent"]
 
 
-def test_pruning_waits_its_time(relay: Relay) -> None:
+def test_pruning_runs_at_most_once_per_interval(relay: Relay) -> None:
     write("a", "old", sent_at=timezone.now() - module.KEEP * 2)
     relay._pruning.prune_if_due()
     assert OutboxEvent.objects.count() == 1
@@ -309,7 +303,7 @@ def test_pruning_waits_its_time(relay: Relay) -> None:
 
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
-def test_two_postgresql_transactions_that_commit_in_reverse_id_order(relay: Relay, broker: FakeBroker) -> None:
+def test_transactions_that_commit_in_reverse_id_order_are_both_sent(relay: Relay, broker: FakeBroker) -> None:
     """A has the lower id and commits last: the relay meets B's event first, and A's all the same.
 
     SQLite has one writer at a time, whose ids are in the order of the commits.
@@ -338,10 +332,10 @@ def test_two_postgresql_transactions_that_commit_in_reverse_id_order(relay: Rela
 
 
 @pytest.mark.full
-def test_many_writers_and_a_relay_that_fails_now_and_then(
+def test_order_per_key_holds_with_concurrent_writers_and_intermittent_failures(
     relay: Relay, broker: FakeBroker, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Whatever fails in between: for each key the last time of every event is in the order of the commits."""
+    """Events may be duplicated, but for each key their last occurrences must be in the order of the commits."""
     monkeypatch.setattr(module, "BACK_OFF_SECONDS", (0.001,))
     monkeypatch.setattr(module, "POLL_SECONDS", 0.01)
     monkeypatch.setattr(module, "BATCH_ROWS", 10)
@@ -366,7 +360,7 @@ def test_many_writers_and_a_relay_that_fails_now_and_then(
         assert sorted(last_time, key=lambda value: last_time[value]) == [f"{key}{number}" for number in range(40)]
 
 
-def test_the_relay_of_a_worker_is_made_by_its_name(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_make_relay_returns_the_worker_component(monkeypatch: pytest.MonkeyPatch) -> None:
     made: Callable[[], Relay] = module.make_relay
     assert made().name == "relay"
 

@@ -1,4 +1,4 @@
-"""How long the relay and its helpers wait, on a clock that the test moves."""
+"""Tests the poll intervals, timeouts and backoff of the outbox relay and its helpers, on a fake clock."""
 
 import threading
 from types import SimpleNamespace
@@ -17,6 +17,7 @@ from servicekit.outbox.delivery import Delivery
 from servicekit.outbox.models import OutboxEvent
 from servicekit.outbox.relay import DeliveryFailed, Relay
 from servicekit.outbox.relays import OtherRelays
+from servicekit.runtime import circuit_breaker
 
 from .test_refusals import unsent, write
 
@@ -24,7 +25,7 @@ pytestmark = [pytest.mark.usefixtures("database"), pytest.mark.parametrize("data
 
 
 class Clock:
-    """Stands in for the module `time`, and for the relay's stop event and listener, whose waits it notes."""
+    """A fake of the module `time`. It also replaces the relay's stop event and wake-up listener, and records their waits."""
 
     def __init__(self) -> None:
         self.now, self.stops_at, self.is_reliable = 100.0, 1000.0, True
@@ -47,7 +48,7 @@ class Clock:
 @pytest.fixture(autouse=True)
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     made = Clock()
-    for module in (relays, task_sender, waking, changes):
+    for module in (relays, task_sender, waking, circuit_breaker):
         monkeypatch.setattr(module, "time", made)
     monkeypatch.setattr(relays, "WakeupListener", lambda: made)
     monkeypatch.setattr(relays, "_wake_at", Mock())
@@ -196,7 +197,7 @@ def test_a_relay_of_another_database_is_named_in_reports_and_its_crash_stops_the
     assert stop.is_set()
 
 
-def test_after_an_error_writers_leave_valkey_alone_for_two_seconds(clock: Clock, valkey: Mock) -> None:
+def test_circuit_breakers_skip_valkey_for_two_seconds_after_an_error(clock: Clock, valkey: Mock) -> None:
     waker, notes = waking._Waker(), changes.Changes()
     valkey.publish.side_effect, valkey.execute_command.side_effect = [RedisError, 1], [RedisError, 0, 1, True]
     for seconds, is_quiet, calls in ((0, False, 1), (1.5, False, 1), (0.5, True, 2)):
@@ -229,14 +230,14 @@ def test_a_subscription_is_reliable_after_four_seconds_and_its_loss_then_ends_th
     assert (clock.waits, listener.is_reliable, close.call_count) == ([] if is_reliable else [3], False, 1)
 
 
-def test_a_wake_up_takes_those_that_are_pending_with_it_and_waits_for_no_more(valkey: Mock) -> None:
+def test_wake_up_drains_pending_wake_ups_without_waiting(valkey: Mock) -> None:
     get_message = valkey.pubsub.return_value.get_message
     get_message.side_effect = ["first", "pending", None]
     waking.WakeupListener().wait(3)
     assert [call.kwargs["timeout"] for call in get_message.call_args_list] == [3, 0, 0]
 
 
-def test_standing_by_ends_the_backoff_and_the_problem(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_standby_resets_the_backoff_and_clears_the_problem(clock: Clock, monkeypatch: pytest.MonkeyPatch) -> None:
     relay = Relay(FakeBroker().make_producer)
     monkeypatch.setattr(relay, "_hold_lease", Mock(side_effect=[OperationalError("away"), False, OperationalError("away")]))
     problems = [(relay._run_once(clock), relay.problem()) for _ in range(3)]

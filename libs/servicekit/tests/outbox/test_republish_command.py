@@ -59,7 +59,7 @@ def test_json_has_the_progress_and_then_the_result() -> None:
     }
 
 
-def test_what_the_consumers_have_counts_only_in_a_routine_run(republish: Mock, tmp_path: Path) -> None:
+def test_consumed_option_is_accepted_only_with_routine(republish: Mock, tmp_path: Path) -> None:
     path = tmp_path / "consumed.json"
     with pytest.raises(CommandError, match=r"consumed\.json must list `ends` and `dead_letters`"):
         run("--routine", f"--consumed={path}")
@@ -70,7 +70,7 @@ def test_what_the_consumers_have_counts_only_in_a_routine_run(republish: Mock, t
     assert [made.kwargs["consumed"] for made in republish.call_args_list] == [Consumed({("t", 0): 4}, set())]
 
 
-def test_a_failure_is_an_error_of_the_command_and_renews_no_task(republish: Mock) -> None:
+def test_failure_raises_a_command_error_and_enqueues_no_task(republish: Mock) -> None:
     republish.side_effect = RepublishFailed("the worker does not run")
     with pytest.raises(CommandError, match=r"^the worker does not run$"):
         run()
@@ -83,7 +83,7 @@ def test_modes_exclude_each_other() -> None:
             run("--check", mode)
 
 
-def test_a_check_publishes_nothing_and_names_what_is_wrong(republish: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_check_publishes_nothing_and_reports_the_fault(republish: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(CommandError, match=r"^sample_service has no setting REPUBLISH$"):
         run("--check")
     monkeypatch.setattr(command, "configured_publisher", lambda: "the publisher")

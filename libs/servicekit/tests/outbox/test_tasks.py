@@ -1,4 +1,4 @@
-"""A task is enqueued if and only if its transaction commits."""
+"""Tests Celery tasks in the outbox: a task is sent only after a commit, and tasks and events do not block each other."""
 
 from typing import Any
 

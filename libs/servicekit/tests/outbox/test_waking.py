@@ -1,4 +1,4 @@
-"""The listener: heard at once through Valkey, and never in anybody's way without it."""
+"""Tests waking the outbox relay through a real Valkey's pub/sub, and that a missing or hanging Valkey delays no writer."""
 
 import os
 import signal
@@ -43,7 +43,7 @@ def listeners(server: ValkeyServer) -> int:
         return int(client.pubsub_numsub("outbox:sample_service")[0][1])
 
 
-def test_who_waits_is_woken(server: ValkeyServer) -> None:
+def test_waiting_listener_is_woken(server: ValkeyServer) -> None:
     listener = WakeupListener()
     thread = threading.Thread(target=listener.wait, args=(LONG,))
     started = time.monotonic()
@@ -55,7 +55,7 @@ def test_who_waits_is_woken(server: ValkeyServer) -> None:
     listener.close()
 
 
-def test_many_rings_are_one(server: ValkeyServer) -> None:
+def test_many_wake_ups_are_coalesced_into_one(server: ValkeyServer) -> None:
     listener = WakeupListener()
     listener.wait(0.01)
     for _ in range(50):
@@ -63,14 +63,14 @@ def test_many_rings_are_one(server: ValkeyServer) -> None:
     started = time.monotonic()
     listener.wait(LONG)
     assert time.monotonic() - started < LONG / 2
-    # What was rung before is heard; now it is quiet.
+    # All earlier wake-ups were consumed, so this wait lasts for its whole timeout.
     started = time.monotonic()
     listener.wait(0.3)
     assert time.monotonic() - started >= 0.3
     listener.close()
 
 
-def test_a_ring_between_two_waits_is_heard(server: ValkeyServer) -> None:
+def test_wake_up_between_two_waits_is_not_lost(server: ValkeyServer) -> None:
     listener = WakeupListener()
     listener.wait(0.01)
     wake_relay()
@@ -80,7 +80,7 @@ def test_a_ring_between_two_waits_is_heard(server: ValkeyServer) -> None:
     listener.close()
 
 
-def test_without_valkey_it_is_just_a_wait() -> None:
+def test_listener_only_sleeps_without_valkey() -> None:
     listener = WakeupListener()
     started = time.monotonic()
     listener.wait(0.3)
@@ -88,16 +88,16 @@ def test_without_valkey_it_is_just_a_wait() -> None:
     listener.close()
 
 
-def test_without_valkey_nobody_is_kept_waiting(caplog: pytest.LogCaptureFixture) -> None:
+def test_wake_up_returns_quickly_without_valkey(caplog: pytest.LogCaptureFixture) -> None:
     started = time.monotonic()
     for _ in range(1000):
         wake_relay()
     assert time.monotonic() - started < 10
-    # After the first failure it is quiet for a while.
+    # The circuit breaker opens after the first failure.
     assert 1 <= len([record for record in caplog.records if "it polls" in record.getMessage()]) <= 10
 
 
-def test_a_valkey_that_hangs_keeps_nobody_for_long(server: ValkeyServer) -> None:
+def test_hanging_valkey_delays_a_wake_up_only_briefly(server: ValkeyServer) -> None:
     wake_relay()
     os.kill(server.pid, signal.SIGSTOP)
     try:
@@ -109,7 +109,7 @@ def test_a_valkey_that_hangs_keeps_nobody_for_long(server: ValkeyServer) -> None
         os.kill(server.pid, signal.SIGCONT)
 
 
-def test_a_valkey_that_comes_back_is_found_again(server: ValkeyServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wake_ups_work_again_after_valkey_restarts(server: ValkeyServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(waking._waker._breaker, "open_seconds", 0.0)
     listener = WakeupListener()
     listener.wait(0.01)

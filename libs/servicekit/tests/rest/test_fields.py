@@ -1,4 +1,4 @@
-"""Ids: 64 bits inside, texts outside. Texts: those that the document describes."""
+"""Tests the serializer fields for ids and texts, and that they accept what their patterns in the OpenAPI document allow."""
 
 import re
 from typing import Any
@@ -14,12 +14,12 @@ from servicekit.rest.fields import ID_MAX, IdConverter, IdField, IdInputField, I
 
 
 def described(field: Field[Any, Any, Any, Any]) -> re.Pattern[str]:
-    """The pattern that the OpenAPI document has for it."""
+    """Return the field's pattern from the OpenAPI document."""
     return re.compile(get_override(field, "field")["pattern"].removesuffix("$") + r"\Z")
 
 
 @given(st.integers(1, ID_MAX))
-def test_an_id_comes_back_as_it_was(found: int) -> None:
+def test_id_round_trips(found: int) -> None:
     assert IdField().to_internal_value(IdField().to_representation(found)) == found
     assert parse_id(str(found)) == found
     assert IdConverter().to_python(str(found)) == found
@@ -27,7 +27,7 @@ def test_an_id_comes_back_as_it_was(found: int) -> None:
 
 @given(st.one_of(st.text(), st.integers(), st.floats(), st.booleans(), st.none(), st.lists(st.integers()), st.binary()))
 @pytest.mark.full
-def test_whatever_comes_it_is_an_id_or_refused(value: Any) -> None:
+def test_any_value_is_parsed_as_a_valid_id_or_rejected(value: Any) -> None:
     found = parse_id(value)
     assert found is None or (1 <= found <= ID_MAX and str(value) == str(found))
 
@@ -36,7 +36,7 @@ def test_whatever_comes_it_is_an_id_or_refused(value: Any) -> None:
     "value",
     ["", "0", "07", "-1", "+1", " 1", "1 ", "1\n", "1_0", "1e3", "٣", str(ID_MAX + 1), "1" * 20, 0, -7, 1.0, True, None],
 )
-def test_what_is_no_id(value: Any) -> None:
+def test_malformed_id_is_rejected_by_field_pattern_and_path_converter(value: Any) -> None:
     assert parse_id(value) is None
     with pytest.raises(ValidationError, match=f"a whole number from 1 to {ID_MAX}, as a string"):
         IdField().to_internal_value(value)
@@ -56,7 +56,7 @@ def test_a_larger_number_must_be_sent_as_a_string(number: float) -> None:
     assert not Draft202012Validator(get_override(IdInputField(), "field")).is_valid(number)
 
 
-def test_several_ids() -> None:
+def test_ids_field_takes_1_to_100_comma_separated_ids() -> None:
     assert IdsField().run_validation("7,5,7") == (7, 5, 7)
     assert len(IdsField().run_validation(",".join(["1"] * 100))) == 100
     for text in ("", ",", "1,", "1,,2", "1, 2", "1,x", ",".join(["1"] * 101)):
@@ -67,28 +67,28 @@ def test_several_ids() -> None:
 
 @given(st.from_regex(described(TextField()), alphabet=st.characters(codec="utf-8", max_codepoint=0xFFFF)))
 @pytest.mark.full
-def test_what_the_document_calls_a_text_is_one(text: str) -> None:
+def test_text_that_matches_the_openapi_pattern_is_accepted(text: str) -> None:
     assert TextField(trim_whitespace=False).run_validation(text)
 
 
 @pytest.mark.parametrize("text", ["", " \n", "\u3164", "\u200b\u2800", "\ufe0f", "\u00ad", "a\x00"])
-def test_a_text_of_which_nothing_can_be_seen_is_none(text: str) -> None:
+def test_invisible_text_or_a_null_character_is_rejected(text: str) -> None:
     assert not described(TextField()).search(text)
     with pytest.raises(ValidationError):
         TextField().run_validation(text)
 
 
-def test_invisible_characters_beyond_16_bits_are_none_either() -> None:
+def test_invisible_characters_beyond_the_basic_plane_count_as_blank() -> None:
     with pytest.raises(ValidationError, match="blank"):
         TextField().run_validation("\U000e0041")
 
 
-def test_an_emoji_may_be_newer_than_python() -> None:
+def test_emoji_unknown_to_pythons_unicode_version_is_accepted() -> None:
     """U+1FADC came with Unicode 16."""
     assert TextField().run_validation("\U0001fadc") == "\U0001fadc"
 
 
-def test_spaces_around_a_text_count() -> None:
+def test_surrounding_spaces_count_towards_the_length_limit() -> None:
     field = TextField(max_length=3)
     assert field.run_validation(" a ") == "a"
     with pytest.raises(ValidationError, match="no more than 3 characters"):
@@ -105,7 +105,7 @@ def test_a_text_may_be_empty_where_that_is_allowed() -> None:
 
 
 @pytest.mark.parametrize("value", ["A", "a ", "a\n", "", 5, True, None, ["a"]])
-def test_a_text_has_the_form_that_its_field_names(value: Any) -> None:
+def test_string_field_rejects_values_that_do_not_match_its_pattern(value: Any) -> None:
     field = StringField("[a-z]+")
     assert (field.run_validation("a"), described(field).pattern) == ("a", r"^[a-z]+\Z")
     with pytest.raises(ValidationError):

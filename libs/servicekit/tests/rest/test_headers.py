@@ -1,4 +1,4 @@
-"""Headers that would be expensive to read never reach Django."""
+"""Tests the WSGI wrapper that rejects overlong headers and unusual charsets before Django parses them."""
 
 import json
 from typing import Any
@@ -8,7 +8,7 @@ from servicekit.rest.headers import bounded
 
 
 def ask(**environ: str) -> tuple[str, Any]:
-    """The status, and the problem or what the application was given."""
+    """Send a request. Return its status, and the problem body or else the WSGI environment that the application got."""
     statuses = []
 
     def application(given: dict[str, Any], start_response: Any) -> list[bytes]:
@@ -27,7 +27,7 @@ def test_a_long_header_is_refused_with_its_limit(key: str, limit: int) -> None:
 
 
 @pytest.mark.parametrize("charset", ["punycode", "ISO-8859-1", "utf-8"])
-def test_the_charset_of_json_chooses_no_codec(charset: str) -> None:
+def test_charset_parameter_of_json_is_dropped(charset: str) -> None:
     assert ask(CONTENT_TYPE=f"application/json; charset={charset}") == ("200", {"CONTENT_TYPE": "application/json"})
 
 
@@ -35,5 +35,5 @@ def test_the_charset_of_json_chooses_no_codec(charset: str) -> None:
     ("parameters", "status"),
     [("charset=UTF-8", "200"), ('charset="utf-8"', "200"), ("charset=punycode", "415"), ("charset=utf-8; charset=idna", "415")],
 )
-def test_a_form_is_in_utf8(parameters: str, status: str) -> None:
+def test_form_is_accepted_only_in_utf8(parameters: str, status: str) -> None:
     assert ask(CONTENT_TYPE=f"multipart/form-data; boundary=a; {parameters}")[0] == status

@@ -1,4 +1,4 @@
-"""Tokens: only those that services/web has signed open anything, and a refusal says what is wrong."""
+"""Tests authentication by signed tokens (JWT) against the sample service, including the error for each kind of bad token."""
 
 import base64
 import json
@@ -32,7 +32,7 @@ def me(authorization: str | None) -> HttpResponse:
 
 
 def refused(authorization: str | None) -> str:
-    """The code of the 401."""
+    """Assert that the header gets a 401 response, and return its error code."""
     answer = me(authorization)
     assert answer.status_code == 401, answer.content
     assert answer["Content-Type"] == "application/problem+json"
@@ -47,23 +47,23 @@ def claims(**change: Any) -> dict[str, Any]:
     return {name: value for name, value in found.items() if value is not None}
 
 
-def test_a_signed_token_says_who_asks() -> None:
+def test_valid_token_identifies_the_caller() -> None:
     answer = me(f"Bearer {sign(KIM, private_key(), HOUR)}")
     assert answer.json() == {"id": str(ID_MAX), "name": "김철수", "is_staff": True}
     assert me(f"bearer  {token(7)}").json()["id"] == "7"
     assert client_of(7).get("/v1/me").json()["is_staff"] is False
 
 
-def test_who_does_not_say_is_asked_to() -> None:
+def test_request_without_a_token_gets_401() -> None:
     assert refused(None) == "not_authenticated"
 
 
 @pytest.mark.parametrize("header", ["Bearer", "Bearer ", "Basic a2ltOnB3", "x"])
-def test_another_header_is_refused(header: str) -> None:
+def test_malformed_authorization_header_gets_401(header: str) -> None:
     assert refused(header) == "token_malformed"
 
 
-def test_an_expired_token_is_called_expired() -> None:
+def test_expired_token_gets_the_code_token_expired() -> None:
     assert refused(f"Bearer {sign(KIM, private_key(), timedelta(minutes=-1))}") == "token_expired"
 
 
@@ -75,7 +75,7 @@ def test_a_token_that_was_accepted_still_expires(monkeypatch: pytest.MonkeyPatch
     assert refused(header) == "token_expired"
 
 
-def test_clocks_may_differ() -> None:
+def test_clock_skew_is_tolerated() -> None:
     """By half a minute when this one is ahead; when it is behind, by any time."""
     now = int(time.time())
     for times in ({"exp": now - 20}, {"iat": now + 3600, "exp": now + 3660}):
@@ -99,11 +99,11 @@ def test_clocks_may_differ() -> None:
     ],
     ids=str,
 )
-def test_a_claim_that_is_missing_or_wrong(change: dict[str, Any]) -> None:
+def test_missing_or_wrong_claim_makes_the_token_invalid(change: dict[str, Any]) -> None:
     assert refused(f"Bearer {jwt.encode(claims(**change), private_key(), 'EdDSA')}") == "token_invalid"
 
 
-def test_nobody_else_signs() -> None:
+def test_forged_tokens_are_rejected() -> None:
     """Another key; no signature at all; the public key as the secret of an HMAC; a changed claim."""
     public = private_key().public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
     header, _, signature = token(7).split(".")
@@ -116,11 +116,11 @@ def test_nobody_else_signs() -> None:
         "a.b.c",
         "\u00ff",
     ]
-    assert {refused(f"Bearer {one}") for one in forged} == {"token_invalid"}
+    assert {refused(f"Bearer {forged_token}") for forged_token in forged} == {"token_invalid"}
 
 
-def test_a_bad_token_is_refused_where_none_is_needed() -> None:
-    """A page that shows nobody's likes would be a riddle; an expired token is to be renewed."""
+def test_invalid_token_is_rejected_even_where_none_is_required() -> None:
+    """Treating it as anonymous would hide from the client that it has to renew its token."""
     assert Client().get("/v1/things", headers={"Authorization": "Bearer x"}).status_code == 401
 
 
@@ -168,7 +168,7 @@ def test_a_token_keeps_every_property_of_its_caller_and_an_older_one_has_default
         ({"generation": 2, "iat": 1234}, "token_revoked", "the token has been revoked; log in again"),
     ],
 )
-def test_a_refusal_says_what_is_wrong(change: dict | None, code: str, detail: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_401_response_names_the_cause(change: dict | None, code: str, detail: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(revocations.known, "is_revoked", lambda *token: token == (7, 2, 1234))
     problem = me("Bearer" if change is None else f"Bearer {jwt.encode(claims(**change), private_key(), 'EdDSA')}").json()
     assert (problem["code"], problem["title"]) == (code, detail)

@@ -1,10 +1,10 @@
-"""Every operation says that its errors are problems."""
+"""Tests that OpenAPI documents declare problem+json errors for every operation, and that real errors match that schema."""
 
 from django.test import Client
 from servicekit.rest.openapi import add_problems
 
 
-def test_every_operation_may_answer_with_a_problem() -> None:
+def test_every_operation_gets_a_default_problem_response() -> None:
     schema = {
         "paths": {"/v1/a": {"get": {"responses": {"200": {}}}, "post": {"responses": {}}}, "/v1/b": {"put": {"responses": {}}}}
     }
@@ -18,7 +18,7 @@ def test_every_operation_may_answer_with_a_problem() -> None:
     assert responses[0]["200"] == {}
 
 
-def test_a_problem_is_what_its_schema_says() -> None:
+def test_error_responses_match_the_problem_schema() -> None:
     from jsonschema import Draft202012Validator
     from servicekit.rest.openapi import PROBLEM
 

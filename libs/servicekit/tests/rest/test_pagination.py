@@ -1,4 +1,4 @@
-"""Pages: sizes within bounds, cursors of one form."""
+"""Tests cursor pagination: the next cursor, and the validation of the parameters `page_size` and `cursor`."""
 
 import re
 from typing import Any
@@ -16,13 +16,13 @@ from servicekit.rest.pagination import CursorField, PageQuery, listed, page
 from servicekit.rest.parsing import query_of
 
 
-def test_the_next_cursor_names_the_last_item_and_ends_with_the_items() -> None:
+def test_next_cursor_is_the_last_item_or_none_on_the_last_page() -> None:
     assert page([9, 8, 7], 2, str) == ([9, 8], "8")
     assert page([9, 8], 2, str) == ([9, 8], None)
     assert page([], 2, str) == ([], None)
 
 
-def test_a_list_has_one_shape() -> None:
+def test_list_body_has_items_and_next_cursor() -> None:
     assert listed([1], None) == {"items": [1], "next_cursor": None}
 
 
@@ -43,7 +43,7 @@ def test_a_query_is_read_with_its_defaults() -> None:
 
 @given(st.from_regex(re.compile(ID, re.ASCII), fullmatch=True))
 @pytest.mark.full
-def test_every_position_of_the_right_form_is_one(position: str) -> None:
+def test_every_well_formed_cursor_is_accepted(position: str) -> None:
     assert asked(cursor=position)["cursor"] == int(position)
 
 

@@ -1,4 +1,4 @@
-"""Bodies: JSON in UTF-8, each name once."""
+"""Tests the strict JSON parser for request bodies: its encodings, and the rejection of duplicate names."""
 
 import io
 import random
@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from rest_framework.exceptions import ParseError
-from servicekit.rest.parsing import StrictJsonParser, _once
+from servicekit.rest.parsing import StrictJsonParser, _without_duplicates
 from servicekit.rest.problems import BadInput
 
 
@@ -14,20 +14,20 @@ def parse(body: bytes) -> Any:
     return StrictJsonParser().parse(io.BytesIO(body))
 
 
-def test_json_is_taken() -> None:
+def test_valid_json_is_parsed() -> None:
     assert parse('{"제목": ["a", {"b": 1}, {"b": 2}], "c": null}'.encode()) == {"제목": ["a", {"b": 1}, {"b": 2}], "c": None}
 
 
 @pytest.mark.parametrize(
     "body", [b"", b"{", b"[1,]", b"NaN", b"[Infinity]", b"\xff", '{"a": 1}'.encode("utf-16-le"), b"1" * 5000]
 )
-def test_what_is_no_json_in_utf8(body: bytes) -> None:
+def test_invalid_json_or_encoding_raises_a_parse_error(body: bytes) -> None:
     with pytest.raises(ParseError, match="not valid JSON in UTF-8"):
         parse(body)
 
 
 @pytest.mark.parametrize("body", [b'{"a": 1, "a": 1}', b'{"x": {"a": 1, "b": 2, "a": 3}}', b'{"a": 1, "\\u0061": 2}'])
-def test_a_name_that_stands_twice_is_named(body: bytes) -> None:
+def test_duplicate_name_is_rejected_and_named(body: bytes) -> None:
     with pytest.raises(BadInput) as caught:
         parse(body)
     assert caught.value.field == "a"
@@ -39,7 +39,7 @@ def test_a_byte_order_mark_names_the_encoding(encoding: str) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_the_name_that_stands_twice_is_found_without_comparing_all_pairs(seed: int) -> None:
+def test_duplicate_name_is_found_in_linear_time(seed: int) -> None:
     compared = []
 
     class Name(str):
@@ -52,5 +52,5 @@ def test_the_name_that_stands_twice_is_found_without_comparing_all_pairs(seed: i
 
     twice = random.Random(seed).randrange(500, 1000)
     with pytest.raises(BadInput) as caught:
-        _once([(Name(number), None) for number in [*range(1000), twice]])
+        _without_duplicates([(Name(number), None) for number in [*range(1000), twice]])
     assert len(compared) < 1000 and caught.value.field == str(twice)

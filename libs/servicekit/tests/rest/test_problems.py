@@ -1,4 +1,7 @@
-"""Every error is problem+json; bad input names its field; a defect is logged and says nothing of the code."""
+"""Tests that every error of the sample service is a problem+json response (RFC 9457) with the right status, code and fields.
+
+`GET /v1/things?fail=NAME` makes the view raise the exception that `sample_service/api.py` lists under that name.
+"""
 
 import logging
 from typing import Any
@@ -32,7 +35,7 @@ def post(client: Client, body: Any) -> HttpResponse:
     return client.post("/v1/things", body, content_type="application/json")
 
 
-def test_what_is_right_is_taken(client: Client) -> None:
+def test_valid_request_is_accepted(client: Client) -> None:
     answer = post(client, GOOD)
     assert answer.status_code == 201
     assert answer.json() == GOOD
@@ -70,7 +73,7 @@ def test_bad_input_names_its_fields(client: Client, body: Any, fields: list[str]
     assert all(error["problem"] and error["code"] for error in found["errors"])
 
 
-def test_a_program_learns_from_the_code_what_is_wrong(client: Client) -> None:
+def test_each_invalid_field_has_an_error_code(client: Client) -> None:
     found = problem(post(client, {"id": "x", "name": "a" * 11, "parts": [{}, {"name": ""}]}), 400)
     assert {error["field"]: error["code"] for error in found["errors"]} == {
         "id": "invalid",
@@ -94,7 +97,7 @@ def test_a_program_learns_from_the_code_what_is_wrong(client: Client) -> None:
         (b'{"id": "7", "\\ud800": "a", "\\ud800": "b"}', "?"),
     ],
 )
-def test_what_is_no_json_is_refused(client: Client, body: bytes, field: str) -> None:
+def test_malformed_json_gets_400(client: Client, body: bytes, field: str) -> None:
     found = problem(post(client, body), 400)
     assert [error["field"] for error in found["errors"]] == [field]
 
@@ -104,52 +107,52 @@ def test_an_empty_body_lacks_every_field(client: Client) -> None:
     assert {error["field"] for error in found["errors"]} == {"id", "name"}
 
 
-def test_a_body_over_the_bound_is_refused(client: Client) -> None:
+def test_oversized_body_gets_413(client: Client) -> None:
     assert "1048576 bytes" in problem(post(client, {"id": "7", "name": "a" * (1 << 20)}), 413)["title"]
 
 
-def test_a_problem_repeats_little_of_what_was_sent(client: Client) -> None:
+def test_error_response_truncates_quoted_input(client: Client) -> None:
     name = "a" * 50_000
     answers = [post(client, f'{{"{name}": 1, "{name}": 2}}'), client.get(f"/{name}")]
-    assert [(one.status_code, len(one.content) < 1000) for one in answers] == [(400, True), (404, True)]
+    assert [(response.status_code, len(response.content) < 1000) for response in answers] == [(400, True), (404, True)]
 
 
 def test_a_query_with_too_many_parameters_is_refused(client: Client) -> None:
     assert "1000 parameters" in problem(client.get(f"/v1/things?{'a&' * 2000}"), 400)["title"]
 
 
-def test_another_content_type_is_refused(client: Client) -> None:
+def test_unsupported_content_type_gets_415(client: Client) -> None:
     title = problem(client.post("/v1/things", "name=a", content_type="text/plain"), 415)["title"]
     assert "text/plain" in title and "application/json" in title
     problem(client.post("/v1/things", {"name": "a"}), 415)
 
 
-def test_another_method_is_refused(client: Client) -> None:
+def test_unsupported_method_gets_405(client: Client) -> None:
     answer = client.delete("/v1/things")
     problem(answer, 405)
     assert answer["Allow"] == "GET, POST, HEAD, OPTIONS"
 
 
-def test_an_answer_in_another_form_is_not_given(client: Client) -> None:
+def test_unacceptable_accept_header_gets_406(client: Client) -> None:
     problem(client.get("/v1/things", headers={"Accept": "image/png"}), 406)
 
 
 @pytest.mark.parametrize(
     "path", ["/", "/v1/nothing", "/v1/things/", "/v1/things/0", "/v1/things/seven", f"/v1/things/{2**63}", "/%00"]
 )
-def test_no_such_path(client: Client, path: str) -> None:
+def test_unknown_path_gets_404(client: Client, path: str) -> None:
     problem(client.get(path), 404)
 
 
-def test_a_foreign_host_is_refused(client: Client) -> None:
+def test_unknown_host_header_gets_400(client: Client) -> None:
     problem(client.get("/v1/things", headers={"Host": "evil.example"}), 400)
 
 
-def test_what_is_not_there(client: Client) -> None:
+def test_not_found_exception_gets_404_with_its_message(client: Client) -> None:
     assert problem(client.get("/v1/things?fail=not-found"), 404)["title"] == "there is no thing 7"
 
 
-def test_a_rule_of_the_business_names_its_field(client: Client) -> None:
+def test_bad_input_exception_names_its_field(client: Client) -> None:
     found = problem(client.get("/v1/things?fail=bad-input"), 400)
     assert found["errors"] == [{"field": "colour", "problem": "blue is needed", "code": "not_blue"}]
 
@@ -158,31 +161,31 @@ def test_a_rule_of_the_business_names_its_field(client: Client) -> None:
     ("failure", "status", "code", "field_code"),
     [("taken", 409, "conflict", "taken"), ("forbidden", 403, "permission_denied", "reserved")],
 )
-def test_a_field_can_be_refused_that_fits_the_document(
+def test_field_conflict_gets_409_and_forbidden_field_gets_403(
     client: Client, failure: str, status: int, code: str, field_code: str
 ) -> None:
     found = problem(client.get(f"/v1/things?fail={failure}"), status)
     assert (found["code"], [(error["field"], error["code"]) for error in found["errors"]]) == (code, [("colour", field_code)])
 
 
-def test_what_the_caller_may_not_do(client: Client) -> None:
+def test_permission_denied_gets_403(client: Client) -> None:
     found = problem(client.get("/v1/things?fail=denied"), 403)
     assert (found["title"], found["code"]) == ("only the owner may paint it", "permission_denied")
 
 
-def test_a_conflict_shows_what_is_there_now(client: Client) -> None:
+def test_conflict_response_includes_the_current_state(client: Client) -> None:
     found = problem(client.get("/v1/things?fail=conflict"), 409)
     assert (found["code"], found["current"]) == ("conflict", {"colour": "red"})
 
 
-def test_too_many_requests_are_told_when_to_come_again(client: Client) -> None:
+def test_throttled_request_gets_429_with_retry_after(client: Client) -> None:
     answer = client.get("/v1/things?fail=throttled")
     assert problem(answer, 429)["code"] == "throttled"
     assert answer["Retry-After"] == "3"
 
 
 @pytest.mark.parametrize("failure", ["unavailable", "operational", "interface"])
-def test_a_dependency_that_is_down_asks_to_come_again(client: Client, failure: str, caplog: pytest.LogCaptureFixture) -> None:
+def test_unavailable_dependency_gets_503_with_retry_after(client: Client, failure: str, caplog: pytest.LogCaptureFixture) -> None:
     answer = client.get(f"/v1/things?fail={failure}")
     assert "locked" not in str(problem(answer, 503))
     assert int(answer["Retry-After"]) >= 1
@@ -190,7 +193,9 @@ def test_a_dependency_that_is_down_asks_to_come_again(client: Client, failure: s
 
 
 @pytest.mark.parametrize("key", [None, "k"])
-def test_a_post_is_to_be_sent_again_only_with_a_key(client: Client, key: str | None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_post_is_invited_to_retry_only_with_an_idempotency_key(
+    client: Client, key: str | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The connection may have broken while it was committed."""
 
     def fail(self: object, data: object) -> object:
@@ -202,7 +207,7 @@ def test_a_post_is_to_be_sent_again_only_with_a_key(client: Client, key: str | N
     assert ("try again" in problem(answer, 503)["title"]) == ("Retry-After" in answer) == (key is not None)
 
 
-def test_a_defect_is_logged_and_not_shown(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_unexpected_exception_is_logged_and_not_shown(client: Client, caplog: pytest.LogCaptureFixture) -> None:
     found = problem(client.get("/v1/things?fail=defect"), 500)
     assert "secret" not in str(found)
     logged = [record for record in caplog.records if record.levelno >= logging.ERROR and record.exc_info]

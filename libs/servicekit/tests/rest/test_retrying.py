@@ -1,4 +1,4 @@
-"""A replica closes its connection under a request."""
+"""Tests retrying a request to another service when the connection is refused or closed, as when a replica stops."""
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -30,7 +30,7 @@ def test_a_read_is_sent_again_on_a_new_connection() -> None:
         (ReadTimeoutError(None, "", ""), True, 1),
     ],
 )
-def test_only_a_harmless_request_is_repeated_and_only_once(error: Exception, is_idempotent: bool, attempts: int) -> None:
+def test_request_is_retried_once_and_only_if_that_is_safe(error: Exception, is_idempotent: bool, attempts: int) -> None:
     send = Mock(side_effect=error)
     with pytest.raises(type(error)):
         with_reconnect(send, is_idempotent=is_idempotent)

@@ -42,7 +42,7 @@ def test_only_generations_below_the_listed_one_are_revoked(valkey: MagicMock) ->
 
 
 @pytest.mark.parametrize("value", [None, RedisError("away"), b"{", b"[]", b'{"7": null}'], ids=repr)
-def test_without_a_usable_list_the_last_one_holds_and_the_process_is_in_doubt(valkey: MagicMock, value: object) -> None:
+def test_last_list_stays_in_force_while_valkey_has_no_usable_one(valkey: MagicMock, value: object) -> None:
     known = read(Revocations(), valkey, b'{"7": 2}', value)
     assert (known.is_revoked(7, 1, 5000), known.is_in_doubt) == (True, True)
     assert not read(known, valkey, b"{}").is_in_doubt
@@ -73,7 +73,7 @@ def test_a_list_is_written_only_when_it_has_changed(valkey: MagicMock) -> None:
     assert [made.args[1:] for made in valkey.eval.call_args_list] == [(1, KEY, value)]
 
 
-def test_the_list_is_read_after_each_message_each_silence_and_each_lost_subscription(
+def test_list_is_read_after_each_message_timeout_and_lost_subscription(
     valkey: MagicMock, clock: SimpleNamespace, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(revocations, "check_subscription", check := Mock())

@@ -54,7 +54,7 @@ def test_a_new_key_is_valid_at_once_and_the_old_one_for_at_most_two_seconds(valk
     assert service_key.is_valid("newest")
 
 
-def test_in_an_outage_the_last_key_holds_and_valkey_is_left_alone_for_two_seconds(valkey: Valkey) -> None:
+def test_outage_keeps_the_last_key_and_opens_the_circuit_breaker_for_two_seconds(valkey: Valkey) -> None:
     key = service_key.headers()[service_key.HEADER]
     valkey.is_down = True
     for valkey.now, calls in ((10.0, 2), (11.9, 2), (12.0, 3)):

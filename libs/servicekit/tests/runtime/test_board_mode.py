@@ -1,4 +1,4 @@
-"""With which mode a board begins."""
+"""Tests how the environment variables decide whether a new message board starts in club mode or in learner mode."""
 
 import pytest
 from servicekit.runtime import board_mode
@@ -17,7 +17,9 @@ URL = "https://board.example.org"
         ("", "everybody", "CLUB", "club"),
     ],
 )
-def test_the_mode_of_a_new_board(monkeypatch: pytest.MonkeyPatch, url: str, console: str, mode: str, expected: str) -> None:
+def test_initial_mode_follows_the_mode_public_url_and_console_variables(
+    monkeypatch: pytest.MonkeyPatch, url: str, console: str, mode: str, expected: str
+) -> None:
     for name, value in {"BOARD_PUBLIC_URL": url, "BOARD_CONSOLE": console, "BOARD_MODE": mode}.items():
         monkeypatch.setenv(name, value)
     assert board_mode.of_new_board() == expected

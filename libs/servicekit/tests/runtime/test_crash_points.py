@@ -1,4 +1,4 @@
-"""The registry of crash points is complete, and a point that is reached kills once."""
+"""Tests crash points, the named places where a test can have a process killed, and that their registry matches the source."""
 
 import os
 import re
@@ -32,7 +32,7 @@ def test_every_point_is_reached_by_a_literal_name() -> None:
         assert len(ANY.findall(text)) == len(REACHED.findall(text)), path
 
 
-def test_a_point_that_is_not_registered_is_a_defect() -> None:
+def test_unregistered_point_raises_an_assertion_error() -> None:
     with pytest.raises(AssertionError, match=r"nowhere\.at-all is not in the registry"):
         crash_points.reach("nowhere.at-all")
 
@@ -43,7 +43,7 @@ def test_without_the_variable_nothing_happens(monkeypatch: pytest.MonkeyPatch) -
         crash_points.reach(name)
 
 
-def test_the_point_kills_once_and_leaves_its_name(tmp_path: Path) -> None:
+def test_armed_point_kills_the_process_once_and_writes_its_name_to_the_mark_file(tmp_path: Path) -> None:
     mark = tmp_path / "mark"
     program = (
         "from servicekit import crash_points as c; c.reach('outbox.before-send'); print('lived', flush=True); "

@@ -1,4 +1,4 @@
-"""Every bad variable ends the process with one line that names it, its value, and what is allowed."""
+"""Tests reading environment variables. An invalid one ends the process with one line that names it and shows no password."""
 
 import subprocess
 import sys
@@ -16,6 +16,8 @@ from servicekit.runtime import environment
 
 @pytest.fixture
 def refused(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
+    """Return a function that sets a variable, asserts that `read` exits with status 2, and returns the error line."""
+
     def ask(read: Callable[[], Any], name: str, value: str | None) -> str:
         if value is None:
             monkeypatch.delenv(name, raising=False)
@@ -32,12 +34,12 @@ def refused(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str])
     return ask
 
 
-def test_a_text_that_must_be_set(refused: Callable[..., str]) -> None:
+def test_missing_or_empty_required_variable_is_rejected(refused: Callable[..., str]) -> None:
     assert "it must be set" in refused(lambda: environment.text("KEY"), "KEY", None)
     assert "it must be set" in refused(lambda: environment.text("KEY"), "KEY", "")
 
 
-def test_an_empty_text_is_the_default(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_empty_variable_takes_the_default(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KEY", "")
     assert environment.text("KEY", "default") == "default"
 
@@ -45,18 +47,18 @@ def test_an_empty_text_is_the_default(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     "value", ["127.0.0.1:6379", "http://host", "redis://", "redis://host:99999", "redis://host:0", "redis://[::1"]
 )
-def test_a_url_of_another_scheme_or_without_a_host(refused: Callable[..., str], value: str) -> None:
+def test_url_with_another_scheme_or_without_a_host_is_rejected(refused: Callable[..., str], value: str) -> None:
     shown = refused(lambda: environment.url("VALKEY_URL", ("redis",)), "VALKEY_URL", value)
     assert repr(value) in shown
     assert "redis://" in shown
 
 
-def test_a_url(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_valid_url_is_returned_unchanged(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("VALKEY_URL", "redis://valkey:6379/0")
     assert environment.url("VALKEY_URL", ("redis",)) == "redis://valkey:6379/0"
 
 
-def test_a_choice(refused: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_choice_ignores_case_and_rejects_other_words(refused: Callable[..., str], monkeypatch: pytest.MonkeyPatch) -> None:
     read = lambda: environment.choice("LOG_LEVEL", ("INFO", "ERROR"), "INFO")  # noqa: E731
     assert "one of INFO, ERROR" in refused(read, "LOG_LEVEL", "loud")
     monkeypatch.setenv("LOG_LEVEL", "error")
@@ -64,24 +66,24 @@ def test_a_choice(refused: Callable[..., str], monkeypatch: pytest.MonkeyPatch) 
 
 
 @pytest.mark.parametrize("value", ["0", "61", "-5", "1.5", "ten", "٣", "9" * 5000])
-def test_a_number_out_of_bounds(refused: Callable[..., str], value: str) -> None:
+def test_invalid_or_out_of_range_number_is_rejected(refused: Callable[..., str], value: str) -> None:
     read = lambda: environment.whole_number("SECONDS", 30, smallest=1, largest=60)  # noqa: E731
     assert "a whole number from 1 to 60" in refused(read, "SECONDS", value)
 
 
-def test_a_number(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_is_read_or_takes_its_default(monkeypatch: pytest.MonkeyPatch) -> None:
     assert environment.whole_number("SECONDS", 30, smallest=1, largest=60) == 30
     monkeypatch.setenv("SECONDS", "60")
     assert environment.whole_number("SECONDS", 30, smallest=1, largest=60) == 60
 
 
 @pytest.mark.parametrize("value", ["Asia/Nowhere", "../etc/passwd", "/etc/passwd"])
-def test_a_zone_that_does_not_exist(refused: Callable[..., str], value: str) -> None:
+def test_unknown_time_zone_is_rejected(refused: Callable[..., str], value: str) -> None:
     assert "Asia/Seoul" in refused(lambda: environment.zone("BOARD_ZONE", "UTC"), "BOARD_ZONE", value)
 
 
-def test_a_zone_on_a_machine_without_time_zones() -> None:
-    """As in many a container."""
+def test_time_zone_is_found_without_a_system_zone_database() -> None:
+    """Many container images have none."""
     code = "from servicekit import environment; print(environment.zone('BOARD_ZONE', 'Asia/Seoul'))"
     done = subprocess.run(
         [sys.executable, "-c", code], env={"PYTHONTZPATH": ""}, capture_output=True, text=True, timeout=60, check=False
@@ -89,7 +91,7 @@ def test_a_zone_on_a_machine_without_time_zones() -> None:
     assert (done.stdout, done.stderr) == ("Asia/Seoul\n", "")
 
 
-def test_a_zone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_valid_time_zone_is_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("BOARD_ZONE", "Asia/Seoul")
     assert environment.zone("BOARD_ZONE", "UTC") == "Asia/Seoul"
 
@@ -97,12 +99,12 @@ def test_a_zone(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     "value", ["broker", "broker:", ":9092", "a:1,b", "a:1,,b:2", "a:99999", "a:0", "a:-1", "a:٣", "a:" + "9" * 5000]
 )
-def test_bootstrap_servers_without_host_or_port(refused: Callable[..., str], value: str) -> None:
+def test_bootstrap_servers_without_host_or_port_are_rejected(refused: Callable[..., str], value: str) -> None:
     read = lambda: environment.bootstrap_servers("KAFKA_BOOTSTRAP_SERVERS", "a:1")  # noqa: E731
     assert "host:port" in refused(read, "KAFKA_BOOTSTRAP_SERVERS", value)
 
 
-def test_several_bootstrap_servers(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_several_bootstrap_servers_are_accepted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "a:9092, [::1]:9093")
     assert environment.bootstrap_servers("KAFKA_BOOTSTRAP_SERVERS", "x:1") == "a:9092, [::1]:9093"
 
@@ -120,7 +122,7 @@ def test_several_bootstrap_servers(monkeypatch: pytest.MonkeyPatch) -> None:
         ("postgresql://host:port/name", "sqlite:// or postgresql://"),
     ],
 )
-def test_a_database_that_cannot_be(refused: Callable[..., str], value: str | None, allowed: str) -> None:
+def test_invalid_database_url_is_rejected(refused: Callable[..., str], value: str | None, allowed: str) -> None:
     assert allowed in refused(environment.database, "DATABASE_URL", value)
 
 
@@ -129,7 +131,6 @@ def test_a_database_that_cannot_be(refused: Callable[..., str], value: str | Non
 )
 @pytest.mark.parametrize("user", ["board", ""])
 def test_a_password_is_not_shown(refused: Callable[..., str], user: str, password: str) -> None:
-    """Nor a part of it, whatever it holds; as it stands or with its host forgotten."""
     url = f"postgresql://{user}:{password}@host:5432/"
     found = {"DATABASE_URL": (environment.database, url)}
     found["BROKERS"] = (lambda: environment.bootstrap_servers("BROKERS", ""), f"{user}:{password}@host:9092")
@@ -148,7 +149,7 @@ def test_a_password_is_not_shown_when_the_host_is_forgotten_or_it_is_elsewhere(r
 @pytest.mark.parametrize(
     "value", ["host=db user=board password=s3cret dbname=article", "cache:6379,password=s3cret", "board:s3cret/db", "s3cret"]
 )
-def test_what_is_no_url_is_not_shown(refused: Callable[..., str], value: str) -> None:
+def test_value_that_is_not_a_url_is_not_printed(refused: Callable[..., str], value: str) -> None:
     shown = refused(environment.database, "DATABASE_URL", value)
     assert shown == "DATABASE_URL='…' is not allowed: a URL that begins with sqlite:// or postgresql://\n"
 
@@ -171,7 +172,7 @@ def test_sqlite_takes_the_write_lock_at_once_and_waits_for_it(monkeypatch: pytes
     assert "synchronous=" in found["OPTIONS"]["init_command"]
 
 
-def test_postgresql(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_postgresql_url_is_split_into_django_settings(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DATABASE_URL", "postgresql://board:p%40ss@db:5433/articles")
     found = environment.database()
     assert (found["USER"], found["PASSWORD"], found["HOST"], found["PORT"], found["NAME"]) == (
@@ -186,7 +187,7 @@ def test_postgresql(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
-def test_no_wait_on_postgresql_is_without_a_bound(database: Database) -> None:
+def test_postgresql_sessions_have_timeouts_except_in_migrations(database: Database) -> None:
     bounds = {"lock_timeout": "10s", "statement_timeout": "20s", "idle_in_transaction_session_timeout": "30s"}
     connection.close()  # The session that migrated has no bound for statements.
     with connection.cursor() as cursor:
@@ -226,7 +227,7 @@ def test_the_query_of_a_database_reaches_libpq(monkeypatch: pytest.MonkeyPatch) 
         ("sqlite:////db?mode=ro", "without a query"),
     ],
 )
-def test_a_query_that_would_reach_nothing_is_refused(refused: Callable[..., str], value: str, allowed: str) -> None:
+def test_unsupported_database_url_parameter_is_rejected(refused: Callable[..., str], value: str, allowed: str) -> None:
     assert allowed in refused(environment.database, "DATABASE_URL", value)
 
 
@@ -251,6 +252,8 @@ def test_valkey_gets_tls_and_the_password_of_its_file(monkeypatch: pytest.Monkey
         ("rediss://:s3cret@valkey?cacert=ca.crt", "cacert"),
     ],
 )
-def test_a_valkey_that_cannot_be(refused: Callable[..., str], value: str, allowed: str) -> None:
-    said = refused(valkey_url, "VALKEY_URL", value)
-    assert allowed in said and "s3cret" not in said
+def test_invalid_valkey_url_option_is_rejected_without_showing_the_password(
+    refused: Callable[..., str], value: str, allowed: str
+) -> None:
+    error_line = refused(valkey_url, "VALKEY_URL", value)
+    assert allowed in error_line and "s3cret" not in error_line

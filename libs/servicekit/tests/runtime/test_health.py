@@ -1,4 +1,4 @@
-"""Health: /livez says that the process runs, /readyz what is missing."""
+"""Tests the health checks /livez and /readyz, both on a worker's own health server and through Django."""
 
 import threading
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ from servicekit.runtime.health import HealthServer, Problems, check_database, ch
 
 
 class Checks:
-    """What the worker says of itself."""
+    """A fake readiness check, which returns `problems`, or raises if `defect` is set."""
 
     problems: Problems
     defect = False
@@ -41,7 +41,7 @@ def url(checks: Checks) -> Iterator[str]:
     server.stop()
 
 
-def test_a_worker_lives(url: str) -> None:
+def test_livez_returns_200(url: str) -> None:
     answer = requests.get(f"{url}/livez", timeout=30)
     assert (answer.status_code, answer.json()) == (200, {"status": "ok"})
     assert answer.headers["Content-Type"] == "application/json"
@@ -52,25 +52,25 @@ def test_a_worker_is_ready_when_nothing_is_missing(url: str) -> None:
     assert (answer.status_code, answer.json()) == (200, {"status": "ok", "problems": {}})
 
 
-def test_a_worker_says_what_is_missing_and_lives_all_the_same(url: str, checks: Checks) -> None:
+def test_readyz_lists_problems_while_livez_stays_ok(url: str, checks: Checks) -> None:
     checks.problems = {"relay": "3 events wait"}
     answer = requests.get(f"{url}/readyz", timeout=30)
     assert (answer.status_code, answer.json()) == (503, {"status": "unavailable", "problems": {"relay": "3 events wait"}})
     assert requests.get(f"{url}/livez", timeout=30).status_code == 200
 
 
-def test_a_check_that_fails_is_a_problem_of_its_own(url: str, checks: Checks) -> None:
+def test_exception_in_a_check_is_reported_as_a_problem(url: str, checks: Checks) -> None:
     checks.defect = True
     answer = requests.get(f"{url}/readyz", timeout=30)
     assert answer.status_code == 503
     assert "ZeroDivisionError" in answer.json()["problems"]["health"]
 
 
-def test_there_is_nothing_else(url: str) -> None:
+def test_other_paths_get_404(url: str) -> None:
     assert requests.get(f"{url}/metrics", timeout=30).status_code == 404
 
 
-def test_many_ask_at_once(url: str) -> None:
+def test_concurrent_requests_are_all_answered(url: str) -> None:
     codes: list[int] = []
     threads = [
         threading.Thread(target=lambda: codes.append(requests.get(f"{url}/readyz", timeout=30).status_code)) for _ in range(20)
@@ -89,7 +89,7 @@ def test_a_web_process_with_its_database_is_ready() -> None:
 
 
 @pytest.mark.usefixtures("database")
-def test_a_web_process_without_its_database_lives_and_is_not_ready() -> None:
+def test_web_process_without_its_database_is_alive_but_not_ready() -> None:
     with database_at("postgresql://board@127.0.0.1:1/nothing"):
         answer = Client().get("/readyz")
         assert Client().get("/livez").json() == {"status": "ok"}
@@ -98,7 +98,7 @@ def test_a_web_process_without_its_database_lives_and_is_not_ready() -> None:
     assert "Connection refused" in answer.json()["problems"]["database"]
 
 
-def test_a_service_without_a_database_does_not_ask_for_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_service_without_a_database_checks_valkey_instead(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("servicekit.runtime.health.has_database", lambda: False)
     assert check_database() == {}
     answer = Client().get("/readyz")
@@ -106,7 +106,7 @@ def test_a_service_without_a_database_does_not_ask_for_one(monkeypatch: pytest.M
     assert list(answer.json()["problems"]) == ["valkey"]
 
 
-def test_valkey_is_there_or_not(tmp_path: Path, settings: Any) -> None:
+def test_valkey_check_reports_only_an_unreachable_server(tmp_path: Path, settings: Any) -> None:
     assert list(check_valkey()) == ["valkey"]
     with valkey(tmp_path) as server:
         settings.VALKEY_URL = server.url

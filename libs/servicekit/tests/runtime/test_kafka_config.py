@@ -1,4 +1,4 @@
-"""BOARD_KAFKA_CONFIG in any project: its clients log in, and its worker says when they may not."""
+"""Tests the client properties file BOARD_KAFKA_CONFIG on a secured broker: logins, missing ACLs and unsafe settings."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -55,14 +55,14 @@ def test_the_clients_log_in_and_missing_rights_are_named(settings: Any, broker: 
         assert log_ranges(consumer, ["orders"], 60)["orders", 0] == range(1)
     assert Topics(bootstrap_servers(), "test").describe(["orders"]).keys() == {"orders"}
     assert problem(("shop", ["orders"])) is None
-    said = problem(("other", ["orders", "invoices"])) or ""
-    assert said.endswith("READ on the topic invoices, READ on the group other")
+    reported = problem(("other", ["orders", "invoices"])) or ""
+    assert reported.endswith("READ on the topic invoices, READ on the group other")
 
 
-def test_a_wrong_password_is_told_and_not_shown(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
+def test_failed_login_is_reported_without_the_password(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
     configure(settings, broker, tmp_path / "client.properties", {"sasl.password": "s3cret"})
-    said = problem() or ""
-    assert said.startswith(f"cannot log in at {broker.bootstrap_servers}") and "s3cret" not in said
+    reported = problem() or ""
+    assert reported.startswith(f"cannot log in at {broker.bootstrap_servers}") and "s3cret" not in reported
 
 
 def test_a_setting_that_loses_events_is_refused(settings: Any, broker: BrokerThread, tmp_path: Path) -> None:
@@ -73,7 +73,7 @@ def test_a_setting_that_loses_events_is_refused(settings: Any, broker: BrokerThr
 
 @pytest.mark.full
 @pytest.mark.parametrize(("user", "has_them"), [("shop", False), ("broad", False), ("documented", True)])
-def test_only_who_can_set_up_a_queue_has_share_groups(
+def test_share_groups_are_used_only_if_the_user_may_set_up_the_queue(
     settings: Any, broker: BrokerThread, tmp_path: Path, user: str, has_them: bool
 ) -> None:
     configure(settings, broker, tmp_path / "client.properties", {}, user)

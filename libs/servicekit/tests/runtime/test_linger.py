@@ -1,4 +1,4 @@
-"""When events are left to gather before they are handled."""
+"""Tests `Linger`, which pauses a loop briefly so that events form batches. A round is given as (time, number of events)."""
 
 import pytest
 from servicekit.runtime.linger import ROUND_SECONDS, Linger
@@ -15,6 +15,6 @@ BATCH = 200
         pytest.param([(0, 0), (0.01, 0), (0.02, 1), (0.03, 0)], [0, 0, 0, 0], id="empty rounds"),
     ],
 )
-def test_only_a_stream_of_events_is_gathered(rounds, pauses) -> None:
+def test_loop_pauses_only_for_a_steady_stream_of_events(rounds, pauses) -> None:
     linger = Linger(BATCH, iter([at for at, count in rounds if count]).__next__)
     assert [linger.pause_seconds(count) for _, count in rounds] == pauses

@@ -1,4 +1,4 @@
-"""One line of JSON for each record, with the correlation id."""
+"""Tests the log formatter, which writes each record as one line of JSON with the correlation id."""
 
 import json
 import logging
@@ -17,7 +17,7 @@ def formatted(record: logging.LogRecord) -> dict[str, Any]:
     return found
 
 
-def test_a_line_says_when_who_what_and_for_whom() -> None:
+def test_line_has_time_level_logger_message_and_correlation_id() -> None:
     record = logging.LogRecord("article.api", logging.WARNING, __file__, 1, "글 %s\nis gone", ("7",), None)
     record.created = datetime(2026, 3, 1, 12, 0, 0, 250_000, tzinfo=UTC).timestamp()
     with correlated("request-1"):
@@ -35,7 +35,7 @@ def test_outside_of_any_request_there_is_no_id() -> None:
     assert formatted(logging.LogRecord("x", logging.INFO, __file__, 1, "m", (), None))["correlation_id"] is None
 
 
-def test_an_exception_brings_its_trace() -> None:
+def test_line_includes_the_traceback_of_an_exception() -> None:
     try:
         raise KeyError("lost")
     except KeyError:

@@ -39,7 +39,7 @@ def steps_of(monkeypatch):
     return run
 
 
-def test_it_pauses_unless_more_work_waits(steps_of):
+def test_component_pauses_unless_more_work_is_waiting(steps_of):
     assert steps_of(Scripted([True, False, None], 5, initial_delay_seconds=2)) == [2, "run", 0, "run", 5, "run", 5]
 
 
@@ -49,7 +49,7 @@ def test_a_temporary_error_is_logged_and_retried_with_new_connections(steps_of, 
     assert caplog.messages == ["sweeper failed, and runs again in 5 s: gone"]
 
 
-def test_another_error_ends_it(steps_of):
+def test_unexpected_error_ends_the_component(steps_of):
     with pytest.raises(OSError, match="a bug"):
         steps_of(Scripted([OSError("a bug")], 5))
 

@@ -1,4 +1,4 @@
-"""The processes of a service, for real: how they start, what they say when they cannot, and how they end."""
+"""Tests a service's `web`, `worker` and `jobs` commands as real processes: startup, startup errors and shutdown."""
 
 import json
 import logging
@@ -31,7 +31,7 @@ every_kind = pytest.mark.parametrize("kind", OPTIONS)
 
 
 def command(*arguments: str, **environment: str) -> "subprocess.CompletedProcess[str]":
-    """A process that must end by itself."""
+    """Run a management command that is expected to exit by itself."""
     return subprocess.run(
         [sys.executable, str(MANAGE), *arguments],
         env={**os.environ, **environment},
@@ -43,7 +43,7 @@ def command(*arguments: str, **environment: str) -> "subprocess.CompletedProcess
 
 
 @both_kinds
-def test_it_starts_is_ready_and_ends(kind: str, database: Database, tmp_path: Path) -> None:
+def test_process_starts_becomes_ready_and_stops(kind: str, database: Database, tmp_path: Path) -> None:
     with ServiceProcess(MANAGE, kind, tmp_path / "log") as process:
         answer = process.ready()
         assert (answer.status_code, answer.json()) == (200, {"status": "ok", "problems": {}})
@@ -69,7 +69,7 @@ def test_neither_log_nor_health_shows_a_password(kind: str, tmp_path: Path) -> N
 
 @both_kinds
 @on_sqlite
-def test_it_ends_on_ctrl_c(kind: str, database: Database, tmp_path: Path) -> None:
+def test_process_exits_cleanly_on_sigint(kind: str, database: Database, tmp_path: Path) -> None:
     process = ServiceProcess(MANAGE, kind, tmp_path / "log").start()
     assert process.process is not None
     process.process.send_signal(signal.SIGINT)
@@ -100,7 +100,7 @@ def accepts(port: int) -> bool:
 
 
 @every_kind
-def test_a_port_that_is_taken(kind: str) -> None:
+def test_port_in_use_gives_a_short_error(kind: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         done = command(kind, OPTIONS[kind][0], str(port))
@@ -112,7 +112,7 @@ def test_a_port_that_is_taken(kind: str) -> None:
 
 @every_kind
 @pytest.mark.parametrize("host", ["192.0.2.7", "no.such.host.invalid"])
-def test_a_host_that_is_not_ours(kind: str, host: str) -> None:
+def test_non_local_host_gives_a_short_error(kind: str, host: str) -> None:
     port_option, host_option = OPTIONS[kind]
     done = command(kind, port_option, "0", host_option, host)
     assert done.returncode == 1
@@ -123,7 +123,7 @@ def test_a_host_that_is_not_ours(kind: str, host: str) -> None:
 @pytest.mark.parametrize(
     ("kind", "port"), [("web", "99999"), ("worker", "-1"), ("jobs", "http"), ("web", ""), ("worker", "9" * 5000)]
 )
-def test_a_port_that_is_none(kind: str, port: str) -> None:
+def test_invalid_port_number_gives_a_usage_error(kind: str, port: str) -> None:
     done = command(kind, f"{OPTIONS[kind][0]}={port}")
     assert done.returncode == 2
     assert "a port from 0 to 65535 is needed" in done.stderr.splitlines()[-1]
@@ -139,7 +139,7 @@ def test_a_port_that_is_none(kind: str, port: str) -> None:
         ("jobs", "VALKEY_URL", "http://x"),
     ],
 )
-def test_a_bad_variable_ends_it_with_one_line(kind: str, name: str, value: str) -> None:
+def test_invalid_variable_ends_the_process_with_one_line(kind: str, name: str, value: str) -> None:
     done = command(kind, OPTIONS[kind][0], "0", **{name: value})
     assert done.returncode == 2
     assert done.stderr.startswith(f"{name}={value!r} is not allowed: ")
@@ -177,8 +177,8 @@ def test_too_large_a_body_is_refused_before_it_is_read(database: Database, tmp_p
 # The worker by itself.
 
 
-class Part:
-    """A component that does as told."""
+class FakeComponent:
+    """A worker component whose options make it fail, ignore the stop event, or send SIGTERM to its process."""
 
     def __init__(
         self, name: str, *, fails: bool = False, stops: bool = True, asks_to_end: bool = False, problem: str | None = None
@@ -211,17 +211,19 @@ def signals() -> Iterator[None]:
         signal.signal(number, handler)
 
 
-def test_the_failure_of_a_part_ends_the_worker(caplog: pytest.LogCaptureFixture) -> None:
-    healthy = Part("healthy")
-    assert Worker([Part("broken", fails=True), healthy]).run("127.0.0.1", 0) == 1
+def test_failing_component_ends_the_worker(caplog: pytest.LogCaptureFixture) -> None:
+    healthy = FakeComponent("healthy")
+    assert Worker([FakeComponent("broken", fails=True), healthy]).run("127.0.0.1", 0) == 1
     assert healthy.saw_stop
     assert "broken failed; the worker ends" in caplog.text
     assert "broken has a defect" in caplog.text
 
 
-def test_a_part_that_exits_has_failed(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Part, "run", lambda self, stop: sys.exit(0))
-    assert Worker([Part("leaving")]).run("127.0.0.1", None) == 1
+def test_system_exit_in_a_component_counts_as_a_failure(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(FakeComponent, "run", lambda self, stop: sys.exit(0))
+    assert Worker([FakeComponent("leaving")]).run("127.0.0.1", None) == 1
     assert "leaving failed; the worker ends" in caplog.text
 
 
@@ -253,9 +255,9 @@ def test_an_async_handler_that_hangs_does_not_keep_the_process_alive() -> None:
     assert (ended.returncode, "was abandoned" in ended.stderr) == (0, True), ended.stderr
 
 
-def test_a_part_that_does_not_stop_is_left_behind(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_component_that_does_not_stop_is_abandoned(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(processes, "STOP_TIMEOUT_SECONDS", 0.1)
-    stubborn = Part("stubborn", stops=False, asks_to_end=True)
+    stubborn = FakeComponent("stubborn", stops=False, asks_to_end=True)
     with caplog.at_level(logging.WARNING):
         assert Worker([stubborn]).run("127.0.0.1", 0) == 0
     stubborn.release.set()
@@ -263,22 +265,22 @@ def test_a_part_that_does_not_stop_is_left_behind(caplog: pytest.LogCaptureFixtu
 
 
 @pytest.mark.usefixtures("database")
-def test_the_problems_of_its_parts_are_the_workers() -> None:
-    worker = Worker([Part("relay", problem="3 events wait"), Part("consumer")])
+def test_worker_reports_the_problems_of_its_components() -> None:
+    worker = Worker([FakeComponent("relay", problem="3 events wait"), FakeComponent("consumer")])
     assert worker.problems() == {"relay": "3 events wait"}
 
 
-def test_the_installed_apps_name_the_parts_of_the_worker() -> None:
+def test_worker_components_come_from_the_installed_apps() -> None:
     assert [component.name for component in make_worker()._components] == ["relay"]
 
 
-def test_a_worker_without_anything_to_do_says_what_is_missing(settings: Any) -> None:
+def test_worker_without_components_names_the_missing_app(settings: Any) -> None:
     settings.INSTALLED_APPS = ["servicekit"]
     with pytest.raises(ImproperlyConfigured, match=r"add servicekit\.outbox to INSTALLED_APPS"):
         make_worker()
 
 
 def test_a_worker_needs_no_port() -> None:
-    part = Part("relay", asks_to_end=True)
+    part = FakeComponent("relay", asks_to_end=True)
     assert Worker([part]).run("127.0.0.1", None) == 0
     assert part.saw_stop

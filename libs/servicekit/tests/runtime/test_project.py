@@ -1,4 +1,4 @@
-"""What a project may leave out."""
+"""Tests the defaults and the validation of the Django settings that the outbox and the inbox read."""
 
 import threading
 import time
@@ -24,9 +24,7 @@ from servicekit.runtime.project import (
 )
 
 
-def test_a_service_is_called_as_the_package_of_its_settings_unless_it_says_more(
-    settings: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_service_name_defaults_to_the_package_of_the_settings(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     settings.SERVICE = "shop"
     assert service_name() == "shop"
     del settings.SERVICE
@@ -36,7 +34,7 @@ def test_a_service_is_called_as_the_package_of_its_settings_unless_it_says_more(
         service_name()
 
 
-def test_kafkas_address_is_needed_and_named(settings: Any) -> None:
+def test_missing_bootstrap_servers_setting_is_reported(settings: Any) -> None:
     del settings.KAFKA_BOOTSTRAP_SERVERS
     with pytest.raises(ImproperlyConfigured, match="KAFKA_BOOTSTRAP_SERVERS is missing: host:port"):
         bootstrap_servers()
@@ -68,8 +66,8 @@ def test_by_default_the_inbox_retries_for_about_a_minute() -> None:
     assert inbox_retry_delays() == (1, 2, 4, 8, 16, 32)
 
 
-def test_every_client_of_kafka_has_the_options(settings: Any) -> None:
-    """Such as those of TLS; here, one that librdkafka refuses."""
+def test_kafka_options_reach_every_kafka_client(settings: Any) -> None:
+    """An option that librdkafka rejects proves that it was passed on."""
     member = GroupConsumer(NOBODY, "group", ["orders"], Inbox({}))
     settings.KAFKA_OPTIONS = {"no.such.option": "1"}
     clients: list[Callable[[], object]] = [
@@ -83,8 +81,7 @@ def test_every_client_of_kafka_has_the_options(settings: Any) -> None:
             make()
 
 
-def test_without_the_address_of_a_valkey_nobody_looks_for_one(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The relay waits its time."""
+def test_without_valkey_url_the_relay_only_sleeps(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     del settings.VALKEY_URL
     monkeypatch.delattr(waking, "client_for")
     waking.wake_relay()

@@ -1,4 +1,4 @@
-"""The board's address is taken as people type it, and compared as browsers send it."""
+"""Tests that BOARD_PUBLIC_URL is normalized to the form that browsers send as `Origin`, and that invalid values are explained."""
 
 import pytest
 from servicekit.runtime import public_url
@@ -19,7 +19,7 @@ from servicekit.runtime import public_url
         ("https://[FD00:0::5]:8443", "https://[fd00::5]:8443", "[fd00::5]"),
     ],
 )
-def test_what_is_typed_becomes_an_origin(monkeypatch: pytest.MonkeyPatch, typed: str, url: str, host: str) -> None:
+def test_url_is_normalized_to_an_origin(monkeypatch: pytest.MonkeyPatch, typed: str, url: str, host: str) -> None:
     monkeypatch.setenv(public_url.VARIABLE, typed)
     assert (public_url.read(), public_url.hosts(url)) == (url, [host])
 
@@ -27,19 +27,24 @@ def test_what_is_typed_becomes_an_origin(monkeypatch: pytest.MonkeyPatch, typed:
 @pytest.mark.parametrize(
     ("typed", "cause"),
     [
-        *((one, "begin with https://") for one in ("board.example.org", "ftp://example.org", "https:/example.org", "true")),
-        *((f"https://example.org{one}", "without a path") for one in ("/board", "/?a=1", "#top")),
-        *((f"https://example.org:{one}", "from 1 to 65535") for one in ("0", "65536", "https")),
-        *((f"https://{one}", "its host") for one in ("", "*.example.org", ".example.org", "a_b.org", "0.0.0.0", "1.2.3.400")),
+        *((text, "begin with https://") for text in ("board.example.org", "ftp://example.org", "https:/example.org", "true")),
+        *((f"https://example.org{text}", "without a path") for text in ("/board", "/?a=1", "#top")),
+        *((f"https://example.org:{text}", "from 1 to 65535") for text in ("0", "65536", "https")),
+        *((f"https://{text}", "its host") for text in ("", "*.example.org", ".example.org", "a_b.org", "0.0.0.0", "1.2.3.400")),
         ("https://a.example,https://b.example", "one address"),
         ("https://me:secret@example.org", "a user or a password"),
     ],
 )
-def test_nonsense_is_refused_with_cause_and_fix(
+def test_invalid_url_is_rejected_with_its_cause_and_an_example(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], typed: str, cause: str
 ) -> None:
     monkeypatch.setenv(public_url.VARIABLE, typed)
     with pytest.raises(SystemExit, match="2"):
         public_url.read()
-    said = capsys.readouterr().err
-    assert said.startswith("BOARD_PUBLIC_URL=") and cause in said and public_url.EXAMPLE in said and "secret" not in said
+    error_line = capsys.readouterr().err
+    assert (
+        error_line.startswith("BOARD_PUBLIC_URL=")
+        and cause in error_line
+        and public_url.EXAMPLE in error_line
+        and "secret" not in error_line
+    )

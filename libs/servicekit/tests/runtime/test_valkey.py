@@ -1,4 +1,4 @@
-"""Valkey behind Sentinel: its URL, and a real failover."""
+"""Tests Valkey clients behind Sentinel: parsing the URL, and a failover of real servers."""
 
 import asyncio
 import signal
@@ -32,8 +32,8 @@ def test_a_bad_url_is_refused_without_its_password(rest: str, monkeypatch: pytes
     monkeypatch.setenv("URL", f"redis+sentinel://:secret@{rest}")
     with pytest.raises(SystemExit):
         environment.valkey_url("URL", "", "FILE")
-    said = capsys.readouterr().err
-    assert "is not allowed" in said and "secret" not in said
+    error_line = capsys.readouterr().err
+    assert "is not allowed" in error_line and "secret" not in error_line
 
 
 @pytest.fixture

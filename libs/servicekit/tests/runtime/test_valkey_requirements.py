@@ -41,7 +41,7 @@ def send(server: ValkeyServer, command: str) -> None:
         ("ACL SETUSER default resetchannels -xadd", "refuses SUBSCRIBE, PUBLISH, XADD"),
     ],
 )
-def test_what_breaks_a_guarantee_is_refused_with_its_fix(external: ValkeyServer, change: str, message: str) -> None:
+def test_unsafe_setting_or_missing_permission_is_reported_with_its_fix(external: ValkeyServer, change: str, message: str) -> None:
     send(external, change)
     with pytest.raises(CommandError, match=message):
         check()
@@ -51,8 +51,8 @@ def test_a_managed_server_without_config_passes_with_warnings(external: ValkeySe
     assert check() == "Valkey has what the board needs\n"
     send(external, "CONFIG SET maxmemory 0 appendonly no")
     send(external, "ACL SETUSER default -@dangerous +info")
-    said = check()
-    assert all(words in said for words in ("no maxmemory", "no append-only file", "refuses BGSAVE and BGREWRITEAOF"))
+    output = check()
+    assert all(words in output for words in ("no maxmemory", "no append-only file", "refuses BGSAVE and BGREWRITEAOF"))
 
 
 def test_a_replica_and_a_server_that_is_down_are_refused(external: ValkeyServer) -> None:

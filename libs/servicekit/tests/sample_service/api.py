@@ -1,4 +1,4 @@
-"""Views that take what services take, and fail as services fail."""
+"""The views of the sample service on which servicekit is tested. They validate input, authenticate, or fail on request."""
 
 import time
 from pathlib import Path
@@ -77,7 +77,7 @@ class MeView(APIView):
 
 
 class SlowView(APIView):
-    """Leaves a mark when it has begun, and answers when that is gone."""
+    """Creates the file `mark`, and responds when the test has deleted it."""
 
     def get(self, request: Request) -> Response:
         mark = Path(request.query_params["mark"])

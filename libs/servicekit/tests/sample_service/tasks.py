@@ -1,4 +1,4 @@
-"""A periodic job that leaves a mark: a line in the file SAMPLE_NOTES. With SAMPLE_SLOW set it then runs for ten minutes."""
+"""A periodic Celery job for the tests, which appends a line to the file SAMPLE_NOTES. With SAMPLE_SLOW it then sleeps."""
 
 import os
 import time

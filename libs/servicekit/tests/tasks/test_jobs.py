@@ -67,7 +67,7 @@ def jobs(cluster: Cluster, valkey_server: ValkeyServer, tmp_path: Path) -> Jobs:
     return Jobs(cluster, valkey_server, tmp_path)
 
 
-def test_a_broker_that_dies_delays_a_job_at_most(cluster: Cluster, valkey_server: ValkeyServer, jobs: Jobs) -> None:
+def test_jobs_keep_running_while_each_broker_is_killed_in_turn(cluster: Cluster, valkey_server: ValkeyServer, jobs: Jobs) -> None:
     """Each in turn: the first address that the worker knows, the leader of the queue, the coordinator of its group."""
     with jobs:
         wait_until(lambda: jobs.ready().ok, "the worker ready")
@@ -85,7 +85,7 @@ def test_a_broker_that_dies_delays_a_job_at_most(cluster: Cluster, valkey_server
     assert list(Path.cwd().glob("celerybeat*")) == []
 
 
-def test_without_share_groups_jobs_run_and_records_that_are_none_are_skipped(
+def test_without_share_groups_jobs_run_and_malformed_records_are_skipped(
     without_share_groups: Cluster, valkey_server: ValkeyServer, tmp_path: Path
 ) -> None:
     """Before its start and while it runs; some fail in kombu, and others only in Celery."""
@@ -114,7 +114,7 @@ def test_without_share_groups_jobs_run_and_records_that_are_none_are_skipped(
         assert jobs.ready().ok and "tasks run without share groups" in jobs.log_text()
 
 
-def test_it_starts_while_the_first_address_is_dead(cluster: Cluster, jobs: Jobs) -> None:
+def test_worker_starts_while_the_first_bootstrap_broker_is_down(cluster: Cluster, jobs: Jobs) -> None:
     cluster.kill(cluster.ids[0])
     try:
         with jobs:
@@ -125,7 +125,9 @@ def test_it_starts_while_the_first_address_is_dead(cluster: Cluster, jobs: Jobs)
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_it_ends_at_once(cluster: Cluster, valkey_server: ValkeyServer, tmp_path: Path, number: signal.Signals) -> None:
+def test_signal_ends_the_worker_in_the_middle_of_a_long_job(
+    cluster: Cluster, valkey_server: ValkeyServer, tmp_path: Path, number: signal.Signals
+) -> None:
     """In the middle of a job of ten minutes. Within five seconds, which a busy machine may stretch."""
     assert servicekit_jobs.STOP_TIMEOUT_SECONDS < 5
     jobs = Jobs(cluster, valkey_server, tmp_path, SAMPLE_SLOW="1").start()
@@ -135,7 +137,7 @@ def test_it_ends_at_once(cluster: Cluster, valkey_server: ValkeyServer, tmp_path
     assert jobs.process.wait(10) == 0
 
 
-def test_it_ends_while_no_broker_is_there(cluster: Cluster, jobs: Jobs) -> None:
+def test_worker_stops_promptly_while_all_brokers_are_down(cluster: Cluster, jobs: Jobs) -> None:
     jobs.start()
     jobs.wait_for_another()
     cluster.kill(*cluster.ids)
@@ -149,13 +151,13 @@ def test_it_ends_while_no_broker_is_there(cluster: Cluster, jobs: Jobs) -> None:
         cluster.wait_until_in_sync()
 
 
-def test_it_waits_for_its_first_broker_and_is_not_ready(valkey_server: ValkeyServer, tmp_path: Path) -> None:
+def test_worker_is_not_ready_until_it_has_reached_a_broker(valkey_server: ValkeyServer, tmp_path: Path) -> None:
     environment = {"KAFKA_BOOTSTRAP_SERVERS": NOBODY, "VALKEY_URL": valkey_server.url}
     with ServiceProcess(MANAGE, "jobs", tmp_path / "log", **environment) as process:
         assert process.ready().json()["problems"] == {"celery": "it has not reached a broker yet"}
 
 
-def test_a_beat_that_has_ended_is_a_problem(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_dead_beat_thread_is_reported_as_a_problem(monkeypatch: pytest.MonkeyPatch) -> None:
     ends = threading.Event()
     beat = threading.Thread(target=ends.wait, daemon=True)
     monkeypatch.setattr(servicekit_jobs, "make_app", lambda: None)

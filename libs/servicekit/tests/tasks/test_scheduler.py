@@ -1,4 +1,4 @@
-"""Beat in several replicas."""
+"""Tests the scheduler of periodic jobs (Celery beat): only one replica sends each job, even after the clock is set back."""
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -19,8 +19,8 @@ def test_one_replica_sends_until_its_lease_expires(settings: Any, tmp_path: Path
 
     def sending(*schedulers: Scheduler) -> list[Scheduler]:
         senders.clear()
-        for one in schedulers:
-            one.apply_entry(SimpleNamespace(name="job"))
+        for scheduler in schedulers:
+            scheduler.apply_entry(SimpleNamespace(name="job"))
         return senders
 
     with valkey(tmp_path) as server, server.client() as client:

@@ -61,7 +61,7 @@ def test_a_span_has_the_class_of_an_exception_without_its_message(spans: InMemor
     assert found == [("KeyError", False)] * 2
 
 
-def test_callers_choose_no_label_and_no_attribute(spans: InMemorySpanExporter) -> None:
+def test_request_data_never_reaches_a_metric_label_or_a_span(spans: InMemorySpanExporter) -> None:
     metrics.recorder = registry = Registry({}, {})
     middleware = TelemetryMiddleware(lambda _: HttpResponse(status=404))
     for word in ("SECRET1", "SECRET2"):
@@ -72,7 +72,7 @@ def test_callers_choose_no_label_and_no_attribute(spans: InMemorySpanExporter) -
     assert ["SECRET" in span.to_json() for span in spans.get_finished_spans()] == [False, False]
 
 
-def test_a_failing_source_leaves_the_others() -> None:
+def test_failing_metric_source_does_not_affect_the_others() -> None:
     def failing() -> Iterator[metrics.Sample]:
         yield metrics.Sample("board_outbox_unsent", {}, 1)
         raise OSError

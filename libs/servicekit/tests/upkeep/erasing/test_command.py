@@ -1,4 +1,4 @@
-"""`manage.py purge`: what a database has of a deleted text before and after it, by the bytes of its files."""
+"""Tests that `manage.py purge` erases deleted data, by searching the files of SQLite and PostgreSQL for a secret text."""
 
 import io
 import json
@@ -24,9 +24,9 @@ SECRET = b"call me at 010-5555-0123"
 
 
 def purge(step: str) -> str:
-    said = io.StringIO()
-    call_command("purge", step, "--began", timezone.now().isoformat(), stdout=said)
-    return "".join(f"{line}\n" for line in json.loads(said.getvalue().splitlines()[-1])["remains"])
+    output = io.StringIO()
+    call_command("purge", step, "--began", timezone.now().isoformat(), stdout=output)
+    return "".join(f"{line}\n" for line in json.loads(output.getvalue().splitlines()[-1])["remains"])
 
 
 def sql(statement: str) -> list[tuple[str, ...]]:
@@ -36,7 +36,7 @@ def sql(statement: str) -> list[tuple[str, ...]]:
 
 
 def files_with(secret: bytes) -> set[str]:
-    """Of PostgreSQL: the tables, without the WAL."""
+    """Return the names of the database files that contain the secret. For PostgreSQL these are the tables, without the WAL."""
     if connection.vendor == "sqlite":
         directory = Path(connection.settings_dict["NAME"]).parent
         connection.close()
@@ -51,7 +51,7 @@ def sent(value: bytes) -> None:
     OutboxEvent.objects.create(topic="t", key="k", value=value, sent_at=timezone.now())
 
 
-def test_sent_events_are_in_no_file(database: Database) -> None:
+def test_purge_erases_sent_events_from_all_files(database: Database) -> None:
     sent(SECRET)
     sent(SECRET)
     sql("ANALYZE")
@@ -61,7 +61,7 @@ def test_sent_events_are_in_no_file(database: Database) -> None:
     assert ("WAL" in remains) == (database.vendor == "postgresql")
 
 
-def test_what_was_written_before_the_clock_was_set_back_is_erased_too(database: Database) -> None:
+def test_rows_with_a_future_timestamp_are_erased_too(database: Database) -> None:
     sent(SECRET)
     with unit_of_work():
         claim("key", caller_id=7, new_id=1, given=(SECRET,), find=lambda found: found)
@@ -100,7 +100,7 @@ def test_unsent_events_stay_and_are_waited_for(database: Database, monkeypatch: 
     assert purge("before") == ""
 
 
-def test_a_key_loses_the_hash_of_its_text_and_still_keeps_a_request_from_being_repeated(database: Database) -> None:
+def test_idempotency_key_loses_its_hash_but_still_prevents_duplicates(database: Database) -> None:
     def ask(new_id: int) -> int | None:
         with unit_of_work():
             return claim("key", caller_id=7, new_id=new_id, given=(SECRET,), find=lambda found: found)

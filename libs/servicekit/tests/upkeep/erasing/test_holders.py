@@ -78,7 +78,7 @@ def test_an_open_transaction_of_another_role_is_named(server: Server, database: 
     server.expect_erasure()
 
 
-def test_a_reader_of_another_database_holds_nothing(server: Server) -> None:
+def test_reader_of_another_database_does_not_block_the_purge(server: Server) -> None:
     with psycopg.connect(server.other_url, autocommit=True) as session:
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
         server.superuser.execute("DELETE FROM note")
@@ -147,7 +147,7 @@ def test_deferred_cleanup_is_named(server: Server) -> None:
     server.expect_erasure()
 
 
-def test_a_holder_that_was_not_seen_still_fails_the_purge(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_purge_fails_if_vacuum_keeps_rows_for_an_undetected_reason(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(holders, "of_deleted_rows", lambda *_, **__: [])
     with psycopg.connect(server.url, autocommit=True) as session:
         session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")

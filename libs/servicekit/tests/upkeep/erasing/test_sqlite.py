@@ -1,4 +1,4 @@
-"""After the scrub no file of an SQLite database has a deleted text, and the database is the same."""
+"""Tests `scrub`, which zeroes the remains of deleted rows in an SQLite file without changing the database's contents."""
 
 import random
 import re
@@ -14,7 +14,7 @@ from servicekit.upkeep.erasing import sqlite
 from servicekit.upkeep.erasing.waiting import NotErased
 
 ROWS = 3000
-# Until its input ends: changes rows that stay, and never waits long.
+# A concurrent writer, which updates the remaining rows until its standard input is closed.
 WRITER = """
 import select, sqlite3, sys
 database = sqlite3.connect(sys.argv[1], timeout=10, isolation_level=None)
@@ -57,8 +57,8 @@ def gone(path: Path) -> set[int]:
 @pytest.fixture
 def reader(path: Path, gone: set[int]) -> Iterator["subprocess.Popen[str]"]:
     """Another process, in a transaction that is older than the last commit until its input ends."""
-    code = "import sqlite3, sys; one, two = (sqlite3.connect(sys.argv[1], isolation_level=None) for _ in range(2)); "
-    code += "one.execute('BEGIN'); one.execute('SELECT 1 FROM post').fetchone(); two.execute('PRAGMA user_version = 7'); "
+    code = "import sqlite3, sys; first, second = (sqlite3.connect(sys.argv[1], isolation_level=None) for _ in range(2)); "
+    code += "first.execute('BEGIN'); first.execute('SELECT 1 FROM post').fetchone(); second.execute('PRAGMA user_version = 7'); "
     with started(code + "print('ready', flush=True); sys.stdin.read()", path) as process:
         yield process
 
@@ -70,7 +70,7 @@ def started(code: str, path: Path) -> "subprocess.Popen[str]":
 
 
 def in_files(path: Path) -> set[int]:
-    return {int(one) for file in path.parent.iterdir() for one in re.findall(rb"<(\d{5})>", file.read_bytes())}
+    return {int(number) for file in path.parent.iterdir() for number in re.findall(rb"<(\d{5})>", file.read_bytes())}
 
 
 def texts(path: Path) -> list[tuple[int, str]]:
@@ -80,7 +80,7 @@ def texts(path: Path) -> list[tuple[int, str]]:
 
 
 @pytest.mark.full
-def test_what_secure_delete_has_left_goes_while_another_process_writes(
+def test_scrub_erases_leftover_texts_while_another_process_writes(
     path: Path, gone: set[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sqlite, "BATCH_PAGES", 50)
@@ -107,7 +107,7 @@ def test_a_long_reader_is_waited_for_and_named(
 
 @pytest.mark.parametrize("settings", ["PRAGMA auto_vacuum=FULL; PRAGMA journal_mode=WAL", "PRAGMA journal_mode=DELETE"])
 @pytest.mark.full
-def test_a_database_of_another_kind_is_left_alone(path: Path, settings: str) -> None:
+def test_database_without_wal_or_with_auto_vacuum_is_rejected(path: Path, settings: str) -> None:
     with closing(sqlite3.connect(path)) as database:
         database.executescript(f"{settings}; CREATE TABLE post (text)")
     with pytest.raises(NotErased, match="needs journal_mode=WAL and auto_vacuum=NONE"):
