@@ -138,7 +138,7 @@ def test_unrelated_variables_are_ignored() -> None:
 
 
 def test_values_of_variables_are_not_trimmed_or_parsed() -> None:
-    """The image writes them into a file; a backslash is the only thing that this changes there."""
+    """Kafka's image writes them into a properties file, where only a backslash would change its meaning."""
     assert from_environment({"KAFKA_BROKER_RACK": " a=b:c#d "}) == {"broker.rack": " a=b:c#d "}
 
 
@@ -159,7 +159,7 @@ def test_overrides_beat_variables_which_beat_the_file() -> None:
 
 
 def test_without_a_file_the_shipped_values_apply() -> None:
-    """Kafka's server.properties: a broker that can be started at once, with replication factors of one."""
+    """They equal Kafka's server.properties, which starts a single broker with replication factors of one."""
     assert combine(None, {}, []) == SHIPPED
     config = BrokerConfig(combine(None, {}, []))
     assert config.node_id == 1

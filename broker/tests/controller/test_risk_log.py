@@ -172,7 +172,9 @@ def test_a_feature_is_a_risk_when_it_is_lowered(name: str, level: int, consequen
 
 @pytest.mark.parametrize("operation", [AclOperation.CLUSTER_ACTION, AclOperation.ALL, AclOperation.DESCRIBE])
 @pytest.mark.parametrize("permission", [AclPermissionType.ALLOW, AclPermissionType.DENY])
-def test_an_acl_is_a_risk_when_it_takes_cluster_action_away(operation: AclOperation, permission: AclPermissionType) -> None:
+def test_acl_change_warns_when_it_removes_the_cluster_action_permission(
+    operation: AclOperation, permission: AclPermissionType
+) -> None:
     cluster = Watched()
     acl = Acl(ResourceType.CLUSTER, "kafka-cluster", PatternType.LITERAL, "User:b", "*", operation, permission)
     warning = "User:b: without ClusterAction, a broker with this principal cannot replicate unless it is a super user"

@@ -85,9 +85,9 @@ def test_uniform_moves_as_few_as_possible_between_equal_subscriptions(group):
     members, counts = group
     result = assign("uniform", members, counts)
     everything = {partition for assignment in result.values() for partition in flat(assignment)}
-    each, extra = divmod(len(everything), len(members))
+    per_member, extra = divmod(len(everything), len(members))
     had = sorted((len(flat(member.assignment) & everything) for member in members.values()), reverse=True)
-    could_stay = sum(min(count, each + (number < extra)) for number, count in enumerate(had))
+    could_stay = sum(min(count, per_member + (number < extra)) for number, count in enumerate(had))
     assert sum(len(flat(result[member_id]) & flat(members[member_id].assignment)) for member_id in members) == could_stay
 
 

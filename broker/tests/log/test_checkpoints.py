@@ -83,7 +83,7 @@ def test_write_soon_replaces_the_file_after_the_fsync() -> None:
     assert disk.names() == ["checkpoint"]
 
 
-def test_a_later_write_overtakes_an_earlier_one() -> None:
+def test_latest_write_wins() -> None:
     disk = Disk()
     checkpoints, _ = writer(disk)
     for data in (b"one", b"two", b"three"):

@@ -103,7 +103,7 @@ def test_newest_value_of_each_key_keeps_its_offset() -> None:
 
 
 @pytest.mark.full
-def test_each_round_cleans_what_is_new() -> None:
+def test_repeated_compaction_keeps_one_record_per_key() -> None:
     node = Node()
     for seed in range(5):
         node.write(changes(200, 20, seed))
@@ -311,7 +311,7 @@ def test_compaction_is_abandoned_if_the_cleanup_policy_changes() -> None:
 
 
 def test_slice_keeps_its_bytes_across_repeated_compactions() -> None:
-    """However often the segment was replaced meanwhile."""
+    """The slice must stay valid however often its segment is replaced."""
     node = Node(Config(cleanup_policy="compact", segment_bytes=4000, min_cleanable_dirty_ratio=0.01))
     repeated = [(b"a%d" % (number % 3), b"z" * 50) for number in range(60)]
     node.write([*repeated[:10], *((b"u%d" % number, b"x" * (40 + number)) for number in range(40)), *repeated])
@@ -347,7 +347,7 @@ def test_a_tombstone_of_a_transaction_counts_when_its_marker_is_in_a_later_segme
 
 
 def test_leader_epochs_keep_their_start_offsets_after_compaction_and_a_crash() -> None:
-    """Also when compaction has removed their first records, and the recovery point on disk is older than that."""
+    """This holds even if compaction removed their first records and the stored recovery point is older."""
     node = Node(Config(cleanup_policy="compact", segment_bytes=1000, min_cleanable_dirty_ratio=0.01))
     now = node.clock.wall_ms()
     for epoch in range(1, 5):

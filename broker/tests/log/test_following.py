@@ -147,7 +147,7 @@ def test_invalid_append_is_also_rejected_where_gaps_are_allowed(wrong: bytes) ->
 
 @pytest.mark.parametrize("how", ["closed cleanly", "killed"])
 def test_follower_of_a_compacted_log_accepts_offset_gaps(how: str) -> None:
-    """At its start, between batches and segments, and larger than the indexes of one segment can span."""
+    """The gaps are at its start, between batches and segments, and larger than one segment's index can span."""
     far = 3 * 2**31
     bases = [3, 4, 9, *range(20, 60, 2), far, far + 7]
     node = Node()

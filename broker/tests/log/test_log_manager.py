@@ -61,8 +61,8 @@ def test_clean_shutdown_marker_is_consumed_by_the_next_start() -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_a_power_cut_does_not_bring_the_marker_back(seed: int) -> None:
-    """The next start would trust what that power cut has torn."""
+def test_power_cut_does_not_restore_the_clean_shutdown_marker(seed: int) -> None:
+    """Otherwise the next start would skip the recovery of files that the power cut has torn."""
     node = Node()
     node.start().close(clean=True)
     node.start()
@@ -120,7 +120,7 @@ def test_flush_persists_all_logs_and_their_recovery_points() -> None:
 
 
 def test_partition_created_after_a_clean_stop_is_durable_after_its_first_flush() -> None:
-    """Also its directory and its topic id, which were not there when the node stopped."""
+    """This includes its directory and its topic id, which did not exist at the clean stop."""
     for seed in range(60):
         node = Node()
         node.start().close(clean=True)
@@ -134,7 +134,7 @@ def test_partition_created_after_a_clean_stop_is_durable_after_its_first_flush()
 
 
 def test_a_log_that_was_empty_at_a_clean_stop_is_durable_with_its_first_records() -> None:
-    """The clean stop has left it alone, and its topic id with it."""
+    """The clean stop did not fsync the empty log or its topic id."""
     for seed in range(60):
         node = Node()
         logs = node.start()
@@ -149,7 +149,7 @@ def test_a_log_that_was_empty_at_a_clean_stop_is_durable_with_its_first_records(
 
 
 def test_flushed_records_survive_a_power_cut() -> None:
-    """Also the very first records of a partition: its directory, its topic id and its files are durable with them."""
+    """For a partition's first records, its directory, topic id and file names must become durable too."""
     for seed in range(60):
         node = Node()
         logs = node.start()
@@ -328,7 +328,7 @@ def test_checkpoints_forget_partitions_that_the_cluster_does_not_know() -> None:
 
 
 def test_log_start_offset_comes_from_the_checkpoint() -> None:
-    """Apache Kafka's DeleteRecords leaves this behind."""
+    """DeleteRecords stores the new start offset in this checkpoint."""
     node = Node()
     logs = node.start()
     append(create(logs), 2)
@@ -343,7 +343,7 @@ def test_log_start_offset_comes_from_the_checkpoint() -> None:
 
 
 def test_a_directory_of_another_topic_id_is_set_aside(caplog: pytest.LogCaptureFixture) -> None:
-    """Kafka keeps records that belong to nobody under another name; so do we."""
+    """As in Kafka, the records are kept under another directory name."""
     node = Node()
     logs = node.start()
     append(create(logs), 5)

@@ -35,7 +35,7 @@ def small_steps(monkeypatch):
 
 @pytest.fixture
 def replayed(monkeypatch):
-    """The offsets of the batches that any producer state has been told of."""
+    """Collects the base offset of every batch that is applied to a producer state."""
     offsets, update = [], ProducerState.update
 
     def counted(state, header, batch=None):

@@ -77,7 +77,7 @@ class Model:
         return append(self.log, count, epoch=self.epoch, **ids)
 
     def do_resend(self) -> None:
-        """The newest batch is known after anything, as long as its records are there."""
+        """Resend the newest batch, which must be recognised as a duplicate as long as its records exist."""
         if self.produced and self.produced[-1][1] >= self.start:
             sequence, offset, count = self.produced[-1]
             info = self._produce(sequence, count)

@@ -305,7 +305,7 @@ def test_epoch_checkpoint_is_written_with_the_first_records_or_the_next_flush() 
 @pytest.mark.parametrize("mode", ["process", "torn"])
 @pytest.mark.parametrize("flushed", [0, 1, 2, 3])
 def test_epochs_that_were_not_written_are_read_from_the_batches(flushed: int, mode: CrashMode) -> None:
-    """A crash anywhere between the leader changes and the flush."""
+    """The node crashes at different points between the leader changes and the flush."""
     disk = Disk()
     log = disk.open()
     log.assign_epoch(0, 0)

@@ -100,7 +100,7 @@ def test_killed_process_loses_nothing() -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("point", ["none", "old", "newest"])
 def test_the_torn_tail_is_cut_at_every_byte(point: str) -> None:
-    """The last batch cut at every byte: everything before it stays, and the log goes on."""
+    """The last batch is cut at each byte in turn. Earlier batches must remain, and the log must accept appends."""
     disk = Disk()
     log = disk.open()
     fill(log, 20)
@@ -284,8 +284,8 @@ DAMAGES = (damage_nothing, remove, shorten, drop_entry, empty, zeros, preallocat
 @pytest.mark.parametrize("clean", [True, False], ids=["clean", "killed"])
 @pytest.mark.parametrize("suffix", [".index", ".timeindex"])
 @pytest.mark.parametrize("damage", DAMAGES)
-def test_indexes_are_rebuilt(damage: Callable[[Disk, str], None], suffix: str, clean: bool) -> None:
-    """Of a sealed segment and of the active one, after a clean stop and after a kill."""
+def test_damaged_indexes_are_rebuilt(damage: Callable[[Disk, str], None], suffix: str, clean: bool) -> None:
+    """This covers a sealed segment and the active one, after a clean stop and after a kill."""
     disk = Disk()
     log = disk.open()
     fill(log)
@@ -373,7 +373,7 @@ def test_segment_swap_that_was_not_ready_is_undone() -> None:
 
 
 def test_empty_segment_in_the_middle_is_removed() -> None:
-    """A roll that a full disk refused; the log went on in the segment before."""
+    """A roll that fails on a full disk leaves such a file, and the log continues in the previous segment."""
     disk = Disk()
     log = disk.open()
     fill(log)

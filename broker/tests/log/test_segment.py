@@ -157,7 +157,7 @@ def test_timestamp_search_is_correct_for_unordered_timestamps(batches: list[tupl
 
 @pytest.mark.full
 @given(st.lists(st.tuples(st.integers(1, 4), st.integers(0, 300)), max_size=30))
-def test_a_rebuilt_index_equals_the_one_that_grew(batches: list[tuple[int, int]]) -> None:
+def test_rebuilt_index_equals_the_one_built_by_appends(batches: list[tuple[int, int]]) -> None:
     disk = Disk()
     segment = make(disk)
     segment.create()
@@ -236,7 +236,7 @@ def lie_index(disk: Disk, segment: Segment) -> None:
 
 
 def lie_offset(disk: Disk, segment: Segment) -> None:
-    """A position where a batch begins, with an offset that is not its last."""
+    """Write an index entry that has the position of a batch, but not that batch's last offset."""
     relative, position = segment.offset_index.entry(segment.offset_index.count - 1)
     disk.overwrite(segment.offset_index.file.path.rsplit("/", 1)[1], struct.pack(">ii", relative - 1, position))
 

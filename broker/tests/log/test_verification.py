@@ -100,7 +100,7 @@ def test_in_version_2_an_unknown_producer_begins_at_0() -> None:
     assert write(node, start(node, version=2)) is ErrorCode.NONE
 
 
-def test_guards_that_nobody_uses_expire_and_are_bounded() -> None:
+def test_unused_guards_expire_and_their_number_is_limited() -> None:
     verifications = Verifications()
     for number in range(GUARDS_MAX + 2):
         verifications.start(number, 0, 0, supports_epoch_bump=False, now_ms=number)

@@ -54,7 +54,7 @@ def test_a_listener_may_be_closed_before_and_after_it_accepts() -> None:
 
 
 def test_a_name_server_that_hangs_holds_up_no_other_name(monkeypatch: pytest.MonkeyPatch) -> None:
-    """More names than any pool of threads has, all of them hanging, and the loop runs on."""
+    """More lookups hang than a thread pool has threads, and the event loop must keep running."""
     release = threading.Event()
     system = socket.getaddrinfo
 

@@ -224,7 +224,7 @@ def test_pieces_and_delays_differ_and_follow_from_the_seed() -> None:
     assert max(pieces) > 1000
 
 
-def test_an_error_in_a_protocol_reaches_whoever_runs_the_simulation(lab: Lab) -> None:
+def test_exception_in_a_protocol_propagates_out_of_the_simulation(lab: Lab) -> None:
     class Broken(End):
         def buffer_updated(self, nbytes: int) -> None:
             raise LookupError("a defect")
@@ -273,8 +273,8 @@ def test_one_direction_of_a_partition_can_be_healed(lab: Lab) -> None:
     lab.wires.mend("one", "two")
 
 
-def test_a_full_backlog_does_not_answer_and_does_not_refuse(lab: Lab) -> None:
-    """As a kernel's: the request is sent again after one second, then after two."""
+def test_full_backlog_neither_accepts_nor_refuses_a_connection(lab: Lab) -> None:
+    """As with a real kernel, the SYN is retransmitted after one second, and then after two."""
     lab.wires.full.add(("two", PORT))
     client = lab.connect()
     lab.run(SYN_RETRANSMIT_MS + 500)

@@ -104,7 +104,7 @@ def test_given_cluster_id_is_used(machine: Machine) -> None:
 # Stopping.
 
 
-def test_a_clean_stop_leaves_the_marker_and_the_next_start_takes_it(machine: Machine) -> None:
+def test_clean_stop_writes_a_marker_that_the_next_start_removes(machine: Machine) -> None:
     broker = machine.start()
     epoch = broker.metadata.image.brokers[1].epoch
     machine.stop(broker)
@@ -251,7 +251,7 @@ def test_multi_node_cluster_requires_a_cluster_id() -> None:
 
 
 @pytest.mark.full
-def test_without_a_majority_nobody_serves() -> None:
+def test_node_does_not_become_ready_without_a_majority() -> None:
     machine = Machine(1, 3)
     node = machine.node(CLUSTER_ID)
     node.start(machine.on_ready)

@@ -43,7 +43,7 @@ def test_a_cluster_starts_at_once(seed: int) -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("victim", IDS)
 def test_a_leader_that_dies_is_replaced_at_once(machines: Machines, victim: int) -> None:
-    """The active controller among them: then a new one has to be elected first."""
+    """If it is also the active controller, a new controller must be elected first."""
     machines.create("u", (victim, *(node_id for node_id in IDS if node_id != victim)))
     assert machines.produce("u") is ErrorCode.NONE
     machines[victim].kill()
@@ -80,7 +80,7 @@ def test_broker_that_restarts_before_it_is_probed_rejoins_quickly(machines: Mach
 @pytest.mark.full
 @pytest.mark.parametrize("order", list(permutations(IDS)))
 def test_cluster_recovers_when_all_brokers_crash_and_restart_in_any_order(machines: Machines, order: tuple[int, ...]) -> None:
-    """Without an orderly stop nobody is eligible any more: the last known leader leads, with all that its disk has kept."""
+    """After unclean stops no replica is eligible, so the last known leader leads with what its disk has kept."""
     end = machines[machines.partition().leader].broker.services.replicas.find("t", 0).log.log_end_offset
     for node_id in IDS:
         machines[node_id].kill()
@@ -275,7 +275,7 @@ def test_preferred_leader_is_restored_automatically() -> None:
 
 
 def test_enabling_unclean_elections_elects_an_out_of_sync_replica(machines: Machines) -> None:
-    """The only one in the ISR is away for good; whoever is there may lead once the topic allows it."""
+    """The only in-sync replica is gone for good, so another may lead once the topic allows it."""
     machines.create("u", (3, 2))
     machines[2].kill()
     machines.until(lambda: machines.partition("u").isr == (3,))
@@ -315,7 +315,7 @@ def test_follower_rejoins_the_isr_soon_after_a_network_partition_heals(machines:
     assert machines.wait_until_in_sync() <= 4000
 
 
-def test_a_full_disk_of_a_follower_holds_nobody_up_for_long(machines: Machines) -> None:
+def test_follower_with_a_full_disk_leaves_the_isr_without_failing_writes(machines: Machines) -> None:
     follower = next(node_id for node_id in IDS if node_id != machines.partition().leader)
     storage = machines[follower].storage
     storage.capacity_bytes = storage.used_bytes

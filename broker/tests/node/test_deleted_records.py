@@ -41,7 +41,7 @@ def test_response_comes_after_every_replica_has_deleted(three: Machines) -> None
     assert starts(three) == [3, 3, 3]
 
 
-def test_a_replica_that_is_silent_is_waited_for_until_it_is_fenced(three: Machines) -> None:
+def test_deletion_waits_for_a_silent_replica_until_it_is_fenced(three: Machines) -> None:
     leader = three.partition().leader
     silent = next(node_id for node_id in IDS if node_id not in (leader, three.controller))
     pause(three, silent)

@@ -63,7 +63,7 @@ def test_queue_of_slow_fsyncs_is_not_reported(world: World) -> None:
     assert (world.failures, world.storage.fsyncs(Lane.PARTITIONS).waiting) == ([], 0)
 
 
-def test_a_lane_that_moves_does_not_hide_one_that_hangs(world: World) -> None:
+def test_hanging_fsync_lane_is_reported_while_another_makes_progress(world: World) -> None:
     world.fsync(100 * HANGS_MS, Lane.QUORUM)
     for _ in range(HANGS_MS // CHECK_MS + 2):
         world.fsync(1)

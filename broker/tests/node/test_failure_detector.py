@@ -130,7 +130,7 @@ def test_probe_timeout_declares_the_node_dead(world: World) -> None:
 
 
 def test_timeout_after_a_refusal_declares_the_node_dead(world: World) -> None:
-    """A container that ends: its process is gone, then its address."""
+    """When a container stops, its process disappears first and then its address."""
     world.failure_detector.suspect(2)
     world.refuse()
     world.turn(WITHIN_MS)
@@ -148,8 +148,8 @@ def test_connection_reset_by_the_network_does_not_shorten_the_timeout(world: Wor
     assert world.closed == []
 
 
-def test_a_response_that_was_not_read_in_time_is_no_timeout(world: World) -> None:
-    """This process was stopped: its timer is due, and so are the responses in its sockets, which are read afterwards."""
+def test_unread_response_after_a_process_pause_is_not_a_timeout(world: World) -> None:
+    """After a pause, the timer and the responses in the sockets are both due, and the timer runs first."""
     world.failure_detector.suspect(2)
     world.turn(UNREACHABLE_AFTER_MS - STAYS_OPEN_MS)
     del world.probes[0]
@@ -222,7 +222,7 @@ def test_after_a_reset_the_second_probe_decides(world: World, is_dead: bool) -> 
 
 
 @pytest.mark.parametrize("is_dead", [True, False])
-def test_probes_that_are_reset_after_a_wait_prove_nothing(world: World, is_dead: bool) -> None:
+def test_probes_reset_after_a_wait_do_not_declare_the_node_dead(world: World, is_dead: bool) -> None:
     """They wait in a full backlog, while something on the way resets connections."""
     world.failure_detector.suspect(2)
     for _ in range(2):
@@ -258,7 +258,7 @@ def test_node_that_accepts_the_second_probe_is_alive(world: World) -> None:
 
 
 def test_connections_that_end_at_once_count_as_refusals(world: World) -> None:
-    """A proxy, or a listener that its dying process still has."""
+    """They may have been accepted by a proxy, or by the listener of a dying process."""
     world.failure_detector.suspect(2)
     for _ in range(2):
         protocol = world.open()
@@ -292,7 +292,7 @@ def test_message_from_a_node_clears_its_dead_status(world: World) -> None:
 
 @pytest.mark.parametrize("refused", [False, True], ids=["first probe", "second probe"])
 def test_probe_started_before_a_node_returned_is_ignored(world: World, refused: bool) -> None:
-    """It has another address now: the old one stays silent."""
+    """The node has a new address, so the old one stays silent."""
     world.failure_detector.suspect(2)
     if refused:
         world.refuse()

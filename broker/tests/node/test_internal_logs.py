@@ -63,7 +63,7 @@ def end(broker: Broker, producer_id: int, *, committed: bool) -> None:
 
 
 def transaction(broker: Broker, number: int) -> None:
-    """Those with an odd number are aborted."""
+    """Commit an offset in a transaction, which is aborted if `number` is odd."""
     commit(broker, 0, number, Producer(7, 0))
     end(broker, 7, committed=number % 2 == 0)
 
@@ -120,7 +120,7 @@ def test_an_open_transaction_outlives_any_number_of_commits(machine: Machine, *,
 
 
 def test_a_log_with_one_large_segment_becomes_short(machine: Machine) -> None:
-    """As Apache Kafka leaves it."""
+    """Apache Kafka leaves such logs behind."""
     broker = started(machine, offsets_load_buffer_size=str(2**30))
     for number in range(COMMITS):
         commit(broker, 0, number)
@@ -148,7 +148,7 @@ def test_idle_log_with_one_large_segment_is_compacted_too(machine: Machine) -> N
 
 @pytest.mark.full
 def test_markers_with_a_delete_horizon_of_a_day_are_removed_early_too(machine: Machine) -> None:
-    """As Apache Kafka leaves them."""
+    """Apache Kafka leaves such markers behind."""
     broker = started(machine, broker_session_timeout_ms=str(24 * 3600_000))
     for number in range(2 * COMMITS):
         transaction(broker, number)
@@ -218,7 +218,7 @@ def is_in_sync(leader: Broker) -> bool:
 
 @pytest.mark.full
 def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() -> None:
-    """After a power cut it would else keep the aborted offset, and commit it with the producer's next transaction."""
+    """Otherwise, after a power cut, it would keep the aborted offset and commit it with the producer's next transaction."""
     three, leader, away = coordinated_by_three()
 
     def work(pause_ms: int) -> None:
@@ -247,7 +247,7 @@ def test_a_marker_stays_until_a_replica_that_has_returned_can_have_fsynced_it() 
 
 @pytest.mark.full
 def test_markers_kept_during_an_outage_are_removed_soon_after_it() -> None:
-    """Not only when as much has been written again."""
+    """Compaction must not wait until as much has been written again."""
     three, leader, away = coordinated_by_three()
     three.kill(away)
     for number in range(2 * COMMITS):

@@ -81,7 +81,7 @@ def test_write_after_a_stale_fetch_is_acknowledged_at_once(
 
 
 def test_an_old_offset_does_not_hold_the_high_watermark(machines: Machines) -> None:
-    """No record follows that would make the follower say again what it has."""
+    """No further record is written that would make the follower report its offset again."""
     first, second = followers(machines)
     machines[second].network.pause()
     assert machines.produce(acks=1) is ErrorCode.NONE
@@ -110,7 +110,7 @@ def test_periodic_recheck_finds_a_change_that_a_session_missed(machines: Machine
 
 
 def test_a_follower_that_fetches_and_does_not_advance_leaves_the_isr(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whatever keeps its fetches from the partition, they do not count for it."""
+    """Fetches that do not cover the partition must not count as progress for it."""
     machines = Machines(replica_lag_time_max_ms="2000")
     machines.start()
     machines.create()
@@ -128,7 +128,7 @@ def test_a_follower_that_fetches_and_does_not_advance_leaves_the_isr(monkeypatch
 
 @pytest.mark.full
 @pytest.mark.parametrize("version", [4, 7, 11])
-def test_a_version_without_a_diverging_epoch_is_told_that_it_is_out_of_range(machines: Machines, version: int) -> None:
+def test_fetch_version_without_diverging_epoch_gets_offset_out_of_range(machines: Machines, version: int) -> None:
     _, responses = claim(machines, followers(machines)[0], led(machines).log.log_end_offset + 5, version)
     machines.until(lambda: bool(responses))
     assert responses[0].responses[0].partitions[0].error_code == ErrorCode.OFFSET_OUT_OF_RANGE

@@ -20,7 +20,7 @@ ELECTIONS_MS = 5000
 
 
 def replace_disk(machine: Machine, files: dict[str, bytes] | None = None) -> None:
-    """With an empty one, or one that has these files."""
+    """Replace a machine's disk with an empty one, or with one that has these files."""
     if machine.up:
         machine.kill()
     machine.storage = SimulatedStorage(machine.clock)
@@ -92,7 +92,7 @@ def test_a_power_cut_right_after_the_first_vote_does_not_leave_an_empty_voter(se
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_an_empty_voter_elects_nobody_who_may_lack_metadata(
+def test_voter_with_an_empty_disk_does_not_elect_a_node_that_may_lack_metadata(
     machines: Machines, caplog: pytest.LogCaptureFixture, *, restarts: bool
 ) -> None:
     kept_without_node_3(machines)
@@ -165,7 +165,7 @@ def test_a_node_stops_rather_than_follow_another_history(machines: Machines, ele
     assert [machine.broker.logs.logs["t", 0].log_end_offset for machine in machines.up] == [1, 1, 1]
 
 
-def test_a_node_stops_rather_than_cut_what_a_restored_voter_has_forgotten(machines: Machines) -> None:
+def test_node_stops_rather_than_truncate_metadata_that_a_restored_voter_lacks(machines: Machines) -> None:
     backup = machines[2].storage.files()
     kept_without_node_3(machines)
     before = records(machines[1])
@@ -189,7 +189,7 @@ def test_damaged_committed_offset_file_is_ignored(machines: Machines, content: b
 
 
 @pytest.mark.parametrize("restarts", [pytest.param(0, id="in-the-same-epoch"), pytest.param(2, id="in-a-later-epoch")])
-def test_a_node_that_was_configured_as_a_quorum_of_its_own_stops_nobody(caplog: pytest.LogCaptureFixture, restarts: int) -> None:
+def test_node_misconfigured_as_its_own_quorum_does_not_stop_the_others(caplog: pytest.LogCaptureFixture, restarts: int) -> None:
     """It has the id of the cluster and another history, but it says that it does not belong to this quorum."""
     alone = {"controller.quorum.voters": "3@b3:9093"}
     machines = Machines()

@@ -65,7 +65,7 @@ def three() -> Machines:
 
 
 def send(three: Machines, node_id: int, producer_id: int) -> list[Any]:
-    """A marker from broker 1; the list that will hold the outcome."""
+    """Send a marker from broker 1, and return the list that receives the outcome."""
     outcomes: list[Any] = []
     marker = WritableTxnMarker(producer_id=producer_id, topics=[WritableTxnMarkerTopic(name="t", partition_indexes=[0])])
     three[1].broker.peers.send(node_id, WriteTxnMarkersRequest(markers=[marker]), outcomes.append)
@@ -132,7 +132,7 @@ def test_pending_requests_fail_when_the_peer_dies_and_later_ones_reach_its_resta
     assert held.producers == [[1], [3]]
 
 
-def test_nobody_waits_for_a_silent_broker_once_it_is_fenced(three: Machines, held: Held) -> None:
+def test_pending_requests_fail_when_a_silent_broker_is_fenced(three: Machines, held: Held) -> None:
     outcomes = send(three, 2, 1)
     three.until(lambda: bool(held.producers))
     for other in ("b1", "b3"):
@@ -172,7 +172,7 @@ def test_exception_in_a_local_handler_fails_only_that_request(three: Machines, m
     assert str(outcomes[0]) == "an internal error while handling WriteTxnMarkersRequest"
 
 
-def test_nothing_is_sent_or_heard_after_the_stop(three: Machines, held: Held) -> None:
+def test_no_request_is_sent_or_completed_after_the_stop(three: Machines, held: Held) -> None:
     outcomes = [send(three, 2, 1)]
     three.until(lambda: bool(held.producers))
     three[1].broker.peers.stop()

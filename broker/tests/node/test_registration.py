@@ -159,7 +159,7 @@ def test_a_controller_that_is_refused_asks_again_until_it_stops() -> None:
     assert world.asked == []
 
 
-def test_a_controller_with_other_voters_says_so_once_and_asks_slowly(caplog: pytest.LogCaptureFixture) -> None:
+def test_controller_with_other_voters_logs_once_and_retries_slowly(caplog: pytest.LogCaptureFixture) -> None:
     world = Asking()
     world.registration.follow(MetadataImage(), MetadataImage())
     world.answer(ErrorCode.INCONSISTENT_VOTER_SET, "node 1 is not among the voters")

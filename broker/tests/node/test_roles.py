@@ -42,7 +42,7 @@ def shaped(shape: str, seed: int = 1, **settings: str) -> Machines:
 
 
 def running(machines: Machines) -> Machines:
-    """With a topic on the nodes 1 to 3, which node 1 leads."""
+    """Start all nodes, and create a topic on the nodes 1 to 3 that node 1 leads."""
     machines.start(*machines.machines)
     machines.create()
     assert machines.produce() is ErrorCode.NONE

@@ -39,8 +39,8 @@ def test_single_broker_with_a_slow_disk_starts_and_is_not_fenced(machine: Machin
 
 @pytest.mark.full
 @pytest.mark.parametrize("slow", IDS)
-def test_one_slow_disk_holds_nobody_up(machines: Machines, slow: int, caplog: pytest.LogCaptureFixture) -> None:
-    """The active controller's among them: the others are a majority."""
+def test_one_slow_disk_does_not_delay_the_cluster(machines: Machines, slow: int, caplog: pytest.LogCaptureFixture) -> None:
+    """This holds even for the active controller's disk, because the other two are a majority."""
     caplog.set_level(logging.WARNING)
     controller = machines.controller
     machines[slow].storage.fsync_delay_ms = SLOW_MS

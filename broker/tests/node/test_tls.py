@@ -61,7 +61,7 @@ class Secured(Machines):
         self[node_id].storage.write_atomically(path, certificate.path.read_bytes())
 
     def connect(self, node_id: int, settings: dict[str, str] | None) -> ClientConnection:
-        """Without settings, without TLS."""
+        """Open a client connection; it uses no TLS if `settings` is None."""
         side = Side(
             self.time, memoryview(bytearray(1 << 17)), lambda: client_context(settings or {}), lambda step: next(step, None)
         )
@@ -266,7 +266,7 @@ def test_a_bad_renewal_keeps_the_certificate_from_before(cluster: Secured, caplo
 
 
 @pytest.mark.full
-def test_stores_are_changed_as_kafka_configs_does_it(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
+def test_key_store_can_be_replaced_by_dynamic_settings(cluster: Secured, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG)
     before = cluster.certificate()
     cluster.install(1, cluster.authority.issue("b1", ["b1"], password="s3cret"), "/new.pem")

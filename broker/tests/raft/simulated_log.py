@@ -66,7 +66,7 @@ class Disk:
         self.common = min(self.common, len(self.entries))
 
     def sync(self, entries: list[Entry]) -> None:
-        """What was in the log when the sync began is durable, as far as it is still there."""
+        """Mark `entries`, the log as it was when the sync began, as durable where they are still present."""
         same = 0
         while same < min(len(entries), len(self.entries)) and entries[same] == self.entries[same]:
             same += 1
@@ -78,14 +78,14 @@ class Disk:
         self.entries, self.durable, self.common = [], [], 0
 
     def compact(self, offset: int) -> None:
-        """Move the start; what goes was durable."""
+        """Advance the log start, dropping durable entries."""
         count = offset - self.base
         self.base, self.base_epoch = offset, self.entries[count - 1].epoch
         self.entries, self.durable = self.entries[count:], self.durable[count:]
         self.common -= count
 
     def crash(self, rng: random.Random) -> None:
-        """The power goes: some of what was not synced is lost."""
+        """Simulate a power cut, which loses some of the unsynced entries."""
         if self.common < len(self.durable) and rng.randrange(2):
             self.entries = list(self.durable)
         else:

@@ -85,7 +85,7 @@ class Stage:
         assert self.core.role is (Role.PROSPECTIVE if self.core.peers else Role.CANDIDATE)
 
     def run(self) -> None:
-        """Be a candidate with a durable vote for itself."""
+        """Run until the core is a candidate whose vote for itself is durable."""
         self.stand()
         for effect in self.take()[0]:
             if isinstance(effect, Send) and effect.peer == 2:
@@ -105,7 +105,7 @@ class Stage:
         self.take()
 
     def follow(self, leader: int = 2) -> Fetch:
-        """Follow a leader; the first fetch."""
+        """Make the core follow a leader, and return its first fetch."""
         self.core.start(self.now)
         self.core.observe_begin_epoch(1, BeginEpoch(leader, 5), self.now)
         (send,) = [e for e in self.take()[1] if isinstance(e.request, Fetch) and e.request.epoch == 5]
@@ -172,7 +172,7 @@ def test_two_rejections_send_a_candidate_back_to_prospective() -> None:
 
 
 def pauses_of_a_loser(longest_ms: int, times: int = 12) -> list[int]:
-    """How long a candidate that is refused again and again waits before it asks again."""
+    """Return the back-off times of a candidate that loses one election after another."""
     stage = Stage()
     stage.core.timing = Timing(election_backoff_max_ms=longest_ms)
     stage.run()
@@ -201,7 +201,7 @@ def test_election_backoff_grows_up_to_its_maximum() -> None:
 
 
 def vote(stage: Stage, request: Vote) -> tuple[VoteResponse, bool]:
-    """The response, and whether it waits for the disk."""
+    """Send a vote request; returns the response, and whether it waits for the disk."""
     stage.core.observe_vote(9, request, stage.now)
     at_once, after = stage.take()
     (effect,) = [e for e in at_once + after if isinstance(e, Reply)]
@@ -349,7 +349,7 @@ def test_first_successor_in_end_epoch_starts_an_election_at_once() -> None:
 
 
 def fetched(stage: Stage, replica: int, offset: int, **options: Any) -> list[Reply]:
-    """A fetch, and what is answered now."""
+    """Send a fetch, and return the immediate replies."""
     stage.core.observe_fetch(100 + replica, Fetch(replica, stage.core.epoch, offset, 4, **options), stage.now)
     return [e for e in stage.take()[0] if isinstance(e, Reply)]
 
@@ -366,7 +366,7 @@ def test_commit_needs_a_majority_to_persist_a_record_of_the_current_epoch() -> N
     assert stage.core.high_watermark == 11
 
 
-def test_a_new_leader_tells_no_high_watermark_before_it_has_committed() -> None:
+def test_new_leader_reports_no_high_watermark_before_its_first_commit() -> None:
     """A follower may know of more that is committed, and Apache Kafka ends a process whose high watermark would go back."""
     stage = Stage(committed=7)
     stage.lead()

@@ -24,7 +24,7 @@ def write(voter: Voter, election_store: ElectionStore, state: ElectionState) -> 
     assert written == [None]
 
 
-def test_without_a_file_nobody_was_voted_for() -> None:
+def test_missing_file_means_epoch_zero_and_no_vote() -> None:
     assert store()[1].read() == ElectionState(0, -1, -1)
 
 

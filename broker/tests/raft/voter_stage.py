@@ -39,7 +39,7 @@ class VoterStage:
         return self._changes()
 
     def _changes(self) -> Iterator[str]:
-        """What was heard and answered since the last time, and how far the log is durable and committed."""
+        """Yield the listener calls and responses since the last call, and how far the log is durable and committed."""
         for text in self.voter.listener.heard[self.heard :]:
             yield f"heard {text}"
         self.heard = len(self.voter.listener.heard)

@@ -250,7 +250,7 @@ class Cluster:
         self.agree(change, *changes_with(self.context, node_id))
 
     def report(self) -> None:
-        """Everybody tells the controller where its logs end, and it elects whom it has waited for."""
+        """Let every broker report its log end offsets, and let the controller hold the elections that waited for them."""
         for node_id, replica in self.replicas.items():
             session = self.sessions.touch(node_id, self.image.brokers[node_id].epoch, self.image.offset, self.clock.now_ms)
             session.report(log_ends(replica.replicas.partitions.values()))

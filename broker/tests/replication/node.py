@@ -104,7 +104,7 @@ class Node:
         self.agree(ConfigRecord(resource_type=2, resource_name=topic, name=name, value=value))
 
     def turn(self) -> None:
-        """The end of this turn of the loop."""
+        """Run the callbacks that are due now, as one iteration of the event loop would."""
         self.clock.run_until(self.clock.now_ms)
 
     def settle(self, milliseconds: int = 1000) -> None:

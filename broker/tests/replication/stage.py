@@ -65,7 +65,7 @@ class ReplicationStage:
         return f"read: {found[0].base_offset}..{found[-1].last_offset}" if found else "read: nothing"
 
     def do_wait(self, command: Command) -> None:
-        """A fetch that waits for more; woken, it says what it finds."""
+        """Register a waiting fetch, which outputs the high watermark when it is woken."""
         name, index = command.word(0), command.number(1)
 
         def wake() -> None:
@@ -91,7 +91,7 @@ class ReplicationStage:
         self.node.replicas.apply_retention()
 
     def do_upkeep(self, command: Command) -> None:
-        """What happens every few seconds."""
+        """Run the periodic checkpoint of high watermarks."""
         self.node.replicas.checkpoint_high_watermarks()
         self.node.settle(100)
 

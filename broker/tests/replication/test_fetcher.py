@@ -175,7 +175,7 @@ def ends(world: World) -> list[int]:
 
 
 def test_response_from_an_earlier_leader_epoch_is_ignored(world: World) -> None:
-    """The leader has changed while the fetch was under way: what it brings may not be what the new one has."""
+    """The leader changed while the fetch was in flight, so its records may differ from the new leader's."""
     world.node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), leader=2))
     world.fetcher.remove(world.partitions[0])
     world.fetcher.follow([world.partitions[0]])
@@ -315,7 +315,7 @@ def test_a_leader_may_begin_within_a_batch(world: World) -> None:
 
 
 def test_follower_ahead_of_the_leaders_log_end_restarts_there(world: World) -> None:
-    """It was elected although it lacked records; this log begins behind its end and knows no epoch to compare."""
+    """The leader was elected although it lacked records. This log starts after its end, and has no epoch to compare."""
     world.partitions[0].restart_at(8)
     world.answer()
     world.fetcher.remove(world.partitions[0])

@@ -125,8 +125,8 @@ def test_dead_follower_of_an_idle_partition_falls_behind_after_an_append(cluster
     assert leader.pending_isr == (1,)
 
 
-def test_a_follower_that_fetches_others_only_falls_behind(cluster: Cluster) -> None:
-    """As Apache Kafka's does when a partition has failed there."""
+def test_follower_that_fetches_only_other_partitions_falls_behind(cluster: Cluster) -> None:
+    """An Apache Kafka follower does this when a partition has failed on it."""
     follower = cluster[2].replicas
     follower._fetchers.remove(follower.find("t", 0))
     rounds(cluster, 3)
@@ -226,7 +226,7 @@ def test_all_partitions_are_rechecked_in_turn() -> None:
 
 
 def test_fetch_of_an_old_broker_incarnation_is_rejected(cluster: Cluster) -> None:
-    """It lay in a connection while its broker lost the end of its log and registered anew (KIP-903)."""
+    """The fetch was delayed in a connection while its broker lost the end of its log and registered again (KIP-903)."""
     append(cluster, acks=-1)
     cluster.fetch(2)
     old = cluster[2].fetches.pop()

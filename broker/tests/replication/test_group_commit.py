@@ -15,7 +15,7 @@ from .node import topic_id
 
 
 class Producers:
-    """They write to broker 1, which 2 follows."""
+    """Producers that write to broker 1, which broker 2 follows."""
 
     def __init__(self) -> None:
         self.cluster = Cluster((1, 2))
@@ -44,7 +44,7 @@ class Producers:
 
 @pytest.fixture
 def four() -> Producers:
-    """Four have waited together, and have their acknowledgements."""
+    """Four producers whose last writes shared one fsync and were acknowledged."""
     producers = Producers()
     producers.write(4)
     producers.cluster.tick(LINGER_MS)

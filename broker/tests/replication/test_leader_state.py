@@ -108,7 +108,7 @@ def test_no_isr_change_is_proposed_while_one_is_pending() -> None:
     assert leader.expanded_isr(3, 10) == (1, 2, 3)
 
 
-def test_a_follower_that_keeps_up_is_never_behind_though_it_never_has_all() -> None:
+def test_follower_that_keeps_up_under_load_stays_in_the_isr() -> None:
     """Each fetch asks for what the leader had at the fetch before: that is as caught up as one can be under load."""
     leader = state((1, 2))
     end = 0

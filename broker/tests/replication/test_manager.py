@@ -154,7 +154,7 @@ def test_partition_assigned_elsewhere_has_no_local_log() -> None:
 
 
 def move(node: Node, to: int) -> None:
-    """As Apache Kafka's controller ends a reassignment."""
+    """Move t-0 to another broker in one record, as Apache Kafka's controller does at the end of a reassignment."""
     node.agree(PartitionChangeRecord(partition_id=0, topic_id=topic_id(1), replicas=[to], isr=[to], leader=to))
 
 

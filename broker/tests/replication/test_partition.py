@@ -130,8 +130,8 @@ def test_the_topics_min_insync_replicas_counts() -> None:
     assert code(lambda: node.replicas.append(partition, batch(), ALL_REPLICAS)) is ErrorCode.NOT_ENOUGH_REPLICAS
 
 
-def test_a_topic_of_one_replica_needs_no_more_than_that(node: Node, partition: Partition) -> None:
-    """``Partition.effectiveMinIsr``"""
+def test_min_insync_replicas_is_capped_at_the_replica_count(node: Node, partition: Partition) -> None:
+    """As in Kafka's ``Partition.effectiveMinIsr``."""
     node.set("min.insync.replicas", "2")
     assert node.replicas.append(partition, batch(), ALL_REPLICAS).first_offset == 0
     assert partition.high_watermark == 1
@@ -151,7 +151,7 @@ def test_duplicate_batch_does_not_move_the_high_watermark(partition: Partition) 
     assert partition.high_watermark == 2
 
 
-def test_a_follower_with_an_epoch_that_the_leader_does_not_know_yet_is_told_so(partition: Partition) -> None:
+def test_follower_with_an_epoch_newer_than_the_leaders_log_gets_out_of_range(partition: Partition) -> None:
     with pytest.raises(KafkaError) as refusal:
         partition.read_as_follower(FollowerFetch(2, 1, 0, last_fetched_epoch=6, log_start_offset=0), 100, at_least_one=True)
     assert (refusal.value.code, refusal.value.message) == (

@@ -90,7 +90,7 @@ def test_records_that_fail_again_and_again_are_isolated_and_then_archived() -> N
     assert partition.spans.start == 8
 
 
-def test_what_the_last_leader_had_given_out_is_given_out_again() -> None:
+def test_records_in_flight_at_the_previous_leader_are_delivered_again() -> None:
     partition = fresh(2, [(4, 5, ACKNOWLEDGED, 1), (7, 7, AVAILABLE, 2)])
     assert fetch(partition, batches(1, 10)) == [(2, 3, 1), (6, 6, 1), (7, 7, 3), (8, 9, 1)]
 

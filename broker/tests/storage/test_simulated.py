@@ -109,7 +109,7 @@ def test_power_cut_may_undo_a_truncation() -> None:
     assert found == {b"0123", b"0123456789"}
 
 
-def test_what_survived_a_crash_survives_the_next() -> None:
+def test_data_that_survived_a_power_cut_survives_the_next() -> None:
     for seed in SEEDS:
         rng = random.Random(seed)
         _, storage = disk()
@@ -246,7 +246,7 @@ def test_injected_write_and_fsync_errors_are_raised_and_persist_nothing() -> Non
     assert b"" in lost, "a failed fsync makes nothing durable"
 
 
-def test_renaming_is_within_one_directory() -> None:
+def test_rename_across_directories_is_rejected() -> None:
     _, storage = disk()
     storage.make_directory("/e")
     storage.open("/d/f").close()
@@ -265,7 +265,7 @@ def test_modification_times_are_the_clocks() -> None:
 
 
 def work(storage: SimulatedStorage) -> None:
-    """A little of everything that changes something."""
+    """Perform each kind of modifying operation at least once."""
     storage.make_directory("/d/sub")
     file = storage.open("/d/log")
     file.append([b"first"])
@@ -282,7 +282,7 @@ def work(storage: SimulatedStorage) -> None:
 
 
 def test_a_node_may_die_in_any_operation() -> None:
-    """Each operation has happened or not, or a part of its bytes was written; nothing behind it has."""
+    """The interrupted operation is done, not done or partly written, and no later one has happened."""
     states = set()
     for seed in range(40):
         for operations in range(1000):

@@ -49,7 +49,7 @@ def test_retried_init_raises_the_epoch_only_once() -> None:
 
 
 @pytest.mark.parametrize(("level", "marker_version"), [(0, 0), (1, 0), (2, 2)])
-def test_a_new_producer_aborts_the_open_transaction_in_an_epoch_that_nobody_gets(level: int, marker_version: int) -> None:
+def test_new_producer_aborts_the_open_transaction_in_an_epoch_of_its_own(level: int, marker_version: int) -> None:
     stage = at(State.ONGOING, level=level)
     assert errors(stage.init()) == [CONCURRENT]
     retry = stage.init()
@@ -63,7 +63,7 @@ def test_a_new_producer_aborts_the_open_transaction_in_an_epoch_that_nobody_gets
 
 
 @pytest.mark.parametrize(("level", "answer"), [(0, FENCED), (2, "NONE")])
-def test_after_a_time_out_the_producer_goes_on_only_at_level_2(level: int, answer: str) -> None:
+def test_producer_can_continue_after_a_transaction_timeout_only_at_level_2(level: int, answer: str) -> None:
     stage = at(State.ONGOING, level=level)
     stage.run(TIMEOUT_MS + 10_000)
     stage.write_markers()

@@ -47,7 +47,7 @@ def test_a_write_that_is_refused_changes_nothing(stage: Stage) -> None:
     assert (stage.current, stage.sent) == (before, [])
 
 
-def test_the_complete_record_is_written_when_the_log_takes_it(stage: Stage) -> None:
+def test_complete_record_is_retried_after_a_failed_append(stage: Stage) -> None:
     stage.end(stage.begin(0), 0)
     stage.log.refuse = ErrorCode.NOT_ENOUGH_REPLICAS
     stage.write_markers()
@@ -145,7 +145,7 @@ def test_loading_skips_what_it_cannot_read(stage: Stage, caplog: pytest.LogCaptu
     assert len(caplog.messages) == 3
 
 
-def test_new_ids_are_refused_past_the_bound_and_known_ones_go_on(
+def test_new_ids_are_rejected_at_the_size_limit_but_known_ones_work(
     stage: Stage, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(shard, "ID_BYTES_MAX", 2 * BYTES_PER_ID + 100)
