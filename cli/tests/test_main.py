@@ -1,9 +1,10 @@
 """What the command line takes, and what it refuses in which words."""
 
+import re
 from pathlib import Path
 
 import pytest
-from board_cli.__main__ import build_parser, main
+from board_cli.__main__ import COMMAND_GROUPS, build_parser, main
 from board_cli.deployment.layout import PORT_BASE
 from board_cli.errors import CliError
 from board_cli.services import ROOT
@@ -43,6 +44,34 @@ def test_bad_values_are_named_with_what_is_allowed(arguments: list[str], said: s
     assert raised.value.code == 2
     # From Python 3.14 on, argparse puts a number that is no valid choice in quotes.
     assert said in capsys.readouterr().err.replace("invalid choice: '2'", "invalid choice: 2")
+
+
+def test_help_lists_every_command_once_with_the_everyday_group_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    parser = build_parser()
+    text, commands = parser.format_help(), next(action.choices for action in parser._actions if action.dest == "command")
+    listed = re.findall(r"^  ([a-z][\w-]*)  +\S", text, re.MULTILINE)
+    assert sorted(listed) == sorted(commands)
+    assert listed[:4] == ["up", "down", "status", "seed"]
+    assert re.findall(r"^(\w+):$", text, re.MULTILINE) == [*COMMAND_GROUPS, "options"]
+    assert max(map(len, text.splitlines())) <= 80
+
+
+@pytest.mark.parametrize(
+    ("words", "hint"),
+    [
+        ("stauts", "'stauts'; did you mean 'status'?"),
+        ("UP --detach", "'UP'; did you mean 'up'?"),
+        ("help reset_link", "'reset_link'; did you mean 'reset-link'?"),
+        ("tset", "'tset'; did you mean 'test'?"),
+        ("fly", "'fly'; ./board --help lists the commands"),
+    ],
+)
+def test_mistyped_command_suggests_the_closest_name(words: str, hint: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit) as raised:
+        main(words.split())
+    assert raised.value.code == 2
+    assert capsys.readouterr().err.endswith(f"invalid choice: {hint}\n")
 
 
 @pytest.mark.parametrize("command", ["status", "groups", "jobs", "seed", "load", "verify", "purge", "drill leader-dies"])

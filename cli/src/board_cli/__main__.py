@@ -5,9 +5,12 @@ Until then nothing of a third party is imported, so that `./board --help` works 
 
 import argparse
 import contextlib
+import difflib
 import importlib
 import os
+import shutil
 import sys
+import textwrap
 from collections.abc import Callable
 from pathlib import Path
 
@@ -35,6 +38,16 @@ PORT_BASE_HELP = (
     f"moves all ports (default {PORT_BASE}): services from N on, Valkey N+{VALKEY_PORT_OFFSET}, "
     f"brokers N+{BROKER_PORT_OFFSET} and up"
 )
+
+# The sections of `--help`, the everyday commands first.
+COMMAND_GROUPS = {
+    "run": ("up", "down", "status", "seed"),
+    "members": ("setup-link", "signup", "invite", "staff", "suspend", "reset-link", "delete-account", "token"),
+    "data": ("backup", "restore", "purge", "move-uploads", "verify", "republish", "jobs"),
+    "Kafka": ("brokers", "groups", "metrics", "broker"),
+    "experiments": ("drill", "load"),
+    "development": ("test", "check", "simulate", "bench", "docs", "pictures", "page", "compose"),
+}
 
 
 def port_base(text: str) -> int:
@@ -84,13 +97,15 @@ def bytes_per_second(text: str) -> int:
 
 def build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
-        prog=PROGRAM, description="Runs a message board of Django services on its own Kafka brokers."
+        PROGRAM, "%(prog)s [-h] [--version] COMMAND ...", formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--version", action="version", version=__version__)
-    commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    # argparse cannot group subcommands, so its own list is hidden and the description has them.
+    commands = parser.add_subparsers(prog=PROGRAM, dest="command", required=True, metavar="COMMAND", help=argparse.SUPPRESS)
+    summaries = {"broker": f"The broker's own command line ({PROGRAM} broker --help)."}
 
     def add(name: str, help_text: str, *, data: bool = True) -> argparse.ArgumentParser:
-        command = commands.add_parser(name, help=help_text, description=help_text)
+        command, summaries[name] = commands.add_parser(name, description=help_text), help_text
         if data:
             command.add_argument(
                 "--data", type=directory, default=DEFAULT_DATA, metavar="DIR", help="where the data is (default: %(default)s)"
@@ -133,9 +148,21 @@ def build_parser() -> argparse.ArgumentParser:
         ("docs", "Serve the manual as a site on this machine; --build writes it to dist/docs."),
         ("page", "Build the page that has three brokers in it: no server, no installation; --open shows it."),
     ):
-        commands.add_parser(name, help=help_text + needs, description=help_text, add_help=name == "check")
-    commands.add_parser("broker", help=f"The broker's own command line ({PROGRAM} broker --help).")
+        commands.add_parser(name, description=help_text, add_help=name == "check")
+        summaries[name] = help_text + needs
+    commands.add_parser("broker")
+    parser.description = _describe_commands(summaries)
     return parser
+
+
+def _describe_commands(summaries: dict[str, str]) -> str:
+    width = max(shutil.get_terminal_size().columns - 2, 40)
+    lines = textwrap.wrap("Runs a message board of Django services on its own Kafka brokers.", width)
+    for title, names in COMMAND_GROUPS.items():
+        lines += ["", f"{title}:"]
+        for name in names:
+            lines += textwrap.wrap(f"  {name:<16}{summaries[name]}", width, subsequent_indent=" " * 18, break_on_hyphens=False)
+    return "\n".join(lines)
 
 
 def _add_brokers_command(add: Callable[[str, str], argparse.ArgumentParser]) -> None:
@@ -268,7 +295,12 @@ def _run(words: list[str]) -> int:
         os.execv(sys.executable, [sys.executable, str(ROOT / SCRIPTS[name]), *words[1:]])
     if name == "broker":
         os.execv(tinykraft(), [tinykraft(), *words[1:]])
-    arguments = build_parser().parse_args(words)
+    parser, known = build_parser(), [command for group in COMMAND_GROUPS.values() for command in group]
+    if name and not name.startswith("-") and name not in known:
+        similar = difflib.get_close_matches(name.lower(), known, n=1)
+        hint = f"did you mean {similar[0]!r}?" if similar else f"{PROGRAM} --help lists the commands"
+        parser.error(f"argument COMMAND: invalid choice: {name!r}; {hint}")
+    arguments = parser.parse_args(words)
     require_offered(arguments.command)
     if "data" in arguments:
         arguments.data = arguments.data.expanduser().resolve()

@@ -1,0 +1,31 @@
+"""Writes files so that readers never see partial content, and the content survives a power cut."""
+
+import errno
+import os
+from functools import partial
+from pathlib import Path
+
+
+def write_atomically(path: Path, text: str, *, mode: int = 0o666) -> None:
+    """Replace the file by way of a sibling with the suffix `.tmp`. The umask applies to `mode`. Raises OSError."""
+    temporary = path.with_suffix(".tmp")
+    temporary.unlink(missing_ok=True)  # A leftover of a crash would keep its own mode.
+    with open(temporary, "x", encoding="utf-8", opener=partial(os.open, mode=mode)) as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    temporary.replace(path)
+    try:
+        sync(path.parent)
+    except OSError as error:
+        if error.errno != errno.EINVAL:  # Some network file systems cannot fsync a directory.
+            raise
+
+
+def sync(path: Path) -> None:
+    """Fsync a file or a directory. Raises OSError."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
