@@ -19,6 +19,7 @@ from typing import IO
 from board_cli.deployment import containers, first_location, uploads_record
 from board_cli.deployment.layout import PORT_BASE, Layout
 from board_cli.errors import CliError
+from board_cli.files import sync
 from board_cli.installation import PROGRAM, default_data
 from board_cli.services import SERVICES
 from board_cli.terminal import Terminal
@@ -168,9 +169,9 @@ def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance
         with open(path, "wb", opener=partial(os.open, mode=0o600)) as file:
             for chunk in archive.chunks(name):
                 advance(file.write(chunk))
-        places.sync(path)
+        sync(path)
         directories |= {path.parent, *(parent for parent in path.parents if parent.is_relative_to(layout.data))}
     if not containers.is_inside():
         first_location.note_unknown(layout.data)
     for directory in directories:
-        places.sync(directory)
+        sync(directory)

@@ -12,6 +12,7 @@ from board_cli.deployment import first_location
 from board_cli.deployment.inherited import inherited
 from board_cli.deployment.loopback import probe
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 
 VARIABLE = "BOARD_PUBLIC_URL"
 TIMEOUT_SECONDS = 10.0
@@ -57,12 +58,7 @@ def store(data: Path, port_base: int, url: str) -> None:
         path.unlink(missing_ok=True)
         return
     path.parent.mkdir(mode=0o700, exist_ok=True)
-    temporary = path.with_suffix(".tmp")
-    with temporary.open("w", encoding="utf-8") as file:
-        json.dump({"url": url, **first_location.place(data, port_base)}, file)
-        file.flush()
-        os.fsync(file.fileno())
-    temporary.replace(path)
+    write_atomically(path, json.dumps({"url": url, **first_location.place(data, port_base)}))
 
 
 def warning_if_forgotten(data: Path, url: str) -> str:

@@ -14,6 +14,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 from board_cli.installation import PROGRAM
 
 FILE = "apache-kafka.json"
@@ -47,12 +48,7 @@ class ApacheKafka:
 
     def save(self, data: Path) -> None:
         """Write the file atomically: the supervisor may read it at any time."""
-        temporary = data / f"{FILE}.tmp"
-        with temporary.open("w", encoding="utf-8") as file:
-            file.write(json.dumps(asdict(self)) + "\n")
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(data / FILE)
+        write_atomically(data / FILE, json.dumps(asdict(self)) + "\n")
 
     def check(self, data: Path) -> None:
         """Raises CliError if brokers need the installation, and it no longer exists."""

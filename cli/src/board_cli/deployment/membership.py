@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from board_cli.errors import CliError
+from board_cli.files import sync, write_atomically
 from board_cli.installation import PROGRAM
 
 FILE = "brokers.json"
@@ -54,22 +55,13 @@ class Membership:
 
     def save(self, data: Path) -> None:
         """Replace the file atomically and durably. Raises CliError if it cannot be written."""
-        path, temporary = data / FILE, data / f"{FILE}.tmp"
+        path = data / FILE
         try:
             if self == Membership.initial(self.initial_count):
                 path.unlink(missing_ok=True)
+                sync(data)
             else:
-                with temporary.open("w", encoding="utf-8") as file:
-                    file.write(json.dumps(asdict(self)) + "\n")
-                    file.flush()
-                    os.fsync(file.fileno())
-                temporary.replace(path)
-            # After a power cut, a broker that is missing from the file would not start, although it has replicas.
-            directory = os.open(data, os.O_RDONLY)
-            try:
-                os.fsync(directory)
-            finally:
-                os.close(directory)
+                write_atomically(path, json.dumps(asdict(self)) + "\n")
         except OSError as error:
             raise CliError(f"{path} cannot be written: {error.strerror}") from error
 

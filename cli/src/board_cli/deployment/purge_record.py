@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 
 from board_cli.deployment import containers, lock
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 from board_cli.installation import PROGRAM
 
 VARIABLE = "BOARD_PURGE_SECONDS"
@@ -125,12 +126,7 @@ def interval_seconds() -> int:
 def write_json(path: Path, value: Any) -> None:
     """Write the file atomically and durably. Raises OSError if that fails."""
     path.parent.mkdir(exist_ok=True)
-    temporary = path.with_suffix(".tmp")
-    with temporary.open("w", encoding="utf-8") as file:
-        json.dump(value, file)
-        file.flush()
-        os.fsync(file.fileno())
-    temporary.replace(path)
+    write_atomically(path, json.dumps(value))
 
 
 def _read(kind: type[T], path: Path) -> T:

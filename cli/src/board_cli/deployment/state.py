@@ -11,6 +11,7 @@ from pathlib import Path
 from board_cli.deployment import containers, kafka_clients, lock
 from board_cli.deployment.layout import BROKERS, PORT_BASE, Layout
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 from board_cli.installation import PROGRAM
 
 
@@ -46,9 +47,7 @@ class State:
     secure: bool | None = None
 
     def save(self, path: Path) -> None:
-        temporary = path.with_suffix(".tmp")
-        temporary.write_text(json.dumps(asdict(self), indent=1))
-        temporary.replace(path)
+        write_atomically(path, json.dumps(asdict(self), indent=1))
 
     @classmethod
     def load(cls, path: Path) -> "State | None":

@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 
 VARIABLE = "BOARD_UPLOADS"
 FILE = Path("keys", "uploads.json")
@@ -42,19 +43,9 @@ def read(data: Path) -> Record:
 def write(data: Path, record: Record) -> None:
     """Replace the record durably, adding the server that this shell names. Raises CliError if that fails."""
     server = record.server | {name: os.environ[name] for name in SERVER_VARIABLES if os.environ.get(name)}
-    draft = (data / FILE).with_suffix(".tmp")
     try:
-        draft.parent.mkdir(mode=0o700, exist_ok=True)
-        with draft.open("w") as file:
-            json.dump(asdict(record) | {"server": server if record.bucket or record.moving else {}}, file)
-            file.flush()
-            os.fsync(file.fileno())
-        draft.replace(data / FILE)
-        directory = os.open(draft.parent, os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
+        (data / FILE).parent.mkdir(mode=0o700, exist_ok=True)
+        write_atomically(data / FILE, json.dumps(asdict(record) | {"server": server if record.bucket or record.moving else {}}))
     except OSError as error:
         raise CliError(f"{data / FILE} cannot be written: {error.strerror}") from error
 

@@ -11,6 +11,7 @@ import signal
 from pathlib import Path
 
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 
 # Fields of /proc/PID/stat, counted from behind the name of the program.
 STATE, START_TIME = 0, 19
@@ -52,10 +53,9 @@ class Journal:
         if not self._suspended and not self._held:
             self._path.unlink(missing_ok=True)
             return
-        temporary = self._path.with_suffix(".tmp")
         try:
-            temporary.write_text(json.dumps({"suspended": self._suspended, "held": self._held, "place": _place(self._path)}))
-            temporary.replace(self._path)
+            changes = {"suspended": self._suspended, "held": self._held, "place": _place(self._path)}
+            write_atomically(self._path, json.dumps(changes))
         except OSError as error:
             raise CliError(f"{self._path} cannot be written: {error.strerror}") from error
 

@@ -14,6 +14,8 @@ from typing import Any
 
 from board_lessons.text import LANGUAGES, Text
 
+from board_cli.files import write_atomically
+
 # Further steps are left out.
 STEPS_MAX = 200
 PROBLEM_CHARACTERS_MAX = 2000
@@ -66,9 +68,7 @@ class Report:
 def begin(path: Path, name: str, *, by: str, replicas: int) -> None:
     """Replace the report of the previous run."""
     run = Run(secrets.token_hex(8), name, by, replicas, datetime.now(UTC).isoformat(timespec="seconds"))
-    temporary = path.with_suffix(".tmp")
-    temporary.write_text(json.dumps(asdict(run)) + "\n", encoding="utf-8")
-    temporary.replace(path)
+    write_atomically(path, json.dumps(asdict(run)) + "\n")
 
 
 def read(path: Path) -> Run | None:

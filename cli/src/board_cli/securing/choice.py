@@ -7,6 +7,7 @@ import os
 from pathlib import Path
 
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 
 VARIABLE = "BOARD_SECURE"
 FILE = "secure"
@@ -45,7 +46,4 @@ def store(keys: Path, is_secure: bool | None) -> None:
     if is_secure is None or is_secure == stored(keys):
         return
     keys.mkdir(mode=0o700, exist_ok=True)
-    with open(keys / FILE, "w", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        file.write(f"{ON if is_secure else OFF}\n")
-        file.flush()
-        os.fsync(file.fileno())
+    write_atomically(keys / FILE, f"{ON if is_secure else OFF}\n", mode=0o600)

@@ -13,9 +13,10 @@ from datetime import timedelta
 from pathlib import Path
 
 from tinykraft_wire.client.properties import render_properties
-from tinykraft_wire.tls.authority import CertificateAuthority, write_private
+from tinykraft_wire.tls.authority import CertificateAuthority
 
 from board_cli.deployment.secret_paths import ADMIN, CLIENT_FILE, MECHANISM, NODE, PROTOCOL, VALKEY_PASSWORD_FILE, Secrets
+from board_cli.files import write_atomically
 from board_cli.services import SERVICES
 
 AUTHORITY_DAYS, CERTIFICATE_DAYS = 3650, 365
@@ -54,7 +55,7 @@ def write(places: Secrets, hosts: Sequence[str], tuning: Mapping[str, str]) -> N
 
 def put(path: Path, text: str) -> None:
     _make(path.parent)
-    write_private(path, text.encode())
+    write_atomically(path, text, mode=0o600)
 
 
 def _make(directory: Path) -> None:

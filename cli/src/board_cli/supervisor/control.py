@@ -6,7 +6,6 @@ requests to this port (DNS rebinding). A drill is a child of this process, and t
 
 import hmac
 import json
-import os
 import secrets
 import socket
 from dataclasses import asdict
@@ -20,6 +19,7 @@ from board_lessons.drills import DRILLS
 from board_cli.deployment.layout import BROKERS, HOST, Layout
 from board_cli.drills import boards, drill_lock
 from board_cli.errors import CliError
+from board_cli.files import write_atomically
 from board_cli.processes.child import Child
 from board_cli.supervisor.http_server import Request, Response, Server
 
@@ -141,8 +141,6 @@ def _is_loopback(host: str) -> bool:
 
 def _new_token(path: Path) -> str:
     """A password for this start, in a file that only its owner can read."""
-    path.unlink(missing_ok=True)
     token = secrets.token_urlsafe(TOKEN_BYTES)
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="ascii") as file:
-        file.write(token)
+    write_atomically(path, token, mode=0o600)
     return token

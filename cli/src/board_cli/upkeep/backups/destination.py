@@ -12,11 +12,11 @@ from pathlib import Path
 from board_cli.deployment import containers, lock
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
+from board_cli.files import sync
 from board_cli.installation import PROGRAM
 from board_cli.services import SERVICES
 from board_cli.startup.preconditions import DISK_HAS, FREE_BYTES_MIN
 from board_cli.upkeep.backups.archive import KEYS, UPLOADS
-from board_cli.upkeep.backups.places import sync
 
 
 def check(layout: Layout) -> None:

@@ -12,9 +12,9 @@ from pathlib import Path
 
 from board_cli.deployment import containers
 from board_cli.errors import CliError
+from board_cli.files import sync
 from board_cli.installation import PROGRAM
 from board_cli.startup.preconditions import FREE_BYTES_MIN
-from board_cli.upkeep.backups.places import sync
 
 DRAFT_PREFIX = ".unfinished-backup-"
 Write = Callable[[bytes], object]

@@ -27,12 +27,3 @@ def path_of(layout: Layout, member: str) -> Path:
         public, private = key_directories(layout)
         return (public if name == layout.public_key_file.name else private) / name
     return layout.data / UPLOADS / name
-
-
-def sync(path: Path) -> None:
-    """Put a file, or the names in a directory, on the disk."""
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
