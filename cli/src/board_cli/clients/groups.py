@@ -4,7 +4,6 @@
 """
 
 import asyncio
-import time
 from collections.abc import Sequence
 
 from tinykraft_cluster.snapshots import NoResponse, take_snapshot
@@ -12,6 +11,7 @@ from tinykraft_cluster.values import Position
 
 from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
+from board_cli.waiting import attempts
 
 TIMEOUT_SECONDS = 10.0
 # For each broker; a machine that has just started a whole board is slow.
@@ -27,8 +27,8 @@ class BrokerSilent(CliError):
 
 def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> list[Position]:
     """Of all groups, sorted; partitions that are assigned but have no committed offset yet are included."""
-    deadline, security = time.monotonic() + TIMEOUT_SECONDS, kafka_clients.security(bootstrap_servers)
-    while True:
+    security = kafka_clients.security(bootstrap_servers)
+    for _ in attempts(TIMEOUT_SECONDS, POLL_SECONDS):
         try:
             found = asyncio.run(
                 take_snapshot(bootstrap_servers, REQUEST_TIMEOUT_SECONDS, with_seconds=with_seconds, security=security)
@@ -37,9 +37,7 @@ def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> li
             raise BrokerSilent(f"no broker answers: {error}") from error
         if found.lag_is_known:
             return [position for group in found.groups.values() for position in group.positions]
-        if time.monotonic() > deadline:
-            raise BrokerSilent("some groups or the ends of their partitions cannot be read now; try again in a moment")
-        time.sleep(POLL_SECONDS)
+    raise BrokerSilent("some groups or the ends of their partitions cannot be read now; try again in a moment")
 
 
 def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_seconds: float) -> list[str]:
@@ -47,19 +45,20 @@ def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_se
 
     A broker that is just starting again is waited for as well; BrokerSilent when it does not come back.
     """
-    deadline = time.monotonic() + timeout_seconds
-    without_lag = 0
-    while True:
+    without_lag, behind = 0, list[str]()
+    failure: BrokerSilent | None = None
+    for _ in attempts(timeout_seconds, POLL_SECONDS):
         try:
-            behind = what_is_behind(group_positions(bootstrap_servers), group_ids)
-        except BrokerSilent:
-            if time.monotonic() > deadline:
-                raise
-        else:
-            without_lag = 0 if behind else without_lag + 1
-            if without_lag == SNAPSHOTS_WITHOUT_LAG or time.monotonic() > deadline:
-                return behind
-        time.sleep(POLL_SECONDS)
+            behind, failure = what_is_behind(group_positions(bootstrap_servers), group_ids), None
+        except BrokerSilent as error:
+            failure = error
+            continue
+        without_lag = 0 if behind else without_lag + 1
+        if without_lag == SNAPSHOTS_WITHOUT_LAG:
+            break
+    if failure is not None:
+        raise failure
+    return behind
 
 
 def what_is_behind(positions: Sequence[Position], group_ids: Sequence[str]) -> list[str]:

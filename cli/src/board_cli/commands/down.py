@@ -6,13 +6,13 @@ If the supervisor was killed, this removes its remaining files; its processes ha
 import argparse
 import os
 import signal
-import time
 
 from board_cli.deployment import lock
 from board_cli.deployment.layout import Layout
 from board_cli.errors import CliError
 from board_cli.supervisor.supervisor import take_lock
 from board_cli.terminal import Terminal
+from board_cli.waiting import wait_until
 
 DOWN_TIMEOUT_SECONDS = 60.0
 POLL_SECONDS = 0.05
@@ -35,14 +35,11 @@ def run(arguments: argparse.Namespace) -> int:
         pass  # it has just ended
     except PermissionError as error:
         raise CliError(f"the board on {layout.data} (process {pid}) belongs to another user") from error
-    deadline = time.monotonic() + DOWN_TIMEOUT_SECONDS
-    while lock.holder(layout.lock_file) == pid:
-        if time.monotonic() > deadline:
-            raise CliError(
-                f"the supervisor (process {pid}) is still there after {DOWN_TIMEOUT_SECONDS:.0f} s; "
-                f"see {layout.log_directory}, or end it with kill -9 {pid}"
-            )
-        time.sleep(POLL_SECONDS)
+    if not wait_until(lambda: lock.holder(layout.lock_file) != pid, DOWN_TIMEOUT_SECONDS, POLL_SECONDS):
+        raise CliError(
+            f"the supervisor (process {pid}) is still there after {DOWN_TIMEOUT_SECONDS:.0f} s; "
+            f"see {layout.log_directory}, or end it with kill -9 {pid}"
+        )
     terminal.say("down")
     return 0
 

@@ -25,6 +25,7 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.sample.ledger import Entry, Ledger
 from board_cli.terminal import Terminal
+from board_cli.waiting import attempts
 
 THREADS = 8
 ARTICLES_PER_THREAD_MAX = 200
@@ -309,7 +310,7 @@ class Worker:
         if not article.certain or self.rng.random() >= SAMPLE_SHARE:
             return
         began = time.monotonic()
-        while time.monotonic() - began < VIEW_TIMEOUT_SECONDS:
+        for _ in attempts(VIEW_TIMEOUT_SECONDS, VIEW_POLL_SECONDS):
             if self.hurry.is_set():
                 return
             try:
@@ -320,7 +321,6 @@ class Worker:
                 with self.metrics.lock:
                     self.metrics.delays_ms.append((time.monotonic() - began) * 1000)
                 return
-            time.sleep(VIEW_POLL_SECONDS)
         self.metrics.error(
             "unseen", f"article {article.article_id} was not shown by the projection in {VIEW_TIMEOUT_SECONDS:.0f} s"
         )

@@ -26,6 +26,7 @@ from board_cli.sample.texts import names
 from board_cli.services import GROUPS, SERVICES
 from board_cli.terminal import Terminal
 from board_cli.verify.log_view import ZONE
+from board_cli.waiting import wait_until
 
 IMPORT_TIMEOUT_SECONDS = 120.0
 SHOWN_TIMEOUT_SECONDS = 120.0
@@ -99,13 +100,12 @@ def _wait_shown(board: Board, history: History) -> bool:
     counts = Counter(comment["article_id"] for comment in history.comments)
     last, last_thread = history.articles[-1], history.comments[-1]["article_id"]
     expected = [(last["id"], "like_count", len(last["likes"])), (last_thread, "comment_count", counts[last_thread])]
-    deadline = time.monotonic() + SHOWN_TIMEOUT_SECONDS
-    while time.monotonic() < deadline:
+
+    def is_shown() -> bool:
         # The counts alone prove nothing: read-view fetches them from the owning services when it lacks an article.
-        if _is_sent(board) and all(_projected(board, article_id).get(name) == count for article_id, name, count in expected):
-            return True
-        time.sleep(POLL_SECONDS)
-    return False
+        return _is_sent(board) and all(_projected(board, article_id).get(name) == count for article_id, name, count in expected)
+
+    return wait_until(is_shown, SHOWN_TIMEOUT_SECONDS, POLL_SECONDS)
 
 
 def _is_sent(board: Board) -> bool:

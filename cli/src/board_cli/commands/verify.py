@@ -15,6 +15,7 @@ import json
 import time
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 
 from rich.progress import Progress
 
@@ -40,6 +41,7 @@ from board_cli.verify import (
 )
 from board_cli.verify.compare import EVICTED
 from board_cli.verify.notifications import compare_notifications, people_in
+from board_cli.waiting import wait_until
 
 # Events that a relay has not sent yet look like differences. Differences count once the log has not grown for this long: longer
 # than a relay waits for the lease of a killed one (8 s).
@@ -138,11 +140,9 @@ def _compare_notifications(layout: Layout, log: LogView, differences: Difference
         tokens |= {person: token for person, token in tokens_of(layout, some).items() if person not in left}
     with closing(Board.of(layout, tokens)) as board:
         # The worker says a moment later than its group that it has caught up, and until then the answers have no texts.
-        given_up_at, anybody = time.monotonic() + QUIET_SECONDS, next(iter(tokens), None)
-        while anybody and board.call("notification", "GET", "notifications", by=anybody).json()["delayed"]:
-            if time.monotonic() > given_up_at:
-                break
-            time.sleep(POLL_SECONDS)
+        if reader := next(iter(tokens), None):
+            read = partial(board.call, "notification", "GET", "notifications", by=reader)
+            wait_until(lambda: not read().json()["delayed"], QUIET_SECONDS, POLL_SECONDS)
         asked = progress.track(tokens, description="comparing the notifications")
         compare_notifications(
             log.causes, asked, lambda one: board.pages("notification", "notifications/all", by=one), differences

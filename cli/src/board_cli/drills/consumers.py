@@ -2,7 +2,6 @@
 
 import signal
 import statistics
-import time
 from collections.abc import Collection, Mapping, Sequence
 
 from confluent_kafka import OFFSET_STORED
@@ -15,6 +14,7 @@ from board_cli.drills.process_log import ProcessLog
 from board_cli.drills.tail import Place, Record, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.waiting import attempts, wait_until
 
 GROUP, OTHER_GROUP = "popular", "read-view"
 WORKER = f"{GROUP} worker"
@@ -66,21 +66,18 @@ def after_stop(*, taken: int, refused: int, read: int) -> int:
 
 def _wait_until_read(drill: Drill, records: Sequence[Record]) -> int:
     """How many of the records the group has committed in time."""
-    left, deadline = list(records), time.monotonic() + BACK_SECONDS
-    while left and time.monotonic() < deadline:
-        left = [one for one in left if GROUP not in drill.view.readers_of(one.place, one.offset)]
-        time.sleep(POLL_SECONDS)
+    left = list(records)
+    for _ in attempts(BACK_SECONDS, POLL_SECONDS):
+        if not (left := [record for record in left if GROUP not in drill.view.readers_of(record.place, record.offset)]):
+            break
     return len(records) - len(left)
 
 
 def _wait_for_offsets(log: ProcessLog, places: Collection[Place]) -> Mapping[Place, int]:
     """Where the group began to read these partitions again. A killed member keeps them until its session expires."""
-    deadline = time.monotonic() + BACK_SECONDS
-    while not set(places) <= (found := log.first_offsets()).keys():
-        if time.monotonic() > deadline:
-            raise CliError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see {PROGRAM} groups")
-        time.sleep(POLL_SECONDS)
-    return found
+    if not wait_until(lambda: set(places) <= log.first_offsets().keys(), BACK_SECONDS, POLL_SECONDS):
+        raise CliError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see {PROGRAM} groups")
+    return log.first_offsets()
 
 
 BEGINNING, WHERE_IT_WAS, END = range(3)

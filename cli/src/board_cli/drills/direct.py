@@ -10,6 +10,7 @@ from board_cli.drills import texts
 from board_cli.drills.tail import Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.01
 INTERVAL_SECONDS = 0.05
@@ -55,14 +56,12 @@ def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
     settings = {"acks": "all", "retries": 0, "request.timeout.ms": ATTEMPT_MS}
     producer = Producer(kafka_clients.for_producer(bootstrap_servers, settings))
     answers: list[KafkaError | None] = []
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while time.monotonic() < deadline:
+    for _ in attempts(TIMEOUT_SECONDS, INTERVAL_SECONDS):
         producer.produce(topic, b"acks=all", partition=PARTITION, on_delivery=lambda error, _: answers.append(error))
         producer.flush(TIMEOUT_SECONDS)
         for error in answers:
             if error is None or error.code() == KafkaError.NOT_ENOUGH_REPLICAS:
                 return error is None
-        time.sleep(INTERVAL_SECONDS)
     raise CliError(f"{topic} neither took nor refused a record within {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
 
 

@@ -28,6 +28,7 @@ from board_cli.drills.view import ClusterView
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.terminal import Terminal
+from board_cli.waiting import wait_until
 
 TOPIC = "article-topic"
 SHORT_SECONDS, BACK_SECONDS = 20.0, 90.0
@@ -169,12 +170,9 @@ class Drill:
     def wait_ready(self, name: str) -> None:
         self._wait_for(name, lambda process: process.status == "ready", "ready")
 
-    def _wait_for(self, name: str, so: Callable[[ProcessState], bool], what: str) -> None:
-        deadline = time.monotonic() + BACK_SECONDS
-        while not so(self.process(name)):
-            if time.monotonic() > deadline:
-                raise CliError(f"{name} is not {what} after {BACK_SECONDS:.0f} s; see {PROGRAM} status")
-            time.sleep(POLL_SECONDS)
+    def _wait_for(self, name: str, predicate: Callable[[ProcessState], bool], what: str) -> None:
+        if not wait_until(lambda: predicate(self.process(name)), BACK_SECONDS, POLL_SECONDS):
+            raise CliError(f"{name} is not {what} after {BACK_SECONDS:.0f} s; see {PROGRAM} status")
 
     # The cluster.
 

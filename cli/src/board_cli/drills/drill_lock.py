@@ -9,7 +9,6 @@ It ends a drill that is suspended, which would keep the lock and leave the board
 import contextlib
 import os
 import signal
-import time
 from dataclasses import dataclass, replace
 
 from board_cli.deployment import lock
@@ -19,6 +18,7 @@ from board_cli.drills import journal, report
 from board_cli.drills.journal import Journal
 from board_cli.drills.report import Report, Run
 from board_cli.errors import CliError
+from board_cli.waiting import wait_until
 
 END_SECONDS = 4.0
 POLL_SECONDS = 0.05
@@ -116,9 +116,7 @@ def end(layout: Layout) -> None:
         with contextlib.suppress(ProcessLookupError):
             for number in numbers:
                 os.kill(pid, number)
-        deadline = time.monotonic() + END_SECONDS
-        while lock.holder(layout.drill_lock_file) == pid and time.monotonic() < deadline:
-            time.sleep(POLL_SECONDS)
+        wait_until(lambda: lock.holder(layout.drill_lock_file) != pid, END_SECONDS, POLL_SECONDS)
 
 
 def _with_files(layout: Layout, held: lock.Lock) -> DrillLock:

@@ -22,6 +22,7 @@ from board_cli.drills.drill import BACK_SECONDS, SHORT_SECONDS, Drill, Facts, Ou
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.startup.prepare import PARTITIONS
+from board_cli.waiting import wait_until
 
 GROUP = "four-consumers"
 GROUPS = {CLASSIC: GROUP, CONSUMER: f"{GROUP}-new"}
@@ -184,10 +185,10 @@ def _wait_for_shares(drill: Drill, teams: Teams) -> Shares:
         listed = ", ".join(f"{name}: {count}" for name, count in sorted(found.items()))
         drill.tell(texts.SHARES, shares=f"{listed} (group.protocol={protocol})")
     owners = [one for protocol, found in shares.items() for one in teams[protocol] if found.get(one.name)]
-    while not all(one.read_at and one.read_at[-1] > settled for one in owners):
-        if time.monotonic() > settled + SHORT_SECONDS:
-            raise CliError(f"the consumers read nothing within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
-        time.sleep(POLL_SECONDS)
+    if not wait_until(
+        lambda: all(owner.read_at and owner.read_at[-1] > settled for owner in owners), SHORT_SECONDS, POLL_SECONDS
+    ):
+        raise CliError(f"the consumers read nothing within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     return shares
 
 
@@ -231,9 +232,7 @@ def _write(bootstrap_servers: str, topic: str) -> set[bytes]:
 
 def _wait_until_read(members: Sequence[Member], written: Collection[bytes]) -> list[list[bytes]]:
     """Which of the records each consumer has read, once all of them are read or time is short."""
-    deadline = time.monotonic() + SHORT_SECONDS
-    while time.monotonic() < deadline and not set(written) <= {value for one in members for value in one.values}:
-        time.sleep(POLL_SECONDS)
+    wait_until(lambda: set(written) <= {value for member in members for value in member.values}, SHORT_SECONDS, POLL_SECONDS)
     return [[value for value in one.values if value in written] for one in members]
 
 

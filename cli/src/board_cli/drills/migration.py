@@ -18,6 +18,7 @@ from board_cli.drills import texts
 from board_cli.drills.drill import BACK_SECONDS, TOPIC, Drill, Outcome
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
+from board_cli.waiting import attempts
 
 # A JVM starts slowly on a busy machine.
 MOVE_SECONDS = 180.0
@@ -103,8 +104,7 @@ def _move(drill: Drill, broker_id: int, kafka: ApacheKafka, text: Text) -> None:
 def check(drill: Drill, *options: str) -> list[int]:
     """Return the order in which `tinykraft migrate check` would move the brokers. Raises CliError if they cannot be moved now."""
     command = (tinykraft(), "migrate", "check", *options, *kafka_clients.options(drill.layout))
-    deadline = time.monotonic() + CHECK_SECONDS
-    while True:
+    for _ in attempts(CHECK_SECONDS, CHECK_AGAIN_SECONDS):
         try:
             done = subprocess.run(command, capture_output=True, text=True, timeout=BACK_SECONDS, check=False)
         except subprocess.TimeoutExpired as error:
@@ -112,6 +112,4 @@ def check(drill: Drill, *options: str) -> list[int]:
         order = ORDER.search(done.stdout)
         if done.returncode == 0:
             return [int(one) for one in order[1].split(",")] if order is not None else []
-        if time.monotonic() > deadline:
-            raise CliError(f"the brokers cannot be moved now:\n{done.stdout}{done.stderr}")
-        time.sleep(CHECK_AGAIN_SECONDS)
+    raise CliError(f"the brokers cannot be moved now:\n{done.stdout}{done.stderr}")

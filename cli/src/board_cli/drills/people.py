@@ -6,6 +6,7 @@ from contextlib import suppress
 from board_cli.clients.api import Board, Refused
 from board_cli.clients.people import ensure_board, log_in
 from board_cli.deployment.layout import Layout
+from board_cli.waiting import attempts
 
 # What the drills write is on a board of its own, and is deleted at their end.
 BOARD = ("drills", "훈련", "Drills")
@@ -65,9 +66,9 @@ class People:
         An article by its id would be fetched from the owning service.
         """
         began = time.monotonic()
-        while (passed := time.monotonic() - began) < timeout_seconds:
+        for _ in attempts(timeout_seconds, POLL_SECONDS):
+            passed = time.monotonic() - began
             page = self.board.call("read-view", "GET", "articles", board_id=self.board_id, page_size="10").json()
             if any(item["id"] == article_id for item in page["items"]):
                 return passed
-            time.sleep(POLL_SECONDS)
         return None

@@ -4,8 +4,6 @@
 They are created by the first drill that needs them, and keep their records for a day; the queue's, as long as its transport does.
 """
 
-import time
-
 from board_lessons.drill import ORDERS, PLAYGROUND, SINGLE, STRICT, TASKS_QUEUE
 from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -17,6 +15,7 @@ from board_cli.deployment.layout import BROKERS
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.startup.prepare import PARTITIONS
+from board_cli.waiting import attempts
 
 NAME = PLAYGROUND
 TOPICS = (NAME, SINGLE, STRICT, ORDERS, *(one.name for one in QueueTopics.of(Options((), NAME), TASKS_QUEUE).always))
@@ -63,11 +62,8 @@ def _create(bootstrap_servers: str, name: str, partitions: int, factor: int, set
 
 
 def _wait_for_leaders(admin: AdminClient, name: str) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while True:
+    for _ in attempts(TIMEOUT_SECONDS, POLL_SECONDS):
         partitions = admin.list_topics(name, timeout=TIMEOUT_SECONDS).topics[name].partitions.values()
-        if partitions and all(one.leader >= 0 for one in partitions):
+        if partitions and all(partition.leader >= 0 for partition in partitions):
             return
-        if time.monotonic() > deadline:
-            raise CliError(f"some partitions of {name} have no leader after {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")
-        time.sleep(POLL_SECONDS)
+    raise CliError(f"some partitions of {name} have no leader after {TIMEOUT_SECONDS:.0f} s; see {PROGRAM} status")

@@ -6,6 +6,7 @@ import time
 from board_cli.clients.api import Board, NoResponse, Refused
 from board_cli.drills import texts
 from board_cli.drills.people import TITLE, People
+from board_cli.waiting import wait_until
 
 INTERVAL_SECONDS = 0.2
 
@@ -67,19 +68,13 @@ class Posting:
     def lost(self, timeout_seconds: float) -> int:
         """Stop writing, and wait for every post; returns how many are not shown in time."""
         self.stop()
-        deadline = time.monotonic() + timeout_seconds
-        while self._waiting and time.monotonic() < deadline:
-            time.sleep(INTERVAL_SECONDS)
+        wait_until(lambda: not self._waiting, timeout_seconds, INTERVAL_SECONDS)
         return len(self._waiting)
 
     def wait_for_next(self, timeout_seconds: float) -> bool:
         """Whether another post is shown in time."""
-        shown, deadline = self.shown, time.monotonic() + timeout_seconds
-        while self.shown == shown:
-            if time.monotonic() > deadline:
-                return False
-            time.sleep(INTERVAL_SECONDS)
-        return True
+        shown = self.shown
+        return wait_until(lambda: self.shown != shown, timeout_seconds, INTERVAL_SECONDS)
 
     def _write(self, writer_id: str) -> None:
         board = self._people.open()

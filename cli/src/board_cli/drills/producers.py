@@ -1,6 +1,5 @@
 """Drills that write to the playground with producers of their own: who leads, who has a copy, who is waited for."""
 
-import time
 import uuid
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -18,6 +17,7 @@ from board_cli.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
 from board_cli.drills.view import has_left
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
+from board_cli.waiting import attempts
 
 # A follower that hangs leaves the ISR when its session expires, after about nine seconds.
 SESSION_SECONDS = 40.0
@@ -89,11 +89,10 @@ def three_copies(drill: Drill) -> Outcome:
         raise CliError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
     drill.tell(texts.RECORD_WRITTEN, value=text, topic=topic)
     directories = {one: drill.layout.data / drill.layout.broker_name(one) / f"{topic}-0" for one in drill.layout.broker_ids}
-    having: dict[int, Path] = {}
-    deadline = time.monotonic() + AT_ONCE_SECONDS
-    while len(having) < len(directories) and time.monotonic() < deadline:
-        having = {one: path for one, directory in directories.items() if (path := _file_with(text.encode(), directory))}
-        time.sleep(POLL_SECONDS)
+    for _ in attempts(AT_ONCE_SECONDS, POLL_SECONDS):
+        having = {broker: path for broker, directory in directories.items() if (path := _file_with(text.encode(), directory))}
+        if len(having) == len(directories):
+            break
     for broker, path in having.items():
         drill.tell(texts.COPY_FOUND, broker=broker, path=path.relative_to(drill.layout.data))
     answer = copies(len(having))

@@ -16,6 +16,7 @@ from board_cli.drills.tail import Record, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import GROUPS
+from board_cli.waiting import attempts
 
 COMMENT_TOPIC = "comment-topic"
 READER = "popular"
@@ -60,12 +61,13 @@ def way_of_learning(*, called: bool, reads_database: bool, has_read_event: bool)
 def _wait_for_readers(drill: Drill, record: Record, began: float) -> dict[str, int]:
     """Group -> milliseconds until it has committed an offset behind the record; without groups that are too slow."""
     took: dict[str, int] = {}
-    deadline = time.monotonic() + SHORT_SECONDS
-    while len(took) < len(GROUPS) and time.monotonic() < deadline:
+    for _ in attempts(SHORT_SECONDS, poll_seconds=0):
         for group in drill.view.readers_of(record.place, record.offset):
             if group not in took:
                 took[group] = _milliseconds(began)
                 drill.tell(texts.GROUP_HAS_READ, group=group, milliseconds=took[group])
+        if len(took) >= len(GROUPS):
+            break
     return took
 
 

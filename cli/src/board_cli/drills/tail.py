@@ -90,9 +90,9 @@ class Tail:
         self._poll_until(lambda: len(found()) >= count, timeout_seconds)
         return found()
 
-    def _poll_until(self, so: Callable[[], bool], seconds: float) -> bool:
+    def _poll_until(self, predicate: Callable[[], bool], seconds: float) -> bool:
         deadline = time.monotonic() + seconds
-        while not so():
+        while not predicate():
             if time.monotonic() > deadline:
                 return False
             message = self._consumer.poll(POLL_SECONDS)

@@ -23,6 +23,7 @@ from tinykraft_cluster.values import Cluster
 from board_cli.drills import texts
 from board_cli.drills.drill import BACK_SECONDS, POLL_SECONDS, SHORT_SECONDS, Drill, Facts, Outcome
 from board_cli.errors import CliError
+from board_cli.waiting import attempts
 
 WORKERS = ("worker-1", "worker-2")
 KILLED_IN_STEP = 3
@@ -128,12 +129,11 @@ def _follow(drill: Drill, steps: "queue.SimpleQueue[Step]", until: int) -> list[
 
 def _left(tasks: Queue) -> int:
     """The acknowledgement follows the last step."""
-    deadline = time.monotonic() + SHORT_SECONDS
-    while True:
+    for _ in attempts(SHORT_SECONDS, POLL_SECONDS):
         counts = tasks.counts()
-        if not (left := counts.waiting + counts.held) or time.monotonic() > deadline:
-            return left
-        time.sleep(POLL_SECONDS)
+        if not (left := counts.waiting + counts.held):
+            break
+    return left
 
 
 def _listed(steps: Sequence[Step]) -> str:

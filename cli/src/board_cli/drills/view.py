@@ -4,7 +4,6 @@
 """
 
 import asyncio
-import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -27,6 +26,7 @@ from board_cli.drills import playground, texts
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import GROUPS, TOPICS
+from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.1
 SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})
@@ -102,12 +102,10 @@ class ClusterView:
 
     def becomes(self, so: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
         """Report every change until a snapshot satisfies `so`, and return that snapshot. Return None after `seconds`."""
-        deadline = time.monotonic() + seconds
-        while not so(now := self.tell_changes()):
-            if time.monotonic() > deadline:
-                return None
-            time.sleep(POLL_SECONDS)
-        return now
+        for _ in attempts(seconds, POLL_SECONDS):
+            if so(snapshot := self.tell_changes()):
+                return snapshot
+        return None
 
     def watch(self, until: Callable[[Cluster], bool], timeout_seconds: float, what: str) -> Cluster:
         """Report every change until a snapshot satisfies the condition, and return it. Raises CliError if none does in time."""
@@ -135,25 +133,22 @@ class ClusterView:
 
     def _known(self, find: Callable[[Cluster], T | None], what: str) -> T:
         """Take snapshots until `find` returns a value. Raises CliError if it returns none in time."""
-        deadline = time.monotonic() + KNOWN_SECONDS
-        while (found := find(self.snapshot())) is None:
-            if time.monotonic() > deadline:
-                raise CliError(f"{what} cannot be read; see {PROGRAM} status")
-            time.sleep(POLL_SECONDS)
-        return found
+        for _ in attempts(KNOWN_SECONDS, POLL_SECONDS):
+            if (found := find(self.snapshot())) is not None:
+                return found
+        raise CliError(f"{what} cannot be read; see {PROGRAM} status")
 
     def watch_lag(self, timeout_seconds: float) -> None:
         """Tell how many of the present records the groups have not read, until they have. On a busy board the lag is never 0."""
         ends = self.ends(*TOPICS)
-        deadline = time.monotonic() + timeout_seconds
         shown: int | None = None
-        while (lag := _lag_until(ends, self.snapshot())) != 0:
+        for _ in attempts(timeout_seconds, POLL_SECONDS):
+            if (lag := _lag_until(ends, self.snapshot())) == 0:
+                return
             if lag is not None and lag != shown:
                 self._tell(texts.LAG, lag=lag)
                 shown = lag
-            if time.monotonic() > deadline:
-                raise CliError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
-            time.sleep(POLL_SECONDS)
+        raise CliError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
 
 
 def has_left(look: Cluster, broker_id: int) -> bool:

@@ -1,6 +1,5 @@
 """Waiting for other pods, with a line in the log that says for what."""
 
-import time
 from collections.abc import Callable
 from functools import partial
 
@@ -9,6 +8,7 @@ import requests
 from board_cli.deployment.layout import Layout
 from board_cli.deployment.loopback import probe
 from board_cli.errors import CliError
+from board_cli.waiting import wait_until
 
 WAIT_SECONDS = 600.0
 POLL_SECONDS = 2.0
@@ -22,11 +22,8 @@ def say(text: str) -> None:
 def wait_for(what: str, condition: Callable[[], bool], seconds: float = WAIT_SECONDS) -> None:
     """Raises CliError if the condition does not become true in time."""
     say(f"waiting for {what}")
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise CliError(f"waited {seconds:.0f} s for {what}; see kubectl get pods")
-        time.sleep(POLL_SECONDS)
+    if not wait_until(condition, seconds, POLL_SECONDS):
+        raise CliError(f"waited {seconds:.0f} s for {what}; see kubectl get pods")
 
 
 def wait_for_services(layout: Layout) -> None:

@@ -12,7 +12,6 @@ import os
 import select
 import socket
 import sys
-import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
@@ -22,6 +21,7 @@ from board_cli.deployment.layout import Layout, ProcessSpec
 from board_cli.deployment.preloaded import MODULES
 from board_cli.processes import fork_server, parenthood
 from board_cli.processes.launching import Forked, Process, launch
+from board_cli.waiting import wait_until
 
 POLL_SECONDS = 0.02
 # For the first copy, which waits for the imports, and for each later one.
@@ -65,11 +65,9 @@ class ForkServer:
 
     def _wait(self, reply: IO[bytes]) -> None:
         seconds = COPY_SECONDS if self.has_worked else FIRST_COPY_SECONDS
-        deadline = time.monotonic() + seconds
-        while not select.select([reply], [], [], POLL_SECONDS)[0]:
-            self._check()
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"no answer within {seconds:g} s")
+        # `select` does the sleeping, so that the reply ends the wait at once.
+        if not wait_until(lambda: select.select([reply], [], [], POLL_SECONDS)[0], seconds, 0, self._check):
+            raise TimeoutError(f"no answer within {seconds:g} s")
 
     def close(self) -> None:
         """End it. It has nothing to finish, and its copies go on."""

@@ -3,15 +3,16 @@
 Invariant: either way it is a child of this process, has a session of its own, and on Linux dies with this process.
 """
 
+import math
 import os
 import signal
 import subprocess
-import time
 from collections.abc import Callable
 from typing import IO
 
 from board_cli.deployment.layout import ProcessSpec
 from board_cli.processes.parenthood import die_with_parent
+from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.02
 
@@ -31,12 +32,11 @@ class Forked:
         return self.returncode
 
     def wait(self, timeout: float | None = None) -> int:
-        began = time.monotonic()
-        while (code := self.poll()) is None:
-            if timeout is not None and time.monotonic() - began > timeout:
-                raise subprocess.TimeoutExpired(f"process {self.pid}", timeout)
-            time.sleep(POLL_SECONDS)
-        return code
+        seconds = math.inf if timeout is None else timeout
+        for _ in attempts(seconds, POLL_SECONDS):
+            if (code := self.poll()) is not None:
+                return code
+        raise subprocess.TimeoutExpired(f"process {self.pid}", seconds)
 
     def kill(self) -> None:
         if self.poll() is None:

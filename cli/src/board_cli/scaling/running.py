@@ -22,6 +22,7 @@ from board_cli.deployment.state import ProcessState, State, running_state
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM, tinykraft
 from board_cli.processes.parenthood import die_with_parent
+from board_cli.waiting import wait_until
 
 WAIT_SECONDS = 120.0
 RESPONSE_SECONDS = 5.0
@@ -66,12 +67,8 @@ class RunningCluster:
         self.wait(lambda: (now := self.processes()[name]).pid != pid and now.status == "ready", f"{name} to restart")
 
     def wait(self, condition: Callable[[], bool], what: str) -> None:
-        deadline = time.monotonic() + WAIT_SECONDS
-        while not condition():
-            self._state()
-            if time.monotonic() > deadline:
-                raise CliError(f"waited {WAIT_SECONDS:.0f} s for {what}; see {PROGRAM} status and {self.layout.log_directory}")
-            time.sleep(POLL_SECONDS)
+        if not wait_until(condition, WAIT_SECONDS, POLL_SECONDS, check=self._state):
+            raise CliError(f"waited {WAIT_SECONDS:.0f} s for {what}; see {PROGRAM} status and {self.layout.log_directory}")
 
     def snapshot(self) -> Cluster:
         """Return an empty snapshot if no broker responds."""

@@ -19,6 +19,7 @@ from board_cli.deployment import kafka_clients
 from board_cli.errors import CliError
 from board_cli.services import SERVICES, Service
 from board_cli.startup.partitions import HISTORY_TOPIC
+from board_cli.waiting import attempts
 
 READ, WRITE, DESCRIBE = AclOperation.READ, AclOperation.WRITE, AclOperation.DESCRIBE
 TOPIC, GROUP = ResourceType.TOPIC, ResourceType.GROUP
@@ -81,17 +82,15 @@ def grant(bootstrap_servers: str, check: Callable[[], None]) -> None:
     security = kafka_clients.security(bootstrap_servers)
     for server in bootstrap_servers.split(","):
         host, _, port = server.rpartition(":")
-        while True:
+        for _ in attempts(deadline - time.monotonic(), PAUSE_SECONDS, check):
             try:
                 with closing(BlockingConnection(host, int(port), "board", REQUEST_SECONDS, security)) as connection:
                     if not (problem := _adjust(connection)):
                         break
             except (OSError, RequestFailed) as error:
                 problem = str(error)
-            if time.monotonic() > deadline:
-                raise CliError(f"the ACLs could not be set on the broker at {server}: {problem}")
-            check()
-            time.sleep(PAUSE_SECONDS)
+        else:
+            raise CliError(f"the ACLs could not be set on the broker at {server}: {problem}")
 
 
 def _adjust(connection: BlockingConnection) -> str:
@@ -148,20 +147,21 @@ def _filter(acl: Acl) -> DeleteAclsFilter:
 
 def require(bootstrap_servers: str, check: Callable[[], None]) -> None:
     """Raises CliError if the user of BOARD_KAFKA_CONFIG cannot log in, or lacks a right that the services need."""
-    file, deadline = kafka_clients.file_of(bootstrap_servers), time.monotonic() + CHECK_SECONDS
+    file = kafka_clients.file_of(bootstrap_servers)
     try:
         security = kafka_clients.security(bootstrap_servers)
     except CliError:
         return  # a mechanism that only librdkafka has
-    while True:
+    for _ in attempts(CHECK_SECONDS, PAUSE_SECONDS, check):
         try:
             missing = missing_rights(bootstrap_servers, security, needed())
             break
+        except LoginFailed as error:
+            raise CliError(f"{error}; check {file.path}") from None
         except ConnectionFailed as error:
-            if isinstance(error, LoginFailed) or time.monotonic() > deadline:
-                raise CliError(f"{error}; check {file.path}") from None
-        check()
-        time.sleep(PAUSE_SECONDS)
+            problem = str(error)
+    else:
+        raise CliError(f"{problem}; check {file.path}")
     unused = {service.jobs_topic for service in SERVICES.values()} - set(queues.classic_topics(bootstrap_servers))
     if missing := [right for right in missing if right.name not in unused]:
         raise CliError("\n    ".join([f"ACLs are missing; grant the user of {file.path}", *map(str, missing)]))

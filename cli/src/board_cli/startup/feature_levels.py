@@ -6,13 +6,13 @@ A cluster that the board only uses is never changed. Posts and comments need no 
 import re
 import shlex
 import subprocess
-import time
 from collections.abc import Callable
 
 from board_cli.deployment import kafka_clients
 from board_cli.deployment.layout import Layout
 from board_cli.installation import PROGRAM, tinykraft
 from board_cli.startup.prepare import REQUEST_TIMEOUT_SECONDS, Check
+from board_cli.waiting import attempts
 
 # Features are named one by one: on Apache Kafka a whole release would include some that close the way back.
 FEATURE, LEVEL = "transaction.version", 2
@@ -35,16 +35,14 @@ def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> No
 def _raise(layout: Layout, name: str, before: int, level: int, check: Check) -> str:
     """What became of it."""
     upgrade = ("upgrade", "--feature", f"{name}={level}")
-    deadline = time.monotonic() + RETRY_SECONDS
-    while (done := _features(layout, *upgrade)).returncode != 0:
-        if time.monotonic() > deadline:
-            return (
-                f"warning: {name} stays at {before}: {(done.stdout or done.stderr).strip()}\n    try again with "
-                f"{PROGRAM} broker features {shlex.join([*kafka_clients.options(layout), *upgrade])}"
-            )
-        check()
-        time.sleep(PAUSE_SECONDS)
-    return f"raised {name} of the brokers from {before} to {level}; releases without that feature cannot run them at this level"
+    for _ in attempts(RETRY_SECONDS, PAUSE_SECONDS, check):
+        if (done := _features(layout, *upgrade)).returncode == 0:
+            consequence = "releases without that feature cannot run them at this level"
+            return f"raised {name} of the brokers from {before} to {level}; {consequence}"
+    return (
+        f"warning: {name} stays at {before}: {(done.stdout or done.stderr).strip()}\n    try again with "
+        f"{PROGRAM} broker features {shlex.join([*kafka_clients.options(layout), *upgrade])}"
+    )
 
 
 def _features(layout: Layout, *arguments: str) -> "subprocess.CompletedProcess[str]":

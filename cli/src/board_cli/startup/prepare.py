@@ -2,7 +2,6 @@
 
 import base64
 import tempfile
-import time
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, wait
@@ -19,6 +18,7 @@ from board_cli.processes.child import LOG_TAIL_LINES
 from board_cli.processes.launching import Fork, launch
 from board_cli.services import GROUPS, SERVICES, TOPICS, Service
 from board_cli.startup import partition_recovery, partitions
+from board_cli.waiting import attempts, wait_until
 
 PARTITIONS = partitions.DEFAULT
 REPLICAS = 3
@@ -68,8 +68,7 @@ def create_topics(
     `classic_queues`: the topics for periodic jobs without share groups, if not all. With them a worker makes its own topics.
     """
     admin = AdminClient(kafka_clients.for_producer(bootstrap_servers))
-    deadline = time.monotonic() + CREATE_TIMEOUT_SECONDS
-    while True:
+    for _ in attempts(CREATE_TIMEOUT_SECONDS, POLL_SECONDS):
         try:
             brokers = len(_wait(admin.describe_cluster(request_timeout=REQUEST_TIMEOUT_SECONDS), check).nodes)
             delay_seconds = 0 if is_stopped else partitions.NOTICE_SECONDS
@@ -81,13 +80,11 @@ def create_topics(
                 found = _describe(admin, [topic.topic for topic in wanted], check)
             history = [partitions.HISTORY_TOPIC] if count > PARTITIONS else []
             _check_retention(admin, bootstrap_servers, [*TOPICS, *history], check, warn)
-        except KafkaException as error:
-            if time.monotonic() > deadline:
-                why = error.args[0].str()
-                raise CliError(f"the topics could not be created on the broker at {bootstrap_servers}: {why}") from error
-            time.sleep(POLL_SECONDS)
-        else:
             break
+        except KafkaException as error:
+            why = error.args[0].str()
+    else:
+        raise CliError(f"the topics could not be created on the broker at {bootstrap_servers}: {why}")
     events = [found[name] for name in TOPICS if name in found]
     if count > partitions.configured():
         warn(f"the topics keep their {count} partitions, because {partitions.VARIABLE} can only raise the number")
@@ -282,10 +279,7 @@ def spread_leaders(layout: Layout, check: Check) -> None:
     if len(layout.broker_ids) > 1:
         admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
         # Otherwise the controller does it within five minutes. The client's `request_timeout` fails here with a SystemError.
-        election, deadline = admin.elect_leaders(ElectionType.PREFERRED), time.monotonic() + REQUEST_TIMEOUT_SECONDS
-        while not election.done() and time.monotonic() < deadline:
-            check()
-            time.sleep(POLL_SECONDS)
+        wait_until(admin.elect_leaders(ElectionType.PREFERRED).done, REQUEST_TIMEOUT_SECONDS, POLL_SECONDS, check)
 
 
 def _wait(future: "Future[T]", check: Check) -> T:
@@ -315,13 +309,9 @@ def _manage(layout: Layout, service: Service, check: Check, fork: Fork | None, *
     what = f"manage.py {arguments[0]} of {service.name}"
     with tempfile.TemporaryFile() as output:
         process = launch(layout.manage_process(service, what, *arguments), output, fork)
-        deadline = time.monotonic() + MANAGE_TIMEOUT_SECONDS
         try:
-            while process.poll() is None:
-                check()
-                if time.monotonic() > deadline:
-                    raise CliError(f"{what} took longer than {MANAGE_TIMEOUT_SECONDS} s")
-                time.sleep(POLL_SECONDS)
+            if not wait_until(lambda: process.poll() is not None, MANAGE_TIMEOUT_SECONDS, POLL_SECONDS, check):
+                raise CliError(f"{what} took longer than {MANAGE_TIMEOUT_SECONDS} s")
         finally:
             if process.poll() is None:
                 process.kill()

@@ -33,6 +33,7 @@ from board_cli.supervisor.control import Control
 from board_cli.supervisor.drill_broker import DrillBrokerRemover
 from board_cli.supervisor.purge_timer import Timer
 from board_cli.upkeep import republishing
+from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.05
 # The pause of the main loop while all children are ready and no drill runs. A signal, such as SIGCHLD, ends it at once.
@@ -202,15 +203,13 @@ class Supervisor:
 
     def _wait_ready(self) -> None:
         """Wait until all started children are ready. Raises CliError, with the end of its log, if one fails."""
-        deadline = time.monotonic() + READY_TIMEOUT_SECONDS
-        while waiting := [child for child in self.children if child.state.status not in ("waiting", "ready")]:
+        for _ in attempts(READY_TIMEOUT_SECONDS, POLL_SECONDS):
+            if not (waiting := [child for child in self.children if child.state.status not in ("waiting", "ready")]):
+                return
             self.raise_if_stopped()
             self._reap(starting=True)
             self._note_ready()
-            if time.monotonic() > deadline:
-                child = waiting[0]
-                raise CliError(f"{child.spec.name} was not ready within {READY_TIMEOUT_SECONDS:.0f} s; {_tail(child)}")
-            time.sleep(POLL_SECONDS)
+        raise CliError(f"{waiting[0].spec.name} was not ready within {READY_TIMEOUT_SECONDS:.0f} s; {_tail(waiting[0])}")
 
     def _tick(self) -> None:
         self.raise_if_stopped()

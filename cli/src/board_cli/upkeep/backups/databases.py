@@ -6,7 +6,6 @@ The processes end with this one, however it ends.
 import json
 import subprocess
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import IO
@@ -17,6 +16,7 @@ from board_cli.errors import CliError
 from board_cli.processes.parenthood import die_with_parent
 from board_cli.services import Service
 from board_cli.upkeep.backups.archive import CHUNK_BYTES
+from board_cli.waiting import attempts
 
 SNAPSHOT_TIMEOUT_SECONDS = 120.0
 # Between two attempts, so that the writers who were held can go on.
@@ -125,18 +125,15 @@ def take_snapshots(databases: list[Database]) -> list[Database]:
     """
     first = _responses(databases)
     databases = [one for one in databases if not (one.is_of_consumer and first[one.name] == b"empty\n")]
-    deadline = time.monotonic() + SNAPSHOT_TIMEOUT_SECONDS
-    while True:
+    for _ in attempts(SNAPSHOT_TIMEOUT_SECONDS, PAUSE_SECONDS):
         held = _responses(databases, b"hold\n")
         if set(_responses(databases, b"release\n").values()) == {b"released\n"}:
             return databases
-        if time.monotonic() > deadline:
-            busy = ", ".join(name for name, response in held.items() if response != b"held\n") or "the services"
-            raise CliError(
-                f"for {SNAPSHOT_TIMEOUT_SECONDS:.0f} s, long transactions have kept the database of {busy} locked; "
-                "try again when the import, migration or other program has ended"
-            )
-        time.sleep(PAUSE_SECONDS)
+    busy = ", ".join(name for name, response in held.items() if response != b"held\n") or "the services"
+    raise CliError(
+        f"for {SNAPSHOT_TIMEOUT_SECONDS:.0f} s, long transactions have kept the database of {busy} locked; "
+        "try again when the import, migration or other program has ended"
+    )
 
 
 def _responses(databases: list[Database], order: bytes = b"") -> dict[str, bytes]:

@@ -1,7 +1,6 @@
 """What a purge asks of the cluster: that every replica takes part, where the logs are, and how far the groups have read."""
 
 import asyncio
-import time
 from collections.abc import Collection, Mapping
 
 from tinykraft_cluster.snapshots import NoResponse, take_snapshot
@@ -13,6 +12,7 @@ from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.services import GROUPS
 from board_cli.upkeep.purging.waiting import POLL_SECONDS, Left
+from board_cli.waiting import attempts
 
 # For a broker that is just coming back.
 IN_SYNC_SECONDS = 15.0
@@ -21,8 +21,8 @@ Offsets = Mapping[TopicPartition, int]
 
 def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartition, range]:
     """Return the offsets in each partition of these topics. Raises CliError if not all their replicas are in sync."""
-    deadline, security = time.monotonic() + IN_SYNC_SECONDS, kafka_clients.security(bootstrap_servers)
-    while True:
+    security = kafka_clients.security(bootstrap_servers)
+    for _ in attempts(IN_SYNC_SECONDS, POLL_SECONDS):
         try:
             cluster = asyncio.run(
                 take_snapshot(bootstrap_servers, REQUEST_TIMEOUT_SECONDS, with_seconds=False, security=security)
@@ -33,9 +33,7 @@ def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartiti
             problem = f"no broker answers: {error}"
         if not problem:
             return {key: range(one.log_start or 0, one.log_end or 0) for key, one in partitions.items()}
-        if time.monotonic() > deadline:
-            raise CliError(problem)
-        time.sleep(POLL_SECONDS)
+    raise CliError(problem)
 
 
 def ends(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartition, int]:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 from board_cli.errors import CliError
 from board_cli.terminal import Terminal
+from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.25
 # How much is left, and in words why that is a problem when it stays so.
@@ -13,15 +14,16 @@ Left = tuple[float, str]
 
 def wait_for(terminal: Terminal, title: str, left: Callable[[], Left], stall_seconds: float) -> None:
     """Wait until nothing is left. Raises CliError if what is left has not become less for `stall_seconds`."""
-    least, why = left()
-    total, moved_at = least, time.monotonic()
+    total = least = left()[0]
     with terminal.progress() as progress:
         bar = progress.add_task(title, total=total)
         while least > 0:
-            if time.monotonic() - moved_at > stall_seconds:
-                raise CliError(why)
             time.sleep(POLL_SECONDS)
-            now, why = left()
-            if now < least:
-                least, moved_at = now, time.monotonic()
-                progress.update(bar, completed=total - least)
+            for _ in attempts(stall_seconds, POLL_SECONDS):
+                remaining, why = left()
+                if remaining < least:
+                    break
+            else:
+                raise CliError(why)
+            least = remaining
+            progress.update(bar, completed=total - least)
