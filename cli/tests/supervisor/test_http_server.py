@@ -51,13 +51,13 @@ def send(port: int, *parts: bytes) -> bytes:
 
 
 def test_a_request_may_arrive_in_pieces(port: int) -> None:
-    said = send(port, b"POST / HTTP/1.1\r\ncontent-le", b"ngth: 5\r\n\r\nhe", b"llo")
+    said = send(port, b"POST / HTTP/1.1\r\nHost: localhost\r\ncontent-le", b"ngth: 5\r\n\r\nhe", b"llo")
     assert said.startswith(b"HTTP/1.1 200 OK\r\n")
     assert said.endswith(b'{"method": "POST", "body": "hello", "filling": ""}')
 
 
 def test_a_long_answer_arrives_whole(port: int) -> None:
-    head, _, body = send(port, b"GET /5000000 HTTP/1.1\r\n\r\n").partition(b"\r\n\r\n")
+    head, _, body = send(port, b"GET /5000000 HTTP/1.1\r\nHost: localhost\r\n\r\n").partition(b"\r\n\r\n")
     assert f"Content-Length: {len(body)}".encode() in head
     assert len(body) > 5_000_000
 
@@ -66,13 +66,14 @@ def test_a_long_answer_arrives_whole(port: int) -> None:
     ("sent", "status"),
     [
         (b"nonsense\r\n\r\n", b"400"),
-        (b"GET / HTTP/1.1\r\nContent-Length: many\r\n\r\n", b"400"),
-        (b"GET / HTTP/1.1\r\nContent-Length: -1\r\n\r\n", b"400"),
-        (b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", b"400"),
-        (b"GET / HTTP/1.1\r\n" + b"a: b\r\n" * 200 + b"\r\n", b"400"),
-        (f"POST / HTTP/1.1\r\nContent-Length: {REQUEST_BYTES_MAX + 1}\r\n\r\n".encode(), b"413"),
+        (b"GET / HTTP/1.0\r\nHost: a\r\nHost: b\r\n\r\n", b"400"),
+        (b"GET / HTTP/1.1\r\nHost: localhost\r\nContent-Length: many\r\n\r\n", b"400"),
+        (b"GET / HTTP/1.1\r\nHost: localhost\r\nContent-Length: -1\r\n\r\n", b"400"),
+        (b"POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", b"400"),
+        (b"GET / HTTP/1.1\r\nHost: localhost\r\n" + b"a: b\r\n" * 200 + b"\r\n", b"400"),
+        (f"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: {REQUEST_BYTES_MAX + 1}\r\n\r\n".encode(), b"413"),
         (b"x" * (REQUEST_BYTES_MAX + 1), b"413"),
-        (b"GET /broken HTTP/1.1\r\n\r\n", b"500"),
+        (b"GET /broken HTTP/1.1\r\nHost: localhost\r\n\r\n", b"500"),
     ],
 )
 def test_what_cannot_be_served_is_refused(port: int, sent: bytes, status: bytes) -> None:
@@ -80,17 +81,17 @@ def test_what_cannot_be_served_is_refused(port: int, sent: bytes, status: bytes)
 
 
 def test_an_answer_that_cannot_be_sent_ends_one_connection_only(port: int) -> None:
-    assert send(port, b"GET /half-a-character HTTP/1.1\r\n\r\n").endswith(b'{"title": "\\ud800"}')
-    assert send(port, b"GET /no-json HTTP/1.1\r\n\r\n") == b""
-    assert send(port, b"GET / HTTP/1.1\r\n\r\n").startswith(b"HTTP/1.1 200")
+    assert send(port, b"GET /half-a-character HTTP/1.1\r\nHost: localhost\r\n\r\n").endswith(b'{"title": "\\ud800"}')
+    assert send(port, b"GET /no-json HTTP/1.1\r\nHost: localhost\r\n\r\n") == b""
+    assert send(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").startswith(b"HTTP/1.1 200")
 
 
 def test_requests_that_never_end_hold_up_nobody_and_are_closed(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(http_server, "CONNECTION_SECONDS", 600.0)
     silent = [socket.create_connection(("127.0.0.1", port), timeout=60) for _ in range(CONNECTIONS_MAX - 1)]
     for client in silent:
-        client.sendall(b"GET / HTTP/1.1\r\n")
-    assert send(port, b"GET / HTTP/1.1\r\n\r\n").startswith(b"HTTP/1.1 200")
+        client.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n")
+    assert send(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").startswith(b"HTTP/1.1 200")
     monkeypatch.setattr(http_server, "time", SimpleNamespace(monotonic=lambda: time.monotonic() + 600.0))
     assert [client.recv(1) for client in silent] == [b""] * len(silent)
     for client in silent:

@@ -1,11 +1,10 @@
-"""A small HTTP server without a thread: it works while `serve` is called, and no client can hold it up.
+"""A small HTTP server for the supervisor's control port. It has no thread, and works only while `serve` is called.
 
-Owns connections and their bounds. One request per connection; a connection that is not done in time is closed. The handler
-decides what is answered (`control`). Not done: chunked requests, HTTP/2, TLS.
+Sockets are non-blocking, and the number, lifetime and size of requests are bounded, so no client can stall the supervisor. Each
+connection carries one request, which h11 parses. Chunked requests, HTTP/2 and TLS are not supported.
 """
 
 import http.client
-import io
 import json
 import selectors
 import socket
@@ -15,11 +14,15 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 
+import h11
+
 CONNECTIONS_MAX = 32
 CONNECTION_SECONDS = 5.0
 REQUEST_BYTES_MAX = 16 * 1024
 RECEIVE_BYTES = 4096
 HEAD_END = b"\r\n\r\n"
+HEADERS_MAX = 100
+_INVALID = "this is no HTTP/1.1 request with a Content-Length"
 
 
 @dataclass(frozen=True)
@@ -114,13 +117,25 @@ class Server:
         if connection.unsent:
             connection.unsent = connection.unsent[connection.socket.send(connection.unsent) :]
             return not connection.unsent
-        if not connection.receive():
+        if not (data := connection.socket.recv(RECEIVE_BYTES)):
             return True
-        response = _respond(connection.received, self._handler)
+        response = self._respond(connection, data)
         if response is not None:
             connection.unsent = _encode(response)
             self._selector.modify(connection.socket, selectors.EVENT_WRITE, connection)
         return False
+
+    def _respond(self, connection: "_Connection", data: bytes) -> Response | None:
+        """Return the response, or None while the request is incomplete."""
+        try:
+            request = connection.parse(data)
+            return self._handler(request) if request is not None else None
+        except h11.RemoteProtocolError:
+            return Response(HTTPStatus.BAD_REQUEST, {"title": _INVALID})
+        except Malformed as error:
+            return Response(error.status, {"title": str(error)})
+        except Exception as error:  # noqa: BLE001 - a bug in one request must not end the supervisor
+            return Response(HTTPStatus.INTERNAL_SERVER_ERROR, {"title": f"{type(error).__name__}: {error}"})
 
     def _close(self, connection: "_Connection") -> None:
         self._connections.discard(connection)
@@ -134,52 +149,38 @@ class _Connection:
     def __init__(self, accepted: socket.socket) -> None:
         self.socket = accepted
         self.deadline = time.monotonic() + CONNECTION_SECONDS
-        self.received = b""
         self.unsent = b""
+        self._parser = h11.Connection(h11.SERVER, max_incomplete_event_size=REQUEST_BYTES_MAX)
+        self._received_bytes = 0
+        self._method, self._path, self._headers, self._body = "", "", http.client.HTTPMessage(), b""
 
-    def receive(self) -> bool:
-        """Whether the client has sent something."""
-        arrived = self.socket.recv(RECEIVE_BYTES)
-        self.received += arrived
-        return bool(arrived)
+    def parse(self, data: bytes) -> Request | None:
+        """Add received bytes, and return the request once it is complete. Raises Malformed or h11.RemoteProtocolError."""
+        self._received_bytes += len(data)
+        _check_size(self._received_bytes)
+        self._parser.receive_data(data)
+        while isinstance(event := self._parser.next_event(), h11.Request | h11.Data):
+            if isinstance(event, h11.Data):
+                self._body += event.data
+                continue
+            self._method, self._path = event.method.decode(), event.target.decode()
+            for name, value in event.headers:
+                self._headers[name.decode()] = value.decode("latin-1")
+            _check_size(int(self._headers.get("Content-Length", "0")))
+            if len(self._headers) > HEADERS_MAX or "Transfer-Encoding" in self._headers:
+                raise Malformed(HTTPStatus.BAD_REQUEST, _INVALID)
+        return Request(self._method, self._path, self._headers, self._body) if isinstance(event, h11.EndOfMessage) else None
 
 
-def _respond(received: bytes, handler: Handler) -> Response | None:
-    """None while the request is not complete."""
-    try:
-        request = _parse(received)
-        return handler(request) if request is not None else None
-    except Malformed as error:
-        return Response(error.status, {"title": str(error)})
-    except Exception as error:  # noqa: BLE001 - whatever is wrong with one request, the process has more to do
-        return Response(HTTPStatus.INTERNAL_SERVER_ERROR, {"title": f"{type(error).__name__}: {error}"})
-
-
-def _parse(received: bytes) -> Request | None:
-    """Return the request, or None while it is incomplete. Raises Malformed if it is invalid or too large."""
-    head, end, body = received.partition(HEAD_END)
-    line, _, rest = head.partition(b"\r\n")
-    length = 0
-    if end:
-        try:
-            headers = http.client.parse_headers(io.BytesIO(rest + HEAD_END))
-            length = int(headers.get("Content-Length", "0"))
-        except (http.client.HTTPException, ValueError) as error:
-            raise Malformed(HTTPStatus.BAD_REQUEST, "the headers cannot be read") from error
-    if len(received) > REQUEST_BYTES_MAX or length > REQUEST_BYTES_MAX:
+def _check_size(size: int) -> None:
+    if size > REQUEST_BYTES_MAX:
         raise Malformed(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request has at most {REQUEST_BYTES_MAX} bytes")
-    if not end or len(body) < length:
-        return None
-    words = line.decode("latin-1").split(" ")
-    if len(words) != 3 or length < 0 or "Transfer-Encoding" in headers:
-        raise Malformed(HTTPStatus.BAD_REQUEST, "this is no HTTP/1.1 request with a Content-Length")
-    return Request(words[0], words[1], headers, body[:length])
 
 
 def _encode(response: Response) -> bytes:
     body = json.dumps(response.body).encode()
     head = (
         f"HTTP/1.1 {response.status.value} {response.status.phrase}\r\nContent-Type: application/json\r\n"
-        f"Content-Length: {len(body)}\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n"
+        f"Content-Length: {len(body)}\r\nCache-Control: no-store\r\nConnection: close"
     )
-    return head.encode() + body
+    return head.encode() + HEAD_END + body
