@@ -7,13 +7,13 @@ because PYTHONPATH may lead to another project's `board_cli`.
 import os
 import sys
 
-# It says where `pip install --user` has put the board.
+# This variable stays, because it locates a board that `pip install --user` has installed.
 KEPT = "PYTHONUSERBASE"
 
 
 def main() -> None:
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON") or name == KEPT}
-    # Names of files and what is printed are UTF-8. Python sees to it when LANG is C, and cannot when LC_ALL is.
+    # File names and output must be UTF-8. Python ensures that when LANG is C, but not when LC_ALL is.
     if environment.get("LC_ALL") in {"C", "POSIX"}:
         del environment["LC_ALL"]
     environment |= {"PYTHONUTF8": "1", "BOARD_COMMAND": "board"}

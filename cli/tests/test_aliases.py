@@ -1,4 +1,4 @@
-"""What earlier releases wrote into systemd units and Compose files still starts the command line under its former name."""
+"""Tests that the former package name `demo` still works, as older systemd units and Compose files need."""
 
 import subprocess
 import sys
@@ -28,5 +28,5 @@ def test_the_containers_of_an_older_compose_file_reach_their_program(tmp_path):
     assert status == 1 and errors.startswith("board: BOARD_SECURE='perhaps' is not allowed")
 
 
-def test_the_suite_is_chosen_by_its_former_name():
+def test_suite_can_be_selected_by_its_former_name():
     assert [suite.path for suite in SUITES if "demo" in suite.words] == ["cli/tests"]

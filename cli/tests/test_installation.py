@@ -1,4 +1,4 @@
-"""Where the data is, in a checkout and without one."""
+"""Tests of what differs between a checkout and an installed board: the default data directory, and the available commands."""
 
 from pathlib import Path
 
@@ -18,7 +18,7 @@ from board_cli.services import ROOT
         (False, {"XDG_DATA_HOME": "/share", "BOARD_DATA": "/chosen"}, "/chosen"),
     ],
 )
-def test_the_default_data_directory(
+def test_default_data_directory_depends_on_checkout_and_variables(
     in_checkout: bool, variables: dict[str, str], expected: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("board_cli.installation.IN_CHECKOUT", in_checkout)
@@ -28,11 +28,11 @@ def test_the_default_data_directory(
 
 
 @pytest.mark.parametrize("command", [*SCRIPTS, "compose"])
-def test_commands_that_need_a_checkout_say_so(
+def test_development_commands_are_rejected_without_a_checkout(
     command: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("board_cli.__main__.IN_CHECKOUT", False)
     assert main([command]) == 1
-    said = capsys.readouterr().err
-    assert said.startswith(f"board: {command} needs a checkout")
-    assert f"git clone the repository, and run ./board {command} in it" in said
+    output = capsys.readouterr().err
+    assert output.startswith(f"board: {command} needs a checkout")
+    assert f"git clone the repository, and run ./board {command} in it" in output

@@ -1,4 +1,4 @@
-"""The launcher `./board`, over a Python that makes no real environment and installs nothing."""
+"""Tests of the shell script `./board`, with a fake Python that records the calls of venv and pip and installs nothing."""
 
 import os
 import shutil
@@ -27,7 +27,7 @@ MEMBERS = (
     "simulation",
     "playground",
 )
-# Stands in for Python and for the environment's Python: notes what it is asked for.
+# This stands in for both the system's and the environment's Python, and records its calls in $CALLS.
 FAKE_PYTHON = f"""#!/bin/sh
 safe=
 [ "$1" != -P ] || {{ safe=-P; shift; }}
@@ -58,7 +58,7 @@ esac
 
 
 class Checkout:
-    """A copy of what the launcher looks at, in a directory whose name has a space."""
+    """A minimal checkout with the launcher, in a directory whose name has a space."""
 
     def __init__(self, directory: Path) -> None:
         self.root = directory / "check out"
@@ -91,13 +91,13 @@ class Checkout:
         )
 
     def run(self, *arguments: str, **more: str) -> tuple[int, str, str]:
-        """Exit status, standard output, standard error."""
+        """Return the launcher's exit status, standard output and standard error."""
         process = self.start(*arguments, **more)
         out, error = process.communicate(timeout=60)
         return process.returncode, out, error
 
     def calls(self) -> list[str]:
-        """`venv` and `pip`, in their order, since the last look."""
+        """Return the calls of `venv` and `pip` since this method was last called."""
         # The file stays: a launcher that is still running may be writing to it.
         lines = self.calls_path.read_text().splitlines()[self._seen :] if self.calls_path.exists() else []
         self._seen += len(lines)
@@ -129,7 +129,7 @@ def test_an_extra_is_installed_once_when_it_is_needed(checkout: Checkout, tmp_pa
     [["sh"], ["dash"], ["bash", "--posix"], ["bash"], pytest.param(["busybox", "sh"], marks=pytest.mark.full)],
     ids=" ".join,
 )
-def test_every_shell_runs_it_in_an_environment_that_is_meant_for_others(checkout: Checkout, shell: list[str]) -> None:
+def test_launcher_works_in_every_shell_despite_variables_for_other_programs(checkout: Checkout, shell: list[str]) -> None:
     if shutil.which(shell[0]) is None:
         pytest.skip(f"{shell[0]} is not installed")
     elsewhere = checkout.root.parent / "elsewhere"
@@ -167,7 +167,7 @@ def test_every_shell_runs_it_in_an_environment_that_is_meant_for_others(checkout
 
 
 @pytest.mark.full
-def test_it_may_be_called_through_links(checkout: Checkout, tmp_path: Path) -> None:
+def test_launcher_works_through_symbolic_links(checkout: Checkout, tmp_path: Path) -> None:
     (tmp_path / "near").symlink_to(Path("check out") / "board")
     (tmp_path / "bin").mkdir()
     link = tmp_path / "bin" / "board"
@@ -177,8 +177,8 @@ def test_it_may_be_called_through_links(checkout: Checkout, tmp_path: Path) -> N
 
 
 @pytest.mark.full
-def test_an_environment_whose_python_is_gone_is_made_anew(checkout: Checkout) -> None:
-    """As after an upgrade of the system."""
+def test_environment_whose_python_is_gone_is_recreated(checkout: Checkout) -> None:
+    """This happens after an upgrade of the operating system."""
     checkout.run("status")
     checkout.calls()
     python = checkout.venv / "bin" / "python"
@@ -188,7 +188,7 @@ def test_an_environment_whose_python_is_gone_is_made_anew(checkout: Checkout) ->
     assert checkout.calls() == ["venv --clear", "pip", "pip"]
 
 
-def test_a_file_system_without_such_locks_is_named(checkout: Checkout) -> None:
+def test_file_system_without_locks_gives_a_warning(checkout: Checkout) -> None:
     without = """import fcntl
 def flock(*arguments):
     raise OSError(9, "Bad file descriptor")
@@ -211,7 +211,7 @@ def test_the_first_use_installs_and_the_next_does_not(checkout: Checkout) -> Non
 
 
 @pytest.mark.full
-def test_everything_comes_from_the_constraints_and_needs_no_build_environment(checkout: Checkout) -> None:
+def test_installation_uses_the_constraints_and_no_build_isolation(checkout: Checkout) -> None:
     checkout.run("status")
     first, second = [line for line in checkout.calls_path.read_text().splitlines() if line.startswith("pip ")]
     constraint = f"-c {checkout.root}/constraints.txt"
@@ -224,7 +224,7 @@ def test_everything_comes_from_the_constraints_and_needs_no_build_environment(ch
 
 @pytest.mark.full
 @pytest.mark.parametrize("changed", ["constraints.txt", "cli/pyproject.toml", "services/read-view/pyproject.toml"])
-def test_a_change_of_what_is_needed_installs_again(checkout: Checkout, changed: str) -> None:
+def test_changed_constraints_or_pyproject_cause_a_reinstall(checkout: Checkout, changed: str) -> None:
     checkout.run("status")
     checkout.calls()
     (checkout.root / changed).write_text("# other")
@@ -233,7 +233,7 @@ def test_a_change_of_what_is_needed_installs_again(checkout: Checkout, changed: 
 
 
 @pytest.mark.full
-def test_only_the_site_installs_what_it_needs(checkout: Checkout) -> None:
+def test_docs_requirements_are_installed_only_for_the_docs_command(checkout: Checkout) -> None:
     (checkout.root / "docs").mkdir()
     (checkout.root / "docs" / "requirements.txt").write_text("mkdocs")
     checkout.run("up")
@@ -248,7 +248,7 @@ def test_only_the_site_installs_what_it_needs(checkout: Checkout) -> None:
 
 
 @pytest.mark.full
-def test_tests_need_more_and_their_list_counts(checkout: Checkout) -> None:
+def test_test_requirements_are_installed_only_for_test_and_check(checkout: Checkout) -> None:
     checkout.run("status")
     checkout.calls()
     assert checkout.run("test", "-k", "x")[1] == f"runs -m board_cli test -k x data {checkout.root}/data\n"
@@ -262,7 +262,7 @@ def test_tests_need_more_and_their_list_counts(checkout: Checkout) -> None:
 
 
 @pytest.mark.full
-def test_a_failed_installation_is_told_and_tried_again(checkout: Checkout) -> None:
+def test_failed_installation_is_reported_and_retried_at_the_next_call(checkout: Checkout) -> None:
     code, out, error = checkout.run("status", PIP_FAILS="1")
     assert (code, out) == (1, "")
     assert "ERROR: no such version" in error
@@ -273,7 +273,7 @@ def test_a_failed_installation_is_told_and_tried_again(checkout: Checkout) -> No
 
 
 @pytest.mark.full
-def test_an_installation_that_was_killed_is_begun_anew(checkout: Checkout, tmp_path: Path) -> None:
+def test_killed_installation_is_restarted_from_scratch(checkout: Checkout, tmp_path: Path) -> None:
     process = checkout.start("status", PIP_WAITS=str(tmp_path / "never"))
     wait_until(lambda: (checkout.venv / ".board-installing").exists() and "pip" in checkout.calls(), "pip at work")
     os.killpg(process.pid, signal.SIGKILL)
@@ -286,7 +286,7 @@ def test_an_installation_that_was_killed_is_begun_anew(checkout: Checkout, tmp_p
 
 
 @pytest.mark.full
-def test_of_two_at_once_one_installs_and_one_waits(checkout: Checkout, tmp_path: Path) -> None:
+def test_second_launcher_waits_while_the_first_installs(checkout: Checkout, tmp_path: Path) -> None:
     go_on = tmp_path / "go on"
     first = checkout.start("status", PIP_WAITS=str(go_on))
     wait_until((checkout.venv / ".board-installing").exists, "the first at work")
@@ -301,7 +301,7 @@ def test_of_two_at_once_one_installs_and_one_waits(checkout: Checkout, tmp_path:
 
 
 @pytest.mark.full
-def test_what_the_killed_one_left_running_is_waited_for(checkout: Checkout, tmp_path: Path) -> None:
+def test_launcher_waits_for_the_pip_of_a_killed_launcher(checkout: Checkout, tmp_path: Path) -> None:
     """Only the shell is killed; its pip still writes into the environment."""
     go_on = tmp_path / "go on"
     first = checkout.start("status", PIP_WAITS=str(go_on))
@@ -317,7 +317,7 @@ def test_what_the_killed_one_left_running_is_waited_for(checkout: Checkout, tmp_
     first.communicate()
 
 
-def test_without_a_python_it_says_what_is_needed(checkout: Checkout, tmp_path: Path) -> None:
+def test_missing_or_old_python_is_reported(checkout: Checkout, tmp_path: Path) -> None:
     programs = tmp_path / "bin"
     programs.mkdir()
     for name in ("sh", "dirname", "cat", "cksum", "mkdir", "rm", "ls", "tail"):
@@ -337,7 +337,7 @@ def test_without_a_python_it_says_what_is_needed(checkout: Checkout, tmp_path: P
     assert checkout.calls() == []
 
 
-def test_a_directory_that_is_no_environment_is_left_alone(checkout: Checkout, tmp_path: Path) -> None:
+def test_directory_that_is_not_a_virtual_environment_is_left_unchanged(checkout: Checkout, tmp_path: Path) -> None:
     mine = tmp_path / "mine"
     mine.mkdir()
     (mine / "letter").write_text("dear")
@@ -347,13 +347,13 @@ def test_a_directory_that_is_no_environment_is_left_alone(checkout: Checkout, tm
     assert [path.name for path in mine.iterdir()] == ["letter"]
 
 
-def test_a_place_that_cannot_be_written_to_is_named(checkout: Checkout) -> None:
+def test_unwritable_environment_path_is_reported(checkout: Checkout) -> None:
     code, _, error = checkout.run("status", BOARD_VENV="/proc/nowhere/venv")
     assert code == 1
     assert "/proc/nowhere cannot be written to; name another place: BOARD_VENV=" in error
 
 
-def test_a_checkout_that_cannot_be_written_to_keeps_all_in_the_cache() -> None:
+def test_read_only_checkout_uses_the_cache_directory() -> None:
     nobody = 65534
     # Root can write everywhere, and nobody else can look into pytest's directories.
     with tempfile.TemporaryDirectory() as directory:
@@ -379,7 +379,7 @@ def test_a_checkout_that_cannot_be_written_to_keeps_all_in_the_cache() -> None:
 
 
 @pytest.mark.full
-def test_a_distribution_that_is_no_member_now_is_uninstalled(checkout: Checkout) -> None:
+def test_distribution_that_left_the_checkout_is_uninstalled(checkout: Checkout) -> None:
     """Its pytest plugin would be loaded for ever, and end every session when its files are gone."""
     checkout.run("status")
     for name, place, editable in (
@@ -402,7 +402,7 @@ def test_a_distribution_that_is_no_member_now_is_uninstalled(checkout: Checkout)
 
 
 @pytest.mark.full
-def test_the_brokers_command_line_is_handed_on(checkout: Checkout) -> None:
+def test_broker_command_is_forwarded_to_tinykraft(checkout: Checkout) -> None:
     checkout.run("status")
     program = checkout.venv / "bin" / "tinykraft"
     program.write_text('#!/bin/sh\nprintf "tinykraft %s\\n" "$*"\n')

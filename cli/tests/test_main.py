@@ -1,4 +1,4 @@
-"""What the command line takes, and what it refuses in which words."""
+"""Tests of the `board` command's argument parser and dispatch: defaults, help, error messages and exit statuses."""
 
 import re
 from pathlib import Path
@@ -10,7 +10,7 @@ from board_cli.errors import CliError
 from board_cli.services import ROOT
 
 
-def test_defaults() -> None:
+def test_options_have_their_defaults_and_accept_values() -> None:
     up = build_parser().parse_args(["up"])
     assert (up.detach, up.port_base, up.data.name, up.brokers) == (False, PORT_BASE, "data", 3)
     assert build_parser().parse_args(["up", "--brokers", "1"]).brokers == 1
@@ -19,7 +19,7 @@ def test_defaults() -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "expected"),
     [
         (["up", "--port-base", "80"], "argument --port-base: '80' is not allowed; a whole number from 1024 to "),
         (["up", "--port-base", "eighty"], "'eighty' is not allowed"),
@@ -38,12 +38,14 @@ def test_defaults() -> None:
         ([], "required: COMMAND"),
     ],
 )
-def test_bad_values_are_named_with_what_is_allowed(arguments: list[str], said: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_arguments_exit_with_2_and_say_what_is_allowed(
+    arguments: list[str], expected: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     with pytest.raises(SystemExit) as raised:
         main(arguments)
     assert raised.value.code == 2
     # From Python 3.14 on, argparse puts a number that is no valid choice in quotes.
-    assert said in capsys.readouterr().err.replace("invalid choice: '2'", "invalid choice: 2")
+    assert expected in capsys.readouterr().err.replace("invalid choice: '2'", "invalid choice: 2")
 
 
 def test_help_lists_every_command_once_with_the_everyday_group_first(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -75,12 +77,14 @@ def test_mistyped_command_suggests_the_closest_name(words: str, hint: str, capsy
 
 
 @pytest.mark.parametrize("command", ["status", "groups", "jobs", "seed", "load", "verify", "purge", "drill leader-dies"])
-def test_a_command_that_needs_a_board_says_so(command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_command_fails_with_a_hint_if_no_board_is_running(
+    command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main([*command.split(), "--data", str(tmp_path)]) == 1
     assert capsys.readouterr().err == f"board: no board is running on {tmp_path}; start it with ./board up\n"
 
 
-def test_down_without_a_board_is_no_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_down_succeeds_if_no_board_is_running(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["down", "--data", str(tmp_path)]) == 0
     assert capsys.readouterr().out == f"no board is running on {tmp_path}\n"
 
@@ -94,7 +98,7 @@ def test_down_without_a_board_is_no_error(tmp_path: Path, capsys: pytest.Capture
         (["check"], "tools/check.py"),
     ],
 )
-def test_the_arguments_of_the_scripts_are_handed_on(words: list[str], script: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_arguments_of_script_commands_are_forwarded(words: list[str], script: str, monkeypatch: pytest.MonkeyPatch) -> None:
     called: list[list[str]] = []
 
     def execv(program: str, arguments: list[str]) -> None:
@@ -109,7 +113,7 @@ def test_the_arguments_of_the_scripts_are_handed_on(words: list[str], script: st
     assert called[0][2:] == words[1:]
 
 
-def test_what_one_can_mend_is_one_line(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_cli_error_is_printed_as_one_line(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     def fail(arguments: object) -> int:
         raise CliError("the cable is out")
 

@@ -1,4 +1,4 @@
-"""Nothing is cut, and a reader that has gone away ends nothing."""
+"""Tests of the commands' terminal output: long lines are not cut, and a closed pipe does not end the process."""
 
 import subprocess
 import sys
@@ -7,7 +7,7 @@ import pytest
 from board_cli.terminal import Terminal, plain_table
 
 
-def test_long_lines_and_wide_tables_are_whole(capsys: pytest.CaptureFixture[str]) -> None:
+def test_long_lines_and_wide_tables_are_not_cut(capsys: pytest.CaptureFixture[str]) -> None:
     terminal = Terminal()
     line = "[bold]x[/bold] " * 60
     terminal.say(line)
@@ -19,15 +19,15 @@ def test_long_lines_and_wide_tables_are_whole(capsys: pytest.CaptureFixture[str]
     assert out[2].split() == ["m" * 70, "n" * 70]
 
 
-def test_progress_says_nothing_where_nobody_watches(capsys: pytest.CaptureFixture[str]) -> None:
+def test_progress_bar_prints_nothing_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     with Terminal().progress() as progress:
         assert list(progress.track([1, 2])) == [1, 2]
     assert capsys.readouterr() == ("", "")
 
 
 @pytest.mark.full
-def test_a_closed_pipe_is_no_end() -> None:
-    """As with `./board up | head -1`: what comes after the last reader is written to nowhere."""
+def test_closed_pipe_does_not_end_the_process() -> None:
+    """This is the case of `./board up | head -1`."""
     code = """
 import sys
 from board_cli.terminal import Terminal

@@ -1,6 +1,6 @@
-"""The command line behind `board`: parsing and dispatch; each command is a module of its own, loaded when it is used.
+"""The entry point of `board`: parses the arguments, and runs the command's module in `board_cli.commands`.
 
-Until then nothing of a third party is imported, so that `./board --help` works before anything is installed.
+Commands are imported on demand, and this module needs no third-party package, so `./board --help` works before installation.
 """
 
 import argparse
@@ -259,7 +259,7 @@ def _add_drill_command(add: Callable[[str, str], argparse.ArgumentParser]) -> No
     drill.add_argument("--lock", type=int, help=argparse.SUPPRESS)  # the descriptor of a lock that the supervisor has taken
 
 
-# Commands whose code lives at the top of the repository, not in a package.
+# Commands that run a script of the checkout.
 SCRIPTS = {
     "test": "tools/run_tests.py",
     "check": "tools/check.py",
@@ -289,7 +289,7 @@ def _run(words: list[str]) -> int:
         raise CliError(
             f"{name} needs a checkout, and this is an installed board; git clone the repository, and run ./board {name} in it"
         )
-    # These know their arguments themselves.
+    # These commands parse their own arguments.
     if name in SCRIPTS and (name != "check" or len(words) == 1):  # check has none: the parser answers its --help
         os.environ.pop("BOARD_COMMAND", None)  # they belong to the checkout, and say ./board
         os.execv(sys.executable, [sys.executable, str(ROOT / SCRIPTS[name]), *words[1:]])

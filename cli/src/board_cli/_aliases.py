@@ -1,5 +1,24 @@
 """Former import paths of this package, and their current ones. `tinykraft_wire.aliases` explains the rows."""
 
 ALIASES = {
+    "board_cli.drills.drill:Drill.__init__(turn)": "lock",
+    "board_cli.drills.drill:Drill.tell": "report",
+    "board_cli.drills.view:ClusterView.__init__(tell)": "report",
+    "board_cli.drills.view:ClusterView.all_brokers_agree(so)": "predicate",
+    "board_cli.drills.view:ClusterView.all_say": "all_brokers_agree",
+    "board_cli.drills.view:ClusterView.becomes": "poll_until",
+    "board_cli.drills.view:ClusterView.poll_until(so)": "predicate",
+    "board_cli.drills.view:ClusterView.tell_changes": "report_changes",
+    "board_cli.drills.view:has_left": "board_cli.drills.view:has_left_isr",
+    "board_cli.drills.view:has_left_isr(look)": "snapshot",
+    "board_cli.drills.view:lag_of(look)": "snapshot",
+    "board_cli.processes.fork_server:ORDER_BYTES_MAX": "board_cli.processes.fork_server:REQUEST_BYTES_MAX",
+    "board_cli.processes.fork_server:Order": "board_cli.processes.fork_server:ForkRequest",
+    "board_cli.processes.fork_server:serve(orders)": "requests",
+    "board_cli.processes.forks:COPY_SECONDS": "board_cli.processes.forks:FORK_SECONDS",
+    "board_cli.processes.forks:FIRST_COPY_SECONDS": "board_cli.processes.forks:FIRST_FORK_SECONDS",
+    "board_cli.processes.forks:Forks.settle": "close_startup_servers",
+    "board_cli.supervisor.control:Control.interrupt_by(bell)": "wakeup",
+    "board_cli.supervisor.http_server:Server.interrupt_by(bell)": "wakeup",
     "board_cli.upkeep.backups.places:sync": "board_cli.files:sync",
 }

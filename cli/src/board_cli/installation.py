@@ -25,10 +25,7 @@ def default_data() -> Path:
 
 
 def tinykraft() -> str:
-    """Return the path of the broker's program that belongs to this interpreter, never another one in PATH.
-
-    Raises CliError if it is not installed.
-    """
+    """Return the path of this interpreter's `tinykraft` program, never another in PATH. Raises CliError if it is missing."""
     places = [sysconfig.get_path("scripts")]
     if site.ENABLE_USER_SITE:  # pip install --user; its modules come first too
         places.insert(0, sysconfig.get_path("scripts", sysconfig.get_preferred_scheme("user")))

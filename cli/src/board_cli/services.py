@@ -41,7 +41,6 @@ class Service:
     description: str
     # The distance of its port from the port base; with the default base, 1 is port 8001.
     port: int
-    # Whether it has a database.
     database: bool = False
     # Whether it has periodic jobs.
     jobs: bool = False
@@ -64,7 +63,7 @@ class Service:
 
     @property
     def consumed(self) -> tuple[str, ...]:
-        """The topics of its group."""
+        """The topics that its consumer group reads."""
         return TOPICS if self.reads is None else self.reads
 
     @property
@@ -91,7 +90,7 @@ def load(directory: Path) -> dict[str, Service]:
 
 
 def installed() -> dict[str, Service]:
-    """As `load`, the services that are installed. Of two with one name the first on `sys.path` counts, as for a module."""
+    """Like `load`, for the installed services. Of two with one name, the first on `sys.path` counts, as for a module."""
     manifests = {path.parent.name: path for entry in reversed(sys.path) for path in Path(entry).absolute().glob(INSTALLED)}
     return _by_port(manifests.values())
 
@@ -99,10 +98,10 @@ def installed() -> dict[str, Service]:
 def _by_port(manifests: Iterable[Path]) -> dict[str, Service]:
     asked = list(map(read, manifests))
     found = sorted((_moved_if_taken(service, asked) for service in asked), key=lambda service: service.port)
-    for one, next_one in itertools.pairwise(found):
-        if one.port == next_one.port:
+    for first, second in itertools.pairwise(found):
+        if first.port == second.port:
             free = ", ".join(str(port) for port in USER_PORTS if port not in {service.port for service in found})
-            raise BadManifest(f"services {one.name} and {next_one.name} both have port = {one.port}; free are {free}")
+            raise BadManifest(f"services {first.name} and {second.name} both have port = {first.port}; free are {free}")
     return {service.name: service for service in found}
 
 
@@ -112,7 +111,7 @@ def _moved_if_taken(service: Service, services: list[Service]) -> Service:
 
 
 def read(path: Path) -> Service:
-    """The service of one pyproject.toml, or of its copy in a wheel, which also names the package."""
+    """Read a service's pyproject.toml, or its copy in a wheel, which also names the package. Raises BadManifest."""
     manifest = tomllib.loads(path.read_text("utf-8"))
     table: dict[str, Any] = manifest.get("tool", {}).get("board", {})
     types = {"port": int, "database": bool, "jobs": bool, "tasks": bool, "keys": bool, "group": str}

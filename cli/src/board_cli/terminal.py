@@ -1,6 +1,6 @@
-"""Output of the commands: rich, but lines are never cut, and a closed pipe ends nothing.
+"""The commands' output, based on rich: lines are never cut, and write errors are ignored.
 
-The supervisor writes to a terminal that may be closed, or into `| head`; neither may prevent it from stopping its children.
+The supervisor may write to a closed terminal or into `| head`, and neither may prevent it from stopping its children.
 """
 
 import contextlib
@@ -27,12 +27,11 @@ class Terminal(Console):
             self.print(text, markup=False, soft_wrap=True)
 
     def show(self, table: Table) -> None:
-        """A table."""
         with contextlib.suppress(OSError):
             self.print(table)
 
     def progress(self, *columns: ProgressColumn) -> Progress:
-        """A progress bar that disappears at the end; nothing when the output is not a terminal."""
+        """Return a progress bar that disappears at the end, and is shown only on a terminal."""
         return Progress(*columns, console=self, transient=True, disable=not self.is_terminal)
 
     def on_broken_pipe(self) -> None:
@@ -43,5 +42,5 @@ class Terminal(Console):
 
 
 def plain_table(*columns: str) -> Table:
-    """Columns separated by spaces, as in Kafka's tools."""
+    """Return a table without borders, like those of Kafka's tools."""
     return Table(*columns, box=None, pad_edge=False, header_style="bold")

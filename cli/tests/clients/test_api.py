@@ -1,4 +1,4 @@
-"""What the services answer, and what no answer is, over real HTTP."""
+"""Tests of the commands' REST client against a local HTTP server: requests, paging, error statuses and timeouts."""
 
 import json
 import threading
@@ -10,7 +10,7 @@ from board_cli.clients.api import Board, NoResponse, Refused
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Pages of three items; /v1/refused, /v1/none and /v1/silent do as they say."""
+    """Records each request, and serves a list of two pages. /v1/silent never responds, and three paths return errors."""
 
     seen: list[tuple[str, str, object]] = []  # noqa: RUF012 - one list for all requests
     authorized: list[str | None] = []  # noqa: RUF012
@@ -56,7 +56,7 @@ def board() -> Iterator[Board]:
     server.server_close()
 
 
-def test_every_call_is_the_one_of_the_published_api(board: Board) -> None:
+def test_each_method_sends_the_documented_request_with_the_users_token(board: Board) -> None:
     assert board.create_article("1", "t", "c", "7")["id"] == "5"
     board.update_article("5", {"title": "x"}, "7")
     board.like("5", "7", liked=True)
@@ -79,7 +79,7 @@ def test_every_call_is_the_one_of_the_published_api(board: Board) -> None:
     ]
 
 
-def test_a_list_is_read_to_its_last_page(board: Board) -> None:
+def test_pages_follows_the_cursor_to_the_last_page(board: Board) -> None:
     assert [item["id"] for item in board.pages("article", "articles", board_id="1")] == ["1", "2"]
     assert [path for _, path, _ in Handler.seen] == [
         "/v1/articles?board_id=1&page_size=100",
@@ -87,19 +87,19 @@ def test_a_list_is_read_to_its_last_page(board: Board) -> None:
     ]
 
 
-def test_a_refusal_is_told_in_the_services_words(board: Board) -> None:
+def test_error_status_raises_refused_with_the_services_message(board: Board) -> None:
     with pytest.raises(Refused, match=r"400 GET .*/v1/refused: .*why it is refused") as raised:
         board.call("article", "GET", "refused")
     assert raised.value.status == 400
 
 
-def test_what_is_not_there_is_none_and_other_refusals_are_not(board: Board) -> None:
+def test_find_returns_none_for_404_and_raises_for_other_errors(board: Board) -> None:
     assert board.find("article", "none") is None
     with pytest.raises(Refused):
         board.find("article", "broken")
 
 
-def test_silence_is_no_answer_and_is_not_tried_again(board: Board) -> None:
+def test_timeout_or_connection_error_raises_no_response_without_a_retry(board: Board) -> None:
     impatient = Board(board.urls, timeout_seconds=0.2)
     with pytest.raises(NoResponse, match="ReadTimeout"):
         impatient.call("article", "POST", "silent", {})

@@ -1,4 +1,4 @@
-"""What is out of order in the brokers is said in one line each."""
+"""Tests that `board status` finds the brokers' problems in sample Prometheus metrics, and reports each in one line."""
 
 import pytest
 import requests
@@ -17,12 +17,12 @@ tinykraft_follower_lag_ms{follower="3"} 100
 """
 
 
-def test_nothing_is_said_when_all_is_well() -> None:
+def test_healthy_metrics_give_no_findings() -> None:
     assert judge({"broker-1": read(WELL), "broker-2": read(WELL)}) == []
 
 
 @pytest.mark.parametrize(
-    ("healthy", "ill", "said"),
+    ("healthy", "ill", "expected"),
     [
         ("partitions 0", "partitions 2", Finding("broker-1 leads 2 partitions that lack an in-sync replica", is_fault=True)),
         ("count 0", "count 5", Finding("5 partitions have no leader", is_fault=True)),
@@ -31,18 +31,18 @@ def test_nothing_is_said_when_all_is_well() -> None:
         ("} 100", "} 12000", Finding("broker 3 is 12 s behind", is_fault=False)),
     ],
 )
-def test_what_is_out_of_order_is_said(healthy: str, ill: str, said: Finding) -> None:
+def test_each_bad_metric_gives_its_finding(healthy: str, ill: str, expected: Finding) -> None:
     text = WELL.replace(healthy, ill)
     assert text != WELL
-    assert judge({"broker-1": read(text), "broker-2": read(WELL)}) == [said]
+    assert judge({"broker-1": read(text), "broker-2": read(WELL)}) == [expected]
 
 
-def test_who_is_behind_is_said_once() -> None:
+def test_lagging_broker_is_reported_once_with_its_largest_lag() -> None:
     figures = {name: read(WELL.replace("} 100", f"}} {lag}")) for name, lag in (("broker-1", 7000), ("broker-2", 9000))}
     assert judge(figures) == [Finding("broker 3 is 9 s behind", is_fault=False)]
 
 
-def test_a_broker_without_an_answer_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreachable_metrics_endpoint_is_reported_as_a_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     def probe(url: str, timeout: float) -> requests.Response:
         if url == "hangs":
             raise requests.ReadTimeout

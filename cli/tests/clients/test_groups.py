@@ -1,4 +1,4 @@
-"""How far the groups have come, seen on a real broker."""
+"""Tests of reading consumer groups' offsets and of waiting for zero lag, against a real broker and with fake snapshots."""
 
 import pytest
 from board_cli.clients import groups
@@ -13,7 +13,7 @@ TOPIC = "article-topic"
 
 
 def make_topic(bootstrap_servers: str, records: int) -> None:
-    """Two partitions, with records in number 1."""
+    """Create a topic with two partitions, and write the records to partition 1."""
     admin = AdminClient({"bootstrap.servers": bootstrap_servers})
     admin.create_topics([NewTopic(TOPIC, 2, 1)])[TOPIC].result()
     producer = Producer({"bootstrap.servers": bootstrap_servers})
@@ -22,7 +22,7 @@ def make_topic(bootstrap_servers: str, records: int) -> None:
     assert producer.flush(30) == 0
 
 
-def test_a_group_is_shown_with_its_member_and_without() -> None:
+def test_positions_show_offsets_and_lag_with_and_without_a_member() -> None:
     with BrokerThread() as broker:
         assert group_positions(broker.bootstrap_servers) == []
         make_topic(broker.bootstrap_servers, 5)
@@ -48,42 +48,42 @@ def test_a_group_is_shown_with_its_member_and_without() -> None:
         assert group_positions(broker.bootstrap_servers) == [Position("popular", TOPIC, 1, 5, 5, seconds_behind=0.0)]
 
 
-def test_a_broker_that_does_not_answer_is_named() -> None:
+def test_unreachable_broker_raises_an_error_with_its_address() -> None:
     with pytest.raises(BrokerSilent, match=r"no broker answers: 127.0.0.1:1 does not answer"):
         group_positions("127.0.0.1:1")
     with pytest.raises(BrokerSilent):
         wait_for_groups("127.0.0.1:1", ["popular"], 0)
 
 
-def test_groups_that_are_still_loaded_are_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_group_positions_retries_until_the_lag_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
     position = Position("popular", TOPIC, 0, 3, 5)
     whole = Cluster(groups={"popular": Group("popular", "Stable", 1, (), (position,))}, groups_complete=True)
-    # Between two leaders, nobody says where a partition ends.
+    # During a leader change, the partition's end offset is unknown.
     endless = Group("popular", "Stable", 1, (), (Position("popular", TOPIC, 0, 3, None),))
     between = Cluster(
         partitions={(TOPIC, 0): Partition(TOPIC, 0, None, 0, (1,), ())}, groups={"popular": endless}, groups_complete=True
     )
-    looks = iter([Cluster(), between, whole])
+    snapshots = iter([Cluster(), between, whole])
 
-    async def look(bootstrap_servers: str, answer_seconds: float, *, with_seconds: bool, security: object) -> Cluster:
-        return next(looks, Cluster())
+    async def take_snapshot(bootstrap_servers: str, answer_seconds: float, *, with_seconds: bool, security: object) -> Cluster:
+        return next(snapshots, Cluster())
 
-    monkeypatch.setattr(groups, "take_snapshot", look)
+    monkeypatch.setattr(groups, "take_snapshot", take_snapshot)
     assert group_positions("any") == [position]
     monkeypatch.setattr(groups, "TIMEOUT_SECONDS", 0)
     with pytest.raises(BrokerSilent, match="some groups or the ends of their partitions cannot be read now"):
         group_positions("any")
 
 
-def test_records_that_were_on_their_way_are_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wait_for_groups_needs_two_snapshots_in_a_row_without_lag(monkeypatch: pytest.MonkeyPatch) -> None:
     done, behind = [Position("popular", TOPIC, 0, 3, 3)], [Position("popular", TOPIC, 0, 3, 5)]
-    looks = [done, behind, done, done]
-    monkeypatch.setattr(groups, "group_positions", lambda bootstrap_servers: looks.pop(0))
+    snapshots = [done, behind, done, done]
+    monkeypatch.setattr(groups, "group_positions", lambda bootstrap_servers: snapshots.pop(0))
     assert wait_for_groups("any", ["popular"], 30) == []
-    assert looks == []
+    assert snapshots == []
 
 
-def test_an_empty_partition_is_not_behind() -> None:
+def test_empty_partition_without_a_commit_does_not_count_as_lag() -> None:
     def row(group: str, committed: int | None, log_end: int | None) -> Position:
         return Position(group, TOPIC, 0, committed, log_end)
 

@@ -1,4 +1,4 @@
-"""Tokens as the commands get them: from the web service's own command."""
+"""Tests of how the commands get tokens and make staff through the web service's manage.py, and find their message board."""
 
 import subprocess
 from pathlib import Path
@@ -17,7 +17,7 @@ SIGN_UP = "from board_web.accounts.services import sign_up; sign_up(name='minji'
 
 
 @pytest.mark.full
-def test_who_signed_up_becomes_staff_only_when_that_is_said(tmp_path: Path) -> None:
+def test_registered_account_becomes_staff_only_on_explicit_request(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     make_keys(layout, lambda: None)
     migrate(layout, WEB, lambda: None)
@@ -32,7 +32,7 @@ def test_who_signed_up_becomes_staff_only_when_that_is_said(tmp_path: Path) -> N
         make_staff(layout, "minjy")
 
 
-def test_a_board_that_is_closed_to_the_sample_people_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ensure_board_rejects_a_board_that_is_only_for_staff(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     boards = [{"id": "8", "slug": "load", "reading": "members"}, {"id": "9", "slug": "drills", "reading": "staff"}]
     monkeypatch.setattr(Board, "call", lambda *_: SimpleNamespace(json=lambda: {"items": boards}))
     assert ensure_board(Layout(tmp_path), "load", "부하", "Load") == "8"

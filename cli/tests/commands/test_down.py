@@ -1,4 +1,4 @@
-"""Ending: also what is stale, and what is just starting."""
+"""Tests of `board down`, with a small process that holds the data directory's lock in place of a supervisor."""
 
 import argparse
 import os
@@ -41,7 +41,7 @@ def run(data: Path) -> int:
     return down.run(argparse.Namespace(data=data))
 
 
-def test_a_supervisor_that_is_only_starting_is_ended(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_down_stops_a_supervisor_that_is_still_starting(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """It holds the lock and has written nothing yet."""
     process = holder_of(Layout(tmp_path))
     assert run(tmp_path) == 0
@@ -49,9 +49,7 @@ def test_a_supervisor_that_is_only_starting_is_ended(tmp_path: Path, capsys: pyt
     assert capsys.readouterr().out == "down\n"
 
 
-def test_what_a_killed_supervisor_left_is_taken_away_and_nobody_is_signalled(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_down_removes_a_killed_supervisors_files_and_sends_no_signal(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     layout = Layout(tmp_path)
     layout.lock_file.parent.mkdir()
     # Its process id belongs to somebody else by now: to this test, which SIGTERM would end.
@@ -62,7 +60,7 @@ def test_what_a_killed_supervisor_left_is_taken_away_and_nobody_is_signalled(
     assert list(layout.lock_file.parent.iterdir()) == []
 
 
-def test_one_that_does_not_end_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_down_reports_a_supervisor_that_ignores_sigterm(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(down, "DOWN_TIMEOUT_SECONDS", 0.3)
     process = holder_of(Layout(tmp_path), "deaf")
     try:

@@ -1,4 +1,4 @@
-"""A question, what is measured, and why; the lock is free and the report complete afterwards, whatever happened."""
+"""Tests of `board drill` with a fake experiment: its output, its report, and the release of its lock after errors and signals."""
 
 import argparse
 import asyncio
@@ -25,7 +25,7 @@ SENTENCE = next(lesson.sentence for lesson in LESSONS if lesson.drill == "acks")
 
 @pytest.fixture
 def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Layout]:
-    """Of a board that runs. The handlers of signals are put back."""
+    """The layout of a board that counts as running. Signal handlers are restored afterwards."""
     layout = Layout(tmp_path)
     monkeypatch.setattr(drill, "require_running", lambda data: (layout, State(1, 8000)))
     before = {number: signal.getsignal(number) for number in drill.ENDING}
@@ -40,7 +40,7 @@ def run(monkeypatch: pytest.MonkeyPatch, measure: Measure, *options: str) -> int
     return drill.run(arguments)
 
 
-def test_the_measured_answer_decides_what_is_explained(
+def test_output_explains_the_measured_answer_in_the_chosen_language(
     layout: Layout, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     asked: list[tuple[str, int]] = []
@@ -50,19 +50,19 @@ def test_the_measured_answer_decides_what_is_explained(
         return Outcome(1, True, {"taken": 3})
 
     assert run(monkeypatch, measure, "--language", "en") == 0
-    said = capsys.readouterr().out
-    assert said.startswith(FRAME.question.en)
+    output = capsys.readouterr().out
+    assert output.startswith(FRAME.question.en)
     for text in (f"measured: 2. {FRAME.answers[1].en}\n  3 accepted", f"this sentence holds: {SENTENCE.en}", FRAME.why.en):
-        assert text in said
+        assert text in output
     assert run(monkeypatch, lambda name, drill: Outcome(None, False), "--language", "ko") == 0
-    said = capsys.readouterr().out
+    output = capsys.readouterr().out
     for text in (
         FRAME.question.ko,
         "측정한 답: 이 가운데에는 없습니다",
         "이번에는 이 문장이 맞지 않았습니다",
         FRAME.otherwise.ko,
     ):
-        assert text in said
+        assert text in output
     assert asked == [("acks", 3)]
     latest = drill_lock.latest(layout)
     assert latest is not None
@@ -70,28 +70,27 @@ def test_the_measured_answer_decides_what_is_explained(
     assert latest.outcome == {"answer": None, "holds": False, "facts": {}}
 
 
-def test_cleaning_up_is_said_apart_from_the_results(
+def test_cleanup_is_printed_separately_from_the_results(
     layout: Layout, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(monkeypatch, lambda name, drill: Outcome(1, True, {"lost": 0, "deleted_posts": 7}), "--language", "en") == 0
-    said = capsys.readouterr().out
-    assert "\n  0 lost\n" in said and said.splitlines()[-1].startswith("practice posts deleted to clean up: 7")
+    output = capsys.readouterr().out
+    assert "\n  0 lost\n" in output and output.splitlines()[-1].startswith("practice posts deleted to clean up: 7")
 
 
-def test_a_run_with_one_replica_is_explained_by_itself(
+def test_run_with_one_replica_gets_its_own_explanation(
     layout: Layout, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """None of the answers is about it."""
     assert run(monkeypatch, lambda name, drill: Outcome(0, False, {"lost": 0}), "--language", "en", "--replicas", "1") == 0
-    said = capsys.readouterr().out
-    assert FRAME.single is not None and said.endswith(f"{FRAME.single.en}\n")
-    assert "\nwith one replica: 0 lost\nthis time the sentence does not hold: " in said and "measured" not in said
+    output = capsys.readouterr().out
+    assert FRAME.single is not None and output.endswith(f"{FRAME.single.en}\n")
+    assert "\nwith one replica: 0 lost\nthis time the sentence does not hold: " in output and "measured" not in output
     latest = drill_lock.latest(layout)
     assert latest is not None and latest.replicas == 1
 
 
-def test_a_problem_is_in_the_report_and_the_next_drill_may_run(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
-    for problem, said in (
+def test_failure_is_recorded_in_the_report_and_releases_the_lock(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+    for problem, message in (
         (CliError("broker 2 did not end"), "broker 2 did not end"),
         (KeyboardInterrupt(), "the drill was interrupted"),
     ):
@@ -103,11 +102,11 @@ def test_a_problem_is_in_the_report_and_the_next_drill_may_run(layout: Layout, m
             run(monkeypatch, fail)
         latest = drill_lock.latest(layout)
         assert latest is not None
-        assert (latest.state, latest.problem) == ("failed", said)
+        assert (latest.state, latest.problem) == ("failed", message)
 
 
-def test_the_end_of_the_board_ends_it_in_order(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also while the drill looks at the cluster, with asyncio."""
+def test_sigterm_ends_the_drill_after_its_cleanup(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The signal arrives inside an asyncio task, as it may while the drill polls the cluster."""
     restored: list[str] = []
 
     async def look() -> None:
@@ -129,7 +128,7 @@ def test_the_end_of_the_board_ends_it_in_order(layout: Layout, monkeypatch: pyte
     assert restored == ["acks"]
 
 
-def test_ctrl_z_ends_it(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ctrl_z_ends_the_drill_instead_of_suspending_it(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
     def suspended(name: str, drill: Drill) -> Outcome:
         assert callable(signal.getsignal(signal.SIGTSTP)), "the signal would stop the tests"
         signal.raise_signal(signal.SIGTSTP)
@@ -139,19 +138,19 @@ def test_ctrl_z_ends_it(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None
         run(monkeypatch, suspended)
 
 
-def test_a_board_that_cannot_run_it_says_why(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_drill_that_needs_three_brokers_is_rejected_on_a_board_with_one(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(drill, "require_running", lambda data: (Layout(layout.data, brokers=1), State(1, 8000)))
     with pytest.raises(CliError, match="acks needs three brokers, and this board has one"):
         run(monkeypatch, lambda name, drill: Outcome(1, True))
 
 
 @pytest.mark.parametrize(("lang", "language"), [("ko_KR.UTF-8", "ko"), ("en_US.UTF-8", "en"), ("C", "en"), (None, "en")])
-def test_without_a_name_all_are_listed_in_the_language_of_the_shell(
+def test_without_a_name_all_drills_are_listed_in_the_shells_language(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], lang: str | None, language: str
 ) -> None:
     monkeypatch.delenv("LANG", raising=False)
     if lang is not None:
         monkeypatch.setenv("LANG", lang)
     assert drill.run(build_parser().parse_args(["drill"])) == 0
-    said = capsys.readouterr().out
-    assert all(one.name in said and one.title.of(language) in said for one in DRILLS.values())
+    output = capsys.readouterr().out
+    assert all(definition.name in output and definition.title.of(language) in output for definition in DRILLS.values())

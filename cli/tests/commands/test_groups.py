@@ -1,4 +1,4 @@
-"""The table has Kafka's columns, and dashes where there is nothing."""
+"""Tests of the table that `board groups` prints: Kafka's columns, and dashes for missing values."""
 
 import argparse
 from pathlib import Path
@@ -17,7 +17,7 @@ def shown(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], r
     return [line.split() for line in capsys.readouterr().out.splitlines()]
 
 
-def test_every_partition_is_a_line(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_each_partition_is_printed_as_one_row(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     member = "read-view-" + "0" * 60
     rows = [
         Position("read-view", "article-topic", 0, 3, 5, member, "/127.0.0.1", 7.25),
@@ -30,5 +30,5 @@ def test_every_partition_is_a_line(monkeypatch: pytest.MonkeyPatch, capsys: pyte
     ]
 
 
-def test_no_group_is_said(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_message_is_printed_when_there_is_no_group(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     assert shown(monkeypatch, capsys, [])[0][:4] == ["no", "group", "has", "a"]

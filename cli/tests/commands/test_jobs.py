@@ -1,4 +1,4 @@
-"""Why the jobs could not be started is said in words."""
+"""Tests that `board jobs` extracts a readable cause from the standard error of a failed command."""
 
 import pytest
 from board_cli.commands import jobs
@@ -14,5 +14,5 @@ KAFKA = 'CommandError: KafkaError{code=_TRANSPORT,val=-195,str="Failed to get me
         ("", "it ended without output"),
     ],
 )
-def test_the_reason_is_a_sentence(errors: str, why: str) -> None:
+def test_readable_cause_is_extracted_from_standard_error(errors: str, why: str) -> None:
     assert jobs._why(errors) == why

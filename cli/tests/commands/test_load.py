@@ -1,4 +1,4 @@
-"""What the load puts into its ledger, and what it counts."""
+"""Tests of a worker thread of `board load` against fake services: what it records in the ledger, and what it counts."""
 
 import threading
 from collections.abc import Iterator
@@ -28,7 +28,7 @@ class Silent:
 
 
 class Accepting:
-    """A board that takes every write and shows nothing."""
+    """A board that accepts every write, and whose projection never shows one."""
 
     def update_article(self, article_id: str, changes: object, writer_id: str) -> dict[str, object]:
         return {"id": article_id, "version": 5}
@@ -48,14 +48,14 @@ class Accepting:
 
 @pytest.fixture
 def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Worker]:
-    """With one article of version 4; no write is sampled."""
+    """A worker that owns one article of version 4, and measures no delays."""
     monkeypatch.setattr(load, "SAMPLE_SHARE", 0.0)
     ledger = Ledger(tmp_path / "ledger" / "1.jsonl")
     place = Place(Layout(tmp_path), "1", {"7": "token", "8": "token"})
-    one = Worker(place, Metrics(), ledger, threading.Event(), threading.Event(), seed="1", rate=1.0)
-    one.board.close()
-    one.articles = [Article("7", 4)]
-    yield one
+    worker = Worker(place, Metrics(), ledger, threading.Event(), threading.Event(), seed="1", rate=1.0)
+    worker.board.close()
+    worker.articles = [Article("7", 4)]
+    yield worker
     ledger.close()
 
 
@@ -63,7 +63,7 @@ def entries(worker: Worker) -> list[Entry]:
     return list(read_ledgers(worker.ledger.path.parent))
 
 
-def test_every_write_that_was_taken_is_a_promise(worker: Worker) -> None:
+def test_every_acknowledged_write_is_recorded_in_the_ledger(worker: Worker) -> None:
     worker.board = Accepting()  # type: ignore[assignment]
     for action in ("update", "like", "comment", "unlike", "delete"):
         worker._do(action)
@@ -78,7 +78,7 @@ def test_every_write_that_was_taken_is_a_promise(worker: Worker) -> None:
 
 
 @pytest.mark.parametrize("error", [NoResponse("no answer"), Refused(503, "busy"), Refused(500, "broken")])
-def test_a_write_whose_effect_is_unknown_is_put_down_as_such(worker: Worker, error: Exception) -> None:
+def test_write_with_an_unknown_outcome_is_recorded_as_uncertain(worker: Worker, error: Exception) -> None:
     worker.board = Silent(error)  # type: ignore[assignment]
     worker._do("like")
     (entry,) = entries(worker)
@@ -89,7 +89,7 @@ def test_a_write_whose_effect_is_unknown_is_put_down_as_such(worker: Worker, err
     assert worker.metrics.refused + worker.metrics.unanswered == 1
 
 
-def test_a_write_that_was_refused_leaves_no_entry(worker: Worker) -> None:
+def test_rejected_write_leaves_no_ledger_entry(worker: Worker) -> None:
     worker.board = Silent(Refused(400, "bad"))  # type: ignore[assignment]
     worker._do("like")
     assert entries(worker) == []
@@ -97,7 +97,7 @@ def test_a_write_that_was_refused_leaves_no_entry(worker: Worker) -> None:
     assert worker.metrics.refused == 1
 
 
-def test_a_ledger_that_cannot_be_written_ends_the_load(worker: Worker) -> None:
+def test_ledger_write_error_stops_the_load(worker: Worker) -> None:
     worker.board = Accepting()  # type: ignore[assignment]
     worker.ledger = Ledger(Path("/dev/full"))
     worker._do("like")
@@ -107,7 +107,7 @@ def test_a_ledger_that_cannot_be_written_ends_the_load(worker: Worker) -> None:
         worker.ledger.close()
 
 
-def test_nobody_waits_for_what_is_not_shown_once_it_has_to_end(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interrupted_load_does_not_wait_for_writes_to_appear(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load, "SAMPLE_SHARE", 1.0)
     worker.board = Accepting()  # type: ignore[assignment]
     worker.hurry.set()
@@ -116,7 +116,7 @@ def test_nobody_waits_for_what_is_not_shown_once_it_has_to_end(worker: Worker, m
     assert worker.metrics.delays_ms == []
 
 
-def test_what_is_never_shown_is_counted(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_write_that_never_appears_is_counted_as_unseen(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load, "SAMPLE_SHARE", 1.0)
     monkeypatch.setattr(load, "VIEW_TIMEOUT_SECONDS", 0.05)
     worker.board = Accepting()  # type: ignore[assignment]
@@ -125,7 +125,7 @@ def test_what_is_never_shown_is_counted(worker: Worker, monkeypatch: pytest.Monk
     assert len(entries(worker)) == 1
 
 
-def test_the_summary_names_rate_errors_and_delays(worker: Worker, capsys: pytest.CaptureFixture[str]) -> None:
+def test_summary_reports_rate_errors_and_delays(worker: Worker, capsys: pytest.CaptureFixture[str]) -> None:
     metrics = Metrics(requests=100, reads=60, writes=38, delays_ms=[float(n) for n in range(1, 101)])
     metrics.error("refused", "503 busy")
     metrics.error("refused", "503 busy")
@@ -141,7 +141,7 @@ def test_the_summary_names_rate_errors_and_delays(worker: Worker, capsys: pytest
 
 
 class Answer:
-    """An answer of the read side."""
+    """A response of the read-view service."""
 
     def __init__(self, source: str, body: object) -> None:
         self.headers = {"X-Source": source}
@@ -151,8 +151,8 @@ class Answer:
         return self._body
 
 
-def test_a_new_article_is_shown_once_its_event_has_brought_it(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
-    """By its id it is fetched from its origin, and says `projection` from then on whether or not there was an event."""
+def test_new_article_counts_as_visible_only_in_the_projections_list(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A read by id would fetch it from the article service, and report `projection` from then on even without an event."""
     monkeypatch.setattr(load, "SAMPLE_SHARE", 1.0)
     monkeypatch.setattr(load, "VIEW_TIMEOUT_SECONDS", 5.0)
     made = {"id": "8", "version": 1}

@@ -1,4 +1,4 @@
-"""The order of a move's steps, its resumption, and the buckets that `up` refuses. Web's tests cover the copying itself."""
+"""Tests of `board move-uploads` with a fake transfer: the order of its steps, resuming, and the buckets that `up` rejects."""
 
 import shutil
 from pathlib import Path
@@ -52,7 +52,7 @@ def test_an_unfinished_move_can_be_undone(data: Path) -> None:
     assert move(data, "directory") == [("copy", BUCKET, BUCKET), ("move", BUCKET, "")]
 
 
-def test_a_copy_of_a_board_leaves_the_bucket_to_its_original(data: Path) -> None:
+def test_copy_of_a_board_cannot_use_or_empty_its_originals_bucket(data: Path) -> None:
     move(data, BUCKET)
     copy = shutil.copytree(data, data.with_name("copy"))
     with pytest.raises(CliError, match="is a copy of"):

@@ -1,4 +1,4 @@
-"""A republish that has not ended leaves the marker that `status` reports."""
+"""Tests that an interrupted `board republish` leaves the marker file that `board status` reports."""
 
 import argparse
 from pathlib import Path
@@ -8,7 +8,7 @@ from board_cli.commands import republish
 from board_cli.deployment.layout import Layout
 
 
-def test_the_marker_stays_until_one_has_ended(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_marker_remains_until_a_republish_completes(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def interrupted(*arguments: object, **options: object) -> None:
         raise KeyboardInterrupt
 

@@ -1,4 +1,4 @@
-"""The same board every time, written by the services' import commands, and done only when it is shown."""
+"""Tests of `board seed` against fake services: it imports the sample data, and returns only when the projections show it."""
 
 import argparse
 from collections.abc import Callable
@@ -16,7 +16,7 @@ BOARDS = {slug: str(number) for number, slug in enumerate(("free", "questions", 
 
 
 class Shown:
-    """Shows what was imported, after each article has been asked for twice."""
+    """Fake services whose projection shows an imported article from the second request for it on."""
 
     def __init__(self) -> None:
         self.imported: dict[str, list[dict[str, Any]]] = {}
@@ -30,14 +30,14 @@ class Shown:
         return BOARDS
 
     def call(self, service: str, method: str, path: str) -> Any:
-        """An outbox sends one event each time it is asked; one more is refused."""
+        """Report an outbox that sends one event per call, and has one more that Kafka rejects."""
         self.unsent = max(0, self.unsent - 1)
         return argparse.Namespace(json=lambda: {"unsent": self.unsent + 1, "refused": [{"count": 1}]})
 
     def find(self, service: str, path: str) -> Any:
         article_id = path.split("/")[1]
         self.asked[article_id] = self.asked.get(article_id, 0) + 1
-        (article,) = [one for one in self.imported["articles"] if one["id"] == article_id]
+        (article,) = [record for record in self.imported["articles"] if record["id"] == article_id]
         comments = sum(comment["article_id"] == article_id for comment in self.imported["comments"])
         answer = argparse.Namespace(headers={"X-Source": "projection" if self.asked[article_id] > 1 else "origin"})
         answer.json = lambda: {"like_count": len(article["likes"]), "comment_count": comments}
@@ -64,7 +64,7 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[[Shown, lis
     return seeded
 
 
-def test_it_is_done_when_the_projections_show_it(
+def test_seed_returns_when_the_projections_show_the_data(
     run: Callable[[Shown, list[str]], int], capsys: pytest.CaptureFixture[str]
 ) -> None:
     board = Shown()
@@ -74,14 +74,14 @@ def test_it_is_done_when_the_projections_show_it(
     assert "seeded 60 people, 30 posts, " in capsys.readouterr().out
 
 
-def test_events_that_are_not_sent_are_waited_for(run: Callable[[Shown, list[str]], int]) -> None:
+def test_seed_waits_until_the_outboxes_are_empty(run: Callable[[Shown, list[str]], int]) -> None:
     board = Shown()
     board.unsent = 20
     assert run(board, []) == 0
     assert board.unsent == 0
 
 
-def test_a_view_that_is_busy_is_waited_for(run: Callable[[Shown, list[str]], int]) -> None:
+def test_seed_retries_when_read_view_responds_with_503(run: Callable[[Shown, list[str]], int]) -> None:
     class Busy(Shown):
         def find(self, service: str, path: str) -> Any:
             answer = super().find(service, path)
@@ -92,12 +92,12 @@ def test_a_view_that_is_busy_is_waited_for(run: Callable[[Shown, list[str]], int
     assert run(Busy(), []) == 0
 
 
-def test_groups_that_do_not_take_it_are_no_success(run: Callable[[Shown, list[str]], int]) -> None:
+def test_seed_fails_if_a_consumer_group_stays_behind(run: Callable[[Shown, list[str]], int]) -> None:
     with pytest.raises(CliError, match=r"30 posts, .* are written, but not shown within 120 s; see ./board status"):
         run(Shown(), ["group popular is behind"])
 
 
-def test_a_service_that_is_away_is_said(run: Callable[[Shown, list[str]], int]) -> None:
+def test_seed_reports_an_unreachable_service(run: Callable[[Shown, list[str]], int]) -> None:
     board = Shown()
     board.silent = True
     with pytest.raises(CliError, match="seeding stopped: GET: ReadTimeout"):
@@ -105,8 +105,8 @@ def test_a_service_that_is_away_is_said(run: Callable[[Shown, list[str]], int]) 
 
 
 @pytest.mark.full
-def test_what_a_service_refuses_is_told_in_its_words(tmp_path: Path) -> None:
-    """The real commands, without tables to write into."""
+def test_failed_import_is_reported_with_the_services_message(tmp_path: Path) -> None:
+    """This runs the real import command against a database without tables."""
     with pytest.raises(CliError, match=r"articles: .*(no such table|unable to open)"):
         seed.import_records(
             Layout(tmp_path),

@@ -1,4 +1,4 @@
-"""Exit status 0 only when everything is healthy, and what is not is named."""
+"""Tests of `board status` with fake processes: it exits with 0 only if everything is healthy, and names each problem."""
 
 import argparse
 import json
@@ -21,7 +21,7 @@ ROW = Position("popular", "article-topic", 0, 3, 5, "member", "/127.0.0.1")
 
 @pytest.fixture
 def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
-    """With every process ready and answering, and the groups two records behind, but for what is given."""
+    """Run the command on a healthy board with a lag of two records. The arguments introduce problems."""
 
     def run_status(
         *,
@@ -56,7 +56,7 @@ def run(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Callable[..., int]:
     return run_status
 
 
-def test_all_is_well(run: Callable[..., int], capsys: pytest.CaptureFixture[str]) -> None:
+def test_healthy_board_exits_with_zero(run: Callable[..., int], capsys: pytest.CaptureFixture[str]) -> None:
     assert run() == 0
     out = capsys.readouterr().out
     compared = sum(service.jobs for service in SERVICES.values())
@@ -67,14 +67,14 @@ def test_all_is_well(run: Callable[..., int], capsys: pytest.CaptureFixture[str]
     assert "not healthy" not in out
 
 
-def test_an_interrupted_republish_is_named(run: Callable[..., int], tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_interrupted_republish_is_reported(run: Callable[..., int], tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     Layout(tmp_path).unfinished_republish_marker.touch()
     assert run() == 1
     assert f"run {PROGRAM} republish again" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
-    ("trouble", "said"),
+    ("trouble", "expected"),
     [
         ({"phase": "starting"}, "not healthy (phase starting)"),
         ({"states": {"valkey": "restarting"}}, "restarting"),
@@ -83,21 +83,21 @@ def test_an_interrupted_republish_is_named(run: Callable[..., int], tmp_path: Pa
         ({"silent": True}, "groups: the broker at 127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094 does not answer"),
     ],
 )
-def test_any_trouble_is_named(
-    run: Callable[..., int], capsys: pytest.CaptureFixture[str], trouble: dict[str, object], said: str
+def test_each_problem_is_reported_and_exits_with_one(
+    run: Callable[..., int], capsys: pytest.CaptureFixture[str], trouble: dict[str, object], expected: str
 ) -> None:
     assert run(**trouble) == 1
     out = capsys.readouterr().out
-    assert said in out
+    assert expected in out
     assert "not healthy" in out
 
 
-def test_what_is_only_slow_is_named(run: Callable[..., int], capsys: pytest.CaptureFixture[str]) -> None:
+def test_slow_broker_is_reported_but_counts_as_healthy(run: Callable[..., int], capsys: pytest.CaptureFixture[str]) -> None:
     assert run(findings=(Finding("broker 3 is 6 s behind", is_fault=False),)) == 0
     assert capsys.readouterr().out.endswith("broker 3 is 6 s behind\nhealthy\n")
 
 
-def test_a_process_without_an_answer_is_not_well() -> None:
+def test_unreachable_or_starting_process_is_not_healthy() -> None:
     spec = next(spec for spec in Layout(Path("/data"), 1024).processes() if spec.name == "article")
     assert status._health(ProcessState("article", "ready", 1), spec) == "no answer (ConnectionError)"
     assert status._health(ProcessState("article", "starting", 1), spec) == "starting"
@@ -108,7 +108,7 @@ SEEN = "compared 15 articles at 2026-03-01T12:00:00.000Z, repaired 1"
 
 
 @pytest.mark.parametrize(
-    ("code", "body", "said"),
+    ("code", "body", "expected"),
     [
         (200, REPORT, SEEN),
         (200, REPORT | {"complete": False}, f"{SEEN}, the next run continues"),
@@ -117,14 +117,16 @@ SEEN = "compared 15 articles at 2026-03-01T12:00:00.000Z, repaired 1"
         (503, {}, "no answer (HTTPError)"),
     ],
 )
-def test_what_the_last_comparison_has_seen(code: int, body: object, said: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_result_of_the_last_comparison_is_described(
+    code: int, body: object, expected: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     answer = requests.Response()
     answer.status_code, answer._content = code, json.dumps(body).encode()
     monkeypatch.setattr(status, "probe", lambda url, timeout: answer)
-    assert status._comparison("http://127.0.0.1:8004") == said
+    assert status._comparison("http://127.0.0.1:8004") == expected
 
 
-def test_a_fault_of_the_log_is_named_with_its_remedy(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_log_fault_is_reported_with_its_remedy(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
     answer = requests.Response()
     warnings = {"log watch": "the log was lost. Run `board republish`"}
     answer.status_code, answer._content = 200, json.dumps({"status": "ok", "warnings": warnings}).encode()
@@ -133,7 +135,7 @@ def test_a_fault_of_the_log_is_named_with_its_remedy(run: Callable[..., int], ca
     assert f"\ncomment needs repair: the log was lost. Run `{PROGRAM} republish`\n" in capsys.readouterr().out
 
 
-def test_a_lost_partition_history_is_named(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lost_partition_history_is_reported(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(status.partitions, "problem", lambda servers: "the history is lost")
     assert run() == 0
     monkeypatch.setitem(globals(), "ROW", Position("popular", "article-topic", 3, 3, 5, "member", "/127.0.0.1"))
@@ -141,7 +143,9 @@ def test_a_lost_partition_history_is_named(run: Callable[..., int], capsys, monk
     assert "\npartitions: the history is lost\n" in capsys.readouterr().out
 
 
-def test_why_a_worker_is_not_ready_is_shown_in_full(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reason_why_a_worker_is_not_ready_is_printed_in_full(
+    run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch
+) -> None:
     answer, cause = requests.Response(), "events wait, " * 20 + "and this is the remedy"
     answer.status_code, answer._content = 503, json.dumps({"status": "unavailable", "problems": {"relay": cause}}).encode()
     monkeypatch.setattr(status, "probe", lambda url, timeout: answer)
@@ -149,7 +153,9 @@ def test_why_a_worker_is_not_ready_is_shown_in_full(run: Callable[..., int], cap
     assert f"\ncomment not ready: relay: {cause}\n" in capsys.readouterr().out
 
 
-def test_refused_mail_is_named_with_the_servers_words(run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rejected_mail_is_reported_with_the_mail_servers_message(
+    run: Callable[..., int], capsys, monkeypatch: pytest.MonkeyPatch
+) -> None:
     response, problem = requests.Response(), "the server answered 550 5.4.5 Daily user sending limit exceeded"
     response.status_code, response._content = 200, json.dumps({"status": "ok", "warnings": {"mail": problem}}).encode()
     monkeypatch.setattr(status, "probe", lambda url, timeout: response)

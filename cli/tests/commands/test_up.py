@@ -1,4 +1,4 @@
-"""Starting in the background: what the supervisor says is shown, and its end is the end."""
+"""Tests of `board up` without a real board: following a detached supervisor's log, and validating options and variables."""
 
 import subprocess
 import sys
@@ -27,21 +27,21 @@ def follow(tmp_path: Path, code: str) -> int:
         process.wait()
 
 
-def test_it_returns_when_the_supervisor_is_ready(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_detach_returns_when_the_supervisor_is_ready(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert follow(tmp_path, "import time\nprint('board: starting broker')\nprint('ready')\ntime.sleep(1000)") == 0
     assert capsys.readouterr().out == "board: starting broker\nready\n"
 
 
-def test_a_supervisor_that_ends_is_shown_with_all_it_said(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_detach_prints_the_whole_log_of_a_supervisor_that_fails(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert follow(tmp_path, "import sys\nprint('board: starting broker')\nsys.exit('board: the port is taken')") == 1
     assert capsys.readouterr().out == "board: starting broker\nboard: the port is taken\n"
 
 
-def test_an_end_before_ready_is_never_a_success(tmp_path: Path) -> None:
+def test_supervisor_that_exits_before_it_is_ready_counts_as_a_failure(tmp_path: Path) -> None:
     assert follow(tmp_path, "print('board: stopping')") == 1
 
 
-def test_a_supervisor_that_says_nothing_is_not_waited_for_for_ever(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_detach_times_out_on_a_silent_supervisor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(up, "DETACH_TIMEOUT_SECONDS", 0.3)
     with pytest.raises(CliError, match=r"was not ready within 0 s; see .*supervisor.log"):
         follow(tmp_path, "import time\ntime.sleep(1000)")
@@ -73,17 +73,19 @@ def test_the_number_of_brokers_reaches_the_supervisor(
     assert [command[-2:] for command in started] == [["--brokers", str(brokers)]]
 
 
-def test_a_database_of_the_shell_is_said_to_be_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
+def test_database_url_is_ignored_with_a_notice_that_hides_its_password(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys
+) -> None:
     monkeypatch.delenv(up.EXTERNAL_BROKER, raising=False)
     monkeypatch.setenv("DATABASE_URL", "postgres://me:secret@db/mine")
     monkeypatch.setattr(up.Supervisor, "run", lambda self, on_ready: None)
     assert up.run(build_parser().parse_args(["up", "--data", str(tmp_path)])) == 0
-    said = capsys.readouterr().out
-    assert "ignoring DATABASE_URL" in said
-    assert "secret" not in said
+    output = capsys.readouterr().out
+    assert "ignoring DATABASE_URL" in output
+    assert "secret" not in output
 
 
-def test_a_board_of_another_number_of_brokers_is_not_begun(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_data_directory_for_another_number_of_brokers_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(up.EXTERNAL_BROKER, raising=False)
     (tmp_path / "broker").mkdir()
     with pytest.raises(CliError, match=r"is of a board with 1 broker; run it as such with ./board up --brokers 1"):
@@ -91,19 +93,19 @@ def test_a_board_of_another_number_of_brokers_is_not_begun(tmp_path: Path, monke
 
 
 @pytest.mark.parametrize("value", ["", "kafka:9092", "a:1,b:2", "127.0.0.1:39092"])
-def test_a_broker_elsewhere_is_host_and_port(monkeypatch: pytest.MonkeyPatch, value: str) -> None:
+def test_valid_external_broker_address_is_accepted(monkeypatch: pytest.MonkeyPatch, value: str) -> None:
     monkeypatch.setenv(up.EXTERNAL_BROKER, value)
     assert up.external_broker() == value
 
 
 @pytest.mark.parametrize("value", ["kafka", "kafka:", "kafka:port", "a:1,b", "http://kafka"])
-def test_a_bad_address_of_a_broker_is_named(monkeypatch: pytest.MonkeyPatch, value: str) -> None:
+def test_invalid_external_broker_address_is_rejected(monkeypatch: pytest.MonkeyPatch, value: str) -> None:
     monkeypatch.setenv(up.EXTERNAL_BROKER, value)
     with pytest.raises(CliError, match=f"BOARD_BOOTSTRAP_SERVERS='{value}' is not allowed: host:port"):
         up.external_broker()
 
 
-def test_the_memory_of_valkey_has_a_bound_that_can_be_moved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_valkey_memory_limit_is_configurable_and_validated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(up.MAXMEMORY, "2gb")
     layout = Layout(tmp_path, valkey_maxmemory=up.valkey_maxmemory())
     command = next(spec.command for spec in layout.processes() if spec.name == "valkey")

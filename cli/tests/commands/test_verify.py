@@ -1,4 +1,4 @@
-"""When differences are believed: not while events are still on their way."""
+"""Tests of when `board verify` reports differences: it repeats its comparison while events are still arriving."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -12,9 +12,10 @@ from board_cli.verify import Differences, LogView, SourceData
 
 @pytest.fixture
 def passes(monkeypatch: pytest.MonkeyPatch) -> Callable[..., verify.Findings]:
-    """Passes of the comparison: (events in the log, differences, whether the projection is complete); the last one is repeated.
+    """Run the command with scripted comparison passes, each of which takes one second on a fake clock.
 
-    The clock moves 1 s per pass.
+    A pass is the number of events in the log, the number of differences, and whether the projection is complete. The last
+    repeats.
     """
     now = [0.0]
     monkeypatch.setattr("time.monotonic", lambda: now[0])
@@ -34,33 +35,33 @@ def passes(monkeypatch: pytest.MonkeyPatch) -> Callable[..., verify.Findings]:
     return run
 
 
-def test_agreement_is_believed_at_once(passes: Callable[..., verify.Findings]) -> None:
+def test_first_pass_without_differences_ends_the_command(passes: Callable[..., verify.Findings]) -> None:
     assert passes((5, 0), (9, 3)).log.events == 5
 
 
-def test_differences_that_vanish_while_events_arrive_are_none(passes: Callable[..., verify.Findings]) -> None:
+def test_differences_that_disappear_while_events_arrive_are_ignored(passes: Callable[..., verify.Findings]) -> None:
     assert passes((5, 3), (6, 2), (7, 1), (8, 0)).differences.texts == []
 
 
-def test_differences_that_stay_when_nothing_moves_are_found(passes: Callable[..., verify.Findings]) -> None:
+def test_differences_that_remain_on_a_quiet_log_are_reported(passes: Callable[..., verify.Findings]) -> None:
     assert len(passes((5, 3), (6, 2)).differences.texts) == 2
 
 
-def test_a_hole_that_was_mended_by_looking_at_it_is_found(passes: Callable[..., verify.Findings]) -> None:
+def test_difference_that_disappears_without_a_new_event_is_reported(passes: Callable[..., verify.Findings]) -> None:
     assert len(passes((5, 1), (5, 0)).differences.texts) == 1
 
 
-def test_a_projection_that_is_still_built_is_waited_for(passes: Callable[..., verify.Findings]) -> None:
+def test_incomplete_projection_is_waited_for(passes: Callable[..., verify.Findings]) -> None:
     assert passes((5, 9, False), (5, 4, False), (5, 0)).differences.texts == []
     assert len(passes((5, 9, False)).differences.texts) == 9
 
 
-def test_a_log_that_never_rests_is_not_waited_for_for_ever(passes: Callable[..., verify.Findings]) -> None:
+def test_timeout_applies_while_the_log_keeps_growing(passes: Callable[..., verify.Findings]) -> None:
     growing = [(events, 1) for events in range(1000)]
     assert passes(*growing, timeout=20.0).log.events < 30
 
 
-def test_what_differs_is_printed_up_to_a_bound(capsys: pytest.CaptureFixture[str]) -> None:
+def test_number_of_printed_differences_is_limited(capsys: pytest.CaptureFixture[str]) -> None:
     findings = verify.Findings(Differences([f"fact {n}" for n in range(70)], 100), SourceData(), LogView(unreadable=2), 3)
     verify._print(Terminal(), findings)
     out = capsys.readouterr().out

@@ -1,4 +1,4 @@
-"""The board's address is checked before anything starts, and later commands have that of the running board."""
+"""Tests of BOARD_PUBLIC_URL: it is validated before a start and stored, and later commands use the running board's value."""
 
 import os
 from pathlib import Path
@@ -16,22 +16,26 @@ from board_cli.services import SERVICES
 URL = "https://board.example.org"
 
 
-def test_it_is_read_as_the_services_read_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_url_is_normalised_as_the_services_do_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(address.VARIABLE, " HTTPS://Board.Example.org:443/ ")
     assert address.public_url() == URL
     monkeypatch.setenv(address.VARIABLE, "")
     assert address.public_url() == ""
 
 
-def test_a_bad_one_starts_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_url_is_rejected_before_anything_starts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setenv(address.VARIABLE, "https://example.org/board")
     assert main(["up", "--detach", "--data", str(tmp_path)]) == 1
-    said = " ".join(capsys.readouterr().err.split())
-    assert "BOARD_PUBLIC_URL='https://example.org/board' is not allowed" in said and "without a path" in said and URL in said
+    output = " ".join(capsys.readouterr().err.split())
+    assert (
+        "BOARD_PUBLIC_URL='https://example.org/board' is not allowed" in output and "without a path" in output and URL in output
+    )
     assert list(tmp_path.iterdir()) == []
 
 
-def test_it_is_remembered_until_the_variable_says_otherwise(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stored_url_is_used_unless_the_variable_is_set(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv(address.VARIABLE, raising=False)
     assert address.chosen(tmp_path, 8000) == ""
     address.store(tmp_path, 8000, URL)
@@ -43,7 +47,7 @@ def test_it_is_remembered_until_the_variable_says_otherwise(tmp_path: Path, monk
     assert address.stored(tmp_path, 8000) == ""
 
 
-def test_a_moved_board_keeps_it_and_a_copy_beside_the_original_does_not(tmp_path: Path) -> None:
+def test_moved_board_keeps_its_url_but_a_copy_on_other_ports_does_not(tmp_path: Path) -> None:
     (tmp_path / "first").mkdir()
     address.store(tmp_path / "first", 8000, URL)
     moved = (tmp_path / "first").rename(tmp_path / "second")
@@ -53,7 +57,7 @@ def test_a_moved_board_keeps_it_and_a_copy_beside_the_original_does_not(tmp_path
 @pytest.mark.parametrize(
     ("port_base", "variable", "is_told"), [(8000, None, False), (8000, URL, False), (8000, "", True), (18000, None, True)]
 )
-def test_a_public_board_that_starts_as_a_local_one_says_so(
+def test_public_board_that_starts_as_a_local_one_prints_a_warning(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Any, port_base: int, variable: str | None, is_told: bool
 ) -> None:
     monkeypatch.setattr("board_cli.commands.up.Supervisor.run", lambda self, on_ready: None)
@@ -82,7 +86,9 @@ def test_plain_http_gets_a_warning() -> None:
 
 
 @pytest.mark.parametrize(("started_with", "in_the_shell"), [(URL, ""), (URL, "nonsense"), ("", URL)])
-def test_commands_go_by_the_running_board(monkeypatch: pytest.MonkeyPatch, started_with: str, in_the_shell: str) -> None:
+def test_commands_use_the_running_boards_url_and_not_the_shells(
+    monkeypatch: pytest.MonkeyPatch, started_with: str, in_the_shell: str
+) -> None:
     monkeypatch.setenv(address.VARIABLE, in_the_shell)
     monkeypatch.setattr(state, "running_state", lambda layout: state.State(os.getpid(), 8000, public_url=started_with))
     layout, _ = state.require_running(Path("/data"))
@@ -105,7 +111,9 @@ def test_the_console_of_a_public_board_is_open_only_on_request(monkeypatch: pyte
         ({"code": "unavailable"}, {address.VARIABLE: "https://shell.example"}),
     ],
 )
-def test_in_a_container_they_ask_it(monkeypatch: pytest.MonkeyPatch, site: dict[str, Any], expected: dict[str, str]) -> None:
+def test_commands_in_a_container_fetch_the_url_from_the_web_service(
+    monkeypatch: pytest.MonkeyPatch, site: dict[str, Any], expected: dict[str, str]
+) -> None:
     monkeypatch.setenv("WEB_URL", "http://web:8000")
     monkeypatch.setenv(address.VARIABLE, "https://shell.example")
     monkeypatch.setattr(address, "probe", lambda url, seconds: SimpleNamespace(json=lambda: site))

@@ -1,4 +1,4 @@
-"""An installation of Apache Kafka is found or asked for, and brokers that moved to it stay there."""
+"""Tests of finding an installation of Apache Kafka, and of the start command of brokers that were migrated to it."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -29,7 +29,9 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.mark.parametrize("named", [True, False])
-def test_it_is_found_by_its_variable_or_by_its_script(home: Path, monkeypatch: pytest.MonkeyPatch, named: bool) -> None:
+def test_installation_is_found_by_kafka_home_or_by_its_start_script(
+    home: Path, monkeypatch: pytest.MonkeyPatch, named: bool
+) -> None:
     if named:
         monkeypatch.setenv("KAFKA_HOME", str(home))
         (home / "bin" / "kafka-server-start.sh").unlink()
@@ -44,13 +46,13 @@ def test_it_is_found_by_its_variable_or_by_its_script(home: Path, monkeypatch: p
         ("libs/kafka_2.13-4.3.1.jar", "is not an unpacked Apache Kafka 4.3 or newer"),
     ],
 )
-def test_what_is_missing_is_asked_for(home: Path, missing: str, words: str) -> None:
+def test_missing_java_script_or_jar_is_reported(home: Path, missing: str, words: str) -> None:
     (home / missing).unlink()
     with pytest.raises(CliError, match=words):
         installed()
 
 
-def test_what_is_too_old_is_refused(home: Path) -> None:
+def test_outdated_kafka_or_java_is_rejected(home: Path) -> None:
     jar = home / "libs" / "kafka_2.13-4.3.1.jar"
     jar.rename(jar.with_name("kafka_2.13-4.2.0.jar"))
     with pytest.raises(CliError, match="or older"):
@@ -61,7 +63,7 @@ def test_what_is_too_old_is_refused(home: Path) -> None:
         installed()
 
 
-def test_a_board_whose_apache_kafka_has_gone_says_how_to_start(home: Path, tmp_path: Path) -> None:
+def test_missing_installation_or_damaged_record_is_reported_with_a_remedy(home: Path, tmp_path: Path) -> None:
     kafka = installed()
     kafka.save(tmp_path)
     check_apache_kafka(Layout(tmp_path))

@@ -1,4 +1,4 @@
-"""In their container, the commands find the board by its variables and need no supervisor."""
+"""Tests of the commands inside a Docker Compose container, where they find the board by environment variables."""
 
 import socket
 from pathlib import Path
@@ -27,20 +27,20 @@ def running(monkeypatch: pytest.MonkeyPatch, *names: str) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", resolve)
 
 
-def test_addresses_are_those_of_the_containers_also_while_some_are_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_addresses_come_from_the_environment_even_if_only_one_service_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     running(monkeypatch, "comment")
     layout, _ = require_running(Path("/data"))
     assert (layout.bootstrap_servers, layout.urls()["read-view"]) == ("broker-1:19092", "http://read-view:8000")
     assert layout.service_env(SERVICES["article"])["DATABASE_URL"] == "postgresql://article@postgres:5432/article"
 
 
-def test_a_board_that_is_down_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stopped_board_is_reported_with_the_compose_command(monkeypatch: pytest.MonkeyPatch) -> None:
     running(monkeypatch)
     with pytest.raises(CliError, match="docker compose up"):
         require_running(Path("/data"))
 
 
 @pytest.mark.parametrize("command", ["up", "down", "drill"])
-def test_commands_that_need_the_supervisor_say_so(command: str, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+def test_commands_that_need_the_supervisor_are_rejected(command: str, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     assert main([command, "--data", str(tmp_path)]) == 1
     assert f"{command} does not work under Docker Compose" in capsys.readouterr().err

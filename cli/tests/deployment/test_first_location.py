@@ -1,4 +1,4 @@
-"""A copy of a data directory that runs next to its original shares neither cookies nor a broker with it."""
+"""Tests that a copy of a data directory that runs next to its original shares neither cookies nor a broker with it."""
 
 import shutil
 from pathlib import Path
@@ -29,7 +29,7 @@ def copy(original: Path) -> Path:
 
 def test_only_a_copy_on_other_ports_has_other_cookies(original: Path, copy: Path) -> None:
     layouts = [Layout(data, port_base) for data in (original, copy) for port_base in (8000, 18000)]
-    assert [one.service_env(SERVICES["web"]).get("BOARD_COOKIE_SUFFIX") for one in layouts] == [None, None, None, "18000"]
+    assert [layout.service_env(SERVICES["web"]).get("BOARD_COOKIE_SUFFIX") for layout in layouts] == [None, None, None, "18000"]
 
 
 def test_a_copy_does_not_share_a_broker_with_its_original(original: Path, copy: Path) -> None:
@@ -41,6 +41,6 @@ def test_a_copy_does_not_share_a_broker_with_its_original(original: Path, copy: 
 
 
 @pytest.mark.parametrize("content", ["", "[]", "{}"])
-def test_a_damaged_file_shows_no_copy(copy: Path, content: str) -> None:
+def test_damaged_location_file_does_not_mark_a_copy(copy: Path, content: str) -> None:
     (copy / first_location.FILE).write_text(content)
     assert first_location.copied_from(copy, 18000) is None

@@ -1,4 +1,4 @@
-"""Which process, where, with which settings."""
+"""Tests of `Layout`: the ports, commands and environment of each process of a board. No process is started."""
 
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
@@ -18,7 +18,7 @@ def test_the_default_ports_are_those_of_the_readme() -> None:
 
 
 @pytest.mark.parametrize("port_base", [1024, PORT_BASE, PORT_BASE_MAX])
-def test_every_port_is_a_port_of_its_own(port_base: int) -> None:
+def test_ports_are_distinct_and_in_range(port_base: int) -> None:
     ports = Layout(Path("/data"), port_base).ports()
     # Three brokers, their controllers and metrics; Valkey, and the control port; of each service a web process and a worker, of
     # some one for jobs.
@@ -26,33 +26,33 @@ def test_every_port_is_a_port_of_its_own(port_base: int) -> None:
     assert all(1024 <= port <= 65535 for port in ports)
 
 
-def test_every_process_listens_where_it_is_looked_for() -> None:
+def test_ports_of_the_processes_match_the_list_of_ports() -> None:
     layout = Layout(Path("/data"))
     assert {spec.port for spec in layout.processes()} | {8016, 9095, 9096, 9097, 9404, 9405, 9406} == layout.ports().keys()
     urls = [spec.metrics_url for spec in layout.processes() if spec.name.startswith("broker-")]
     assert urls == [f"http://127.0.0.1:{port}/metrics" for port in (9404, 9405, 9406)]
 
 
-def test_what_the_services_stand_on_starts_first() -> None:
+def test_brokers_and_valkey_start_in_the_first_stage() -> None:
     stages = {spec.name: spec.stage for spec in Layout(Path("/data")).processes()}
     assert len(stages) == 3 + 1 + sum(2 + service.jobs for service in SERVICES.values())
     assert stages["broker-1"] == stages["broker-3"] == stages["valkey"] == min(stages.values())
 
 
-def test_everything_listens_on_this_machine_alone() -> None:
+def test_all_processes_listen_only_on_loopback() -> None:
     for spec in Layout(Path("/data")).processes():
         assert "0.0.0.0" not in " ".join(spec.command)
         assert "127.0.0.1" in " ".join(spec.command) or spec.command[2] in ("worker", "jobs")
 
 
-def test_with_a_broker_elsewhere_none_is_started() -> None:
+def test_no_broker_is_started_with_an_external_cluster() -> None:
     layout = Layout(Path("/data"), external_broker="kafka.example:9092")
     assert not {"broker", "broker-1"} & {spec.name for spec in layout.processes()}
     assert 9092 not in layout.ports()
     assert layout.service_env(SERVICES["article"])["KAFKA_BOOTSTRAP_SERVERS"] == "kafka.example:9092"
 
 
-def test_settings_of_other_programs_in_the_shell_reach_no_process(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_variables_meant_for_other_programs_are_not_inherited(monkeypatch: pytest.MonkeyPatch) -> None:
     foreign = {
         "KAFKA_LISTENERS": "PLAINTEXT://0.0.0.0:1",
         "CLUSTER_ID": "other",
@@ -68,7 +68,7 @@ def test_settings_of_other_programs_in_the_shell_reach_no_process(monkeypatch: p
         assert not foreign.keys() & spec.env.keys(), spec.name
 
 
-def test_what_the_processes_need_of_the_shell_reaches_them(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_allowed_variables_are_inherited(monkeypatch: pytest.MonkeyPatch) -> None:
     wanted = {
         "PATH": "/bin",
         "LC_ALL": "C.UTF-8",
@@ -82,7 +82,7 @@ def test_what_the_processes_need_of_the_shell_reaches_them(monkeypatch: pytest.M
         assert wanted.items() <= spec.env.items(), spec.name
 
 
-def test_everybody_reads_the_console_of_a_board_without_a_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_console_is_open_to_everybody_by_default_only_without_a_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("BOARD_PROXY", raising=False)
     monkeypatch.delenv("BOARD_CONSOLE", raising=False)
     layout = Layout(Path("/data"))
@@ -94,8 +94,8 @@ def test_everybody_reads_the_console_of_a_board_without_a_proxy(monkeypatch: pyt
     assert layout.service_env(SERVICES["web"])["BOARD_CONSOLE"] == "staff"
 
 
-def test_a_directory_may_have_any_name() -> None:
-    """What separates directories in `log.dirs` and ends a path in a URL is part of this one."""
+def test_data_directory_may_contain_special_characters() -> None:
+    """The name has a comma, which separates directories in `log.dirs`, and characters that end the path of a URL."""
     layout = Layout(Path("/내 자료, #1 100%?"))
     broker = next(spec for spec in layout.processes() if spec.name == "broker-1")
     assert "log.dir=/내 자료, #1 100%?/broker-1" in broker.command
@@ -103,7 +103,7 @@ def test_a_directory_may_have_any_name() -> None:
     assert unquote(path) == "//내 자료, #1 100%?/article/db.sqlite3"
 
 
-def test_one_broker_is_as_kafka_starts_alone() -> None:
+def test_single_broker_uses_kafkas_standalone_defaults() -> None:
     layout = Layout(Path("/data"), brokers=1)
     broker = next(spec for spec in layout.processes() if spec.name == "broker")
     assert layout.bootstrap_servers == "127.0.0.1:9092"
@@ -111,7 +111,7 @@ def test_one_broker_is_as_kafka_starts_alone() -> None:
     assert not [word for word in broker.command if "replica" in word]
 
 
-def test_three_brokers_know_each_other_and_keep_two_copies_at_least(tmp_path: Path) -> None:
+def test_three_brokers_form_a_quorum_with_three_replicas_and_min_isr_two(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     layout.cluster_id_file.write_text("Ym9hcmQtZGVtby1jbHVzdA\n")
     brokers = [spec for spec in layout.processes() if spec.name.startswith("broker-")]
@@ -127,7 +127,7 @@ def test_three_brokers_know_each_other_and_keep_two_copies_at_least(tmp_path: Pa
     assert len({word for spec in brokers for word in spec.command if word.startswith("log.dir=")}) == 3
 
 
-def test_only_services_with_rows_have_a_database(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_services_with_a_database_get_a_database_url(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("DATABASE_URL", raising=False)
     layout = Layout(Path("/data"))
     assert layout.service_env(SERVICES["comment"])["DATABASE_URL"] == "sqlite:////data/comment/db.sqlite3"

@@ -1,4 +1,4 @@
-"""Who holds a data directory, also when holders are killed."""
+"""Tests of the data directory's file lock, with real processes that hold it, compete for it, or are killed."""
 
 import errno
 import fcntl
@@ -44,7 +44,7 @@ def another_process_holds(path: Path) -> Iterator["subprocess.Popen[str]"]:
         process.stdout.close()
 
 
-def test_a_lock_is_there_while_it_is_held(tmp_path: Path) -> None:
+def test_lock_file_exists_only_while_the_lock_is_held(tmp_path: Path) -> None:
     path = tmp_path / "run" / "lock"
     assert lock.holder(path) is None
     held = lock.take(path)
@@ -54,8 +54,8 @@ def test_a_lock_is_there_while_it_is_held(tmp_path: Path) -> None:
     assert list(path.parent.iterdir()) == []
 
 
-def test_a_killed_holders_lock_is_taken_on_nfs_as_well(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Which gives an exclusive lock only for a file that was opened for writing."""
+def test_stale_lock_can_be_taken_on_nfs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """NFS grants an exclusive lock only on a file that was opened for writing."""
     path = tmp_path / "lock"
     path.write_text("1")
     flock = fcntl.flock
@@ -72,7 +72,7 @@ def test_a_killed_holders_lock_is_taken_on_nfs_as_well(tmp_path: Path, monkeypat
 
 
 @pytest.mark.full
-def test_a_second_one_is_told_who_holds_it(tmp_path: Path) -> None:
+def test_taking_a_held_lock_raises_with_the_holders_pid(tmp_path: Path) -> None:
     path = tmp_path / "lock"
     with another_process_holds(path) as process:
         assert lock.holder(path) == process.pid
@@ -83,7 +83,7 @@ def test_a_second_one_is_told_who_holds_it(tmp_path: Path) -> None:
     lock.take(path).release()
 
 
-def test_a_killed_holder_does_not_hinder(tmp_path: Path) -> None:
+def test_lock_of_a_killed_holder_can_be_taken(tmp_path: Path) -> None:
     path = tmp_path / "lock"
     with another_process_holds(path) as process:
         process.send_signal(signal.SIGKILL)
@@ -111,8 +111,8 @@ def test_a_child_holds_the_lock_that_its_parent_hands_over(tmp_path: Path) -> No
 
 
 @pytest.mark.full
-def test_of_many_at_once_one_has_it(tmp_path: Path) -> None:
-    """Over a stale file, which each of them wants to take away."""
+def test_exactly_one_of_many_competing_processes_gets_the_lock(tmp_path: Path) -> None:
+    """They start on a stale lock file, which each of them tries to remove."""
     path = tmp_path / "lock"
     path.write_text("1")
     code = HOLDER.replace(

@@ -1,4 +1,4 @@
-"""HTTP to this machine, whatever proxy the shell names."""
+"""Tests that the commands' HTTP requests to the board ignore the proxy variables of the shell."""
 
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -8,7 +8,7 @@ from board_cli.deployment.loopback import probe
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Says yes."""
+    """Responds to every GET with 204."""
 
     def do_GET(self) -> None:
         self.send_response(204)
@@ -20,9 +20,9 @@ class Handler(BaseHTTPRequestHandler):
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", ["http_proxy", "HTTP_PROXY", "all_proxy"])
-def test_no_proxy_lies_between(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    for one in ("no_proxy", "NO_PROXY"):
-        monkeypatch.delenv(one, raising=False)
+def test_proxy_variables_are_ignored(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for variable in ("no_proxy", "NO_PROXY"):
+        monkeypatch.delenv(variable, raising=False)
     monkeypatch.setenv(name, "http://127.0.0.1:1")  # nothing listens there
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         thread = threading.Thread(target=server.serve_forever)

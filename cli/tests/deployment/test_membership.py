@@ -1,4 +1,4 @@
-"""A board's processes, ports and settings follow the stored list of its brokers."""
+"""Tests that a board's processes, ports and settings follow the stored list of its brokers (`Membership`)."""
 
 from pathlib import Path
 
@@ -14,7 +14,7 @@ def settings(layout: Layout, name: str) -> dict[str, str]:
     return dict(word.split("=", 1) for word in command if "=" in word)
 
 
-def test_a_board_with_its_first_brokers_has_no_file(tmp_path: Path) -> None:
+def test_file_is_removed_when_the_board_has_its_initial_brokers(tmp_path: Path) -> None:
     grown = Membership(3, (1, 2, 3, 4), (1, 2, 3), adding=4)
     grown.save(tmp_path)
     assert stored(tmp_path) == grown
@@ -23,7 +23,7 @@ def test_a_board_with_its_first_brokers_has_no_file(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"initial_count": 3, "brokers": [1, 2], "controllers": [3]}'])
-def test_a_damaged_file_is_named(tmp_path: Path, text: str) -> None:
+def test_damaged_file_is_reported_by_name(tmp_path: Path, text: str) -> None:
     (tmp_path / FILE).write_text(text)
     with pytest.raises(CliError, match=f"{FILE}, the list of this board's brokers, cannot be read"):
         stored(tmp_path)
@@ -41,7 +41,7 @@ def test_added_brokers_take_no_port_of_another_process(tmp_path: Path, count: in
     assert min(added) > layout.port_base + 1000
 
 
-def test_a_fourth_broker_leaves_the_others_as_they_are(tmp_path: Path) -> None:
+def test_adding_a_fourth_broker_does_not_change_the_others_settings(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     first = settings(layout, "broker-1")
     Membership(3, (1, 2, 3, 4), (1, 2, 3)).save(tmp_path)
@@ -58,7 +58,7 @@ def test_a_controller_that_is_being_removed_does_not_join_again(tmp_path: Path) 
     assert "controller.quorum.voters" not in joining
 
 
-def test_a_dynamic_quorum_is_told_its_addresses_on_other_ports_and_without_directories(tmp_path: Path) -> None:
+def test_dynamic_quorum_gets_static_voters_after_a_port_change_or_lost_directories(tmp_path: Path) -> None:
     ids, here, elsewhere = (2, 3, 4), Layout(tmp_path), Layout(tmp_path, 18000)
     formatted = tmp_path / "broker-4" / "meta.properties"
     formatted.parent.mkdir()

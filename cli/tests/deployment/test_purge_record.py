@@ -1,4 +1,4 @@
-"""When the purge is due, whatever restarts and failures come between, and what `status` says of it."""
+"""Tests of the purge's schedule on a fake clock: when it is due after restarts and failures, and what `status` prints."""
 
 import time
 from pathlib import Path
@@ -32,7 +32,7 @@ def record(tmp_path: Path, clock: Clock) -> Record:
     return found
 
 
-def test_a_new_board_is_left_alone_for_a_day_however_often_it_is_restarted(record: Record, clock: Clock) -> None:
+def test_first_purge_is_due_after_a_day_despite_restarts(record: Record, clock: Clock) -> None:
     first = clock.now
     for _ in range(23):
         clock.now += HOUR
@@ -44,7 +44,7 @@ def test_a_new_board_is_left_alone_for_a_day_however_often_it_is_restarted(recor
     assert record.is_due() and not record.finding()[1]
 
 
-def test_after_weeks_without_a_board_it_is_due_in_a_minute_and_overdue_an_hour_later(record: Record, clock: Clock) -> None:
+def test_after_long_downtime_the_purge_is_due_in_a_minute_and_overdue_an_hour_later(record: Record, clock: Clock) -> None:
     record.note(History(erased_until=clock.now))
     clock.now += 30 * DAY
     record.note_start(DAY)
@@ -55,14 +55,14 @@ def test_after_weeks_without_a_board_it_is_due_in_a_minute_and_overdue_an_hour_l
 
 
 @pytest.mark.parametrize(("failures", "pause"), [(1, 600), (3, 2400), (500, 6 * HOUR)])
-def test_a_failure_is_a_fault_and_is_tried_again_ever_later(record: Record, clock: Clock, failures: int, pause: int) -> None:
+def test_failed_purge_is_a_fault_and_is_retried_with_backoff(record: Record, clock: Clock, failures: int, pause: int) -> None:
     record.note(History(tried_at=clock.now, failures=failures, problem="broker 2 is down"))
     text, is_fault = record.finding()
     assert is_fault and ": broker 2 is down; the job tries again at " in text
     assert record.due_at() == clock.now + pause
 
 
-def test_while_one_runs_no_other_is_due_and_no_drill_begins(record: Record, clock: Clock, tmp_path: Path) -> None:
+def test_running_purge_blocks_other_purges_and_drills(record: Record, clock: Clock, tmp_path: Path) -> None:
     clock.now += 2 * DAY
     record.note(History(tried_at=clock.now - HOUR, failures=1))
     held = lock.take(record.lock_file)
@@ -74,17 +74,17 @@ def test_while_one_runs_no_other_is_due_and_no_drill_begins(record: Record, cloc
     assert record.is_due()
 
 
-def test_a_clock_that_was_set_back_postpones_nothing(record: Record, clock: Clock) -> None:
+def test_last_purge_in_the_future_does_not_postpone_the_next(record: Record, clock: Clock) -> None:
     record.note(History(erased_until=clock.now + 365 * DAY))
     assert record.due_at() == clock.now + 60
 
 
-def test_a_start_before_the_clock_was_set_back_postpones_nothing(record: Record, clock: Clock) -> None:
+def test_last_start_in_the_future_does_not_postpone_the_purge(record: Record, clock: Clock) -> None:
     clock.now -= 5 * DAY
     assert record.is_due() and not record.finding()[1]
 
 
-def test_turned_off_it_is_never_due(record: Record, clock: Clock) -> None:
+def test_purge_with_interval_zero_is_never_due(record: Record, clock: Clock) -> None:
     record.note_start(0)
     clock.now += 100 * DAY
     assert not record.is_due()
@@ -92,7 +92,7 @@ def test_turned_off_it_is_never_due(record: Record, clock: Clock) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "[1]", '{"other": 1}'])
-def test_a_damaged_history_is_none(record: Record, text: str) -> None:
+def test_damaged_history_reads_as_the_defaults(record: Record, text: str) -> None:
     (record.directory / "history.json").write_text(text)
     assert record.history() == History()
 
@@ -100,7 +100,7 @@ def test_a_damaged_history_is_none(record: Record, text: str) -> None:
 @pytest.mark.parametrize(
     ("value", "seconds"), [("", DAY), (" 3600 ", HOUR), ("0", 0), ("-1", None), ("1d", None), ("9" * 9, None)]
 )
-def test_the_interval_is_a_number_of_seconds(monkeypatch: pytest.MonkeyPatch, value: str, seconds: int | None) -> None:
+def test_interval_must_be_a_whole_number_of_seconds(monkeypatch: pytest.MonkeyPatch, value: str, seconds: int | None) -> None:
     monkeypatch.setenv("BOARD_PURGE_SECONDS", value)
     if seconds is None:
         with pytest.raises(CliError, match=f"BOARD_PURGE_SECONDS='{value}' is not allowed: a whole number of seconds"):

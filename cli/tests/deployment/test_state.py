@@ -1,4 +1,4 @@
-"""The supervisor's word about itself, and when it is believed."""
+"""Tests of the supervisor's state file, which counts only while its writer holds the data directory's lock."""
 
 import os
 from pathlib import Path
@@ -10,7 +10,7 @@ from board_cli.deployment.state import ProcessState, State, require_running, run
 from board_cli.errors import CliError
 
 
-def test_what_is_saved_is_loaded(tmp_path: Path) -> None:
+def test_saved_state_loads_unchanged(tmp_path: Path) -> None:
     state = State(1, 8000, "other:9092", 1, "ready", [ProcessState("broker", "ready", 2, 3)])
     path = tmp_path / "state.json"
     state.save(path)
@@ -21,15 +21,15 @@ def test_what_is_saved_is_loaded(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "content", [None, "", "{", "[]", "null", "{}", '{"pid": 1, "processes": [{"x": 1}]}', '{"pid":1,"new":2,"processes":[]}']
 )
-def test_what_is_no_state_counts_as_none(tmp_path: Path, content: str | None) -> None:
+def test_missing_or_invalid_file_loads_as_none(tmp_path: Path, content: str | None) -> None:
     path = tmp_path / "state.json"
     if content is not None:
         path.write_text(content)
     assert State.load(path) is None
 
 
-def test_the_state_of_a_killed_supervisor_is_not_believed(tmp_path: Path) -> None:
-    """Even if its process id belongs to somebody else by now."""
+def test_state_of_a_killed_supervisor_is_ignored(tmp_path: Path) -> None:
+    """This holds even if its process id has been reused."""
     layout = Layout(tmp_path)
     layout.lock_file.parent.mkdir()
     layout.lock_file.write_text(str(os.getpid()))
@@ -39,7 +39,7 @@ def test_the_state_of_a_killed_supervisor_is_not_believed(tmp_path: Path) -> Non
         require_running(tmp_path)
 
 
-def test_a_new_supervisor_is_starting_until_it_says_more(tmp_path: Path) -> None:
+def test_new_supervisor_counts_as_starting_until_it_writes_its_state(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     layout.lock_file.parent.mkdir()
     State(1, 9000, phase="ready").save(layout.state_file)  # left by a killed one
@@ -55,7 +55,7 @@ def test_a_new_supervisor_is_starting_until_it_says_more(tmp_path: Path) -> None
         held.release()
 
 
-def test_a_directory_that_cannot_be_read_is_named(tmp_path: Path) -> None:
+def test_unreadable_data_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "run").write_text("a file")
     with pytest.raises(CliError, match=f"{tmp_path} cannot be read"):
         require_running(tmp_path)

@@ -1,4 +1,4 @@
-"""Small children that stand for the processes of a board."""
+"""Fixtures for the drills' tests: sleeping child processes that stand in for the processes of a board."""
 
 import os
 import subprocess
@@ -15,15 +15,15 @@ Children = dict[str, "subprocess.Popen[bytes]"]
 
 
 def became(child: "subprocess.Popen[bytes]", what: int) -> bool:
-    """WSTOPPED or WCONTINUED; waits for it."""
+    """Wait until the child is stopped (WSTOPPED) or continued (WCONTINUED)."""
     return os.waitid(os.P_PID, child.pid, what | os.WNOWAIT) is not None
 
 
 @pytest.fixture
 def children(monkeypatch: pytest.MonkeyPatch) -> Iterator[Children]:
-    """Name -> process, for three brokers and a worker; the supervisor's state has what runs."""
+    """Three brokers and a worker by name. The supervisor's state is patched to list those that are running."""
     command = [sys.executable, "-c", "import time; time.sleep(1000)"]
-    started = {name: subprocess.Popen(command) for name in (*(f"broker-{one}" for one in ALL), "popular worker")}
+    started = {name: subprocess.Popen(command) for name in (*(f"broker-{node}" for node in ALL), "popular worker")}
 
     def state(layout: object) -> State:
         running = {name: child for name, child in started.items() if child.poll() is None}

@@ -1,4 +1,4 @@
-"""A drill that only notes what it is asked to do, and sees snapshots that are given."""
+"""Fakes for the drills' tests: a drill that only records its actions, scripted cluster snapshots, and users who post."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -27,10 +27,10 @@ def snapshot(
     committed: int = 40,
     topics: Sequence[str] = (TOPIC, OFFSETS_TOPIC),
 ) -> Cluster:
-    """`controller`: its id and its epoch. All groups have read everything."""
+    """Return a snapshot of three brokers without lag. `controller` is the active controller's id and epoch."""
     position = Position("read-view", TOPIC, 0, committed, committed)
     return Cluster(
-        brokers={one: Broker(one, "127.0.0.1", 9091 + one, fenced=one not in alive, answers=True) for one in ALL},
+        brokers={node: Broker(node, "127.0.0.1", 9091 + node, fenced=node not in alive, answers=True) for node in ALL},
         quorum=None if controller is None else Quorum(*controller, ()),
         partitions={(topic, 0): Partition(topic, 0, leader, 0, ALL, isr, log_end=committed) for topic in topics},
         groups={"read-view": Group("read-view", "Stable", coordinator, (), (position,))},
@@ -39,24 +39,24 @@ def snapshot(
 
 
 class FakeView(ClusterView):
-    """Looks that are given, one after the other. The last one is what remains, so nobody waits longer for another one."""
+    """Returns the given snapshots in order, and then repeats the last one. A wait ends there instead of timing out."""
 
-    def __init__(self, snapshots: Sequence[Cluster], tell: Callable[..., None]) -> None:
-        super().__init__("127.0.0.1:1", tell, TOPIC)
+    def __init__(self, snapshots: Sequence[Cluster], report: Callable[..., None]) -> None:
+        super().__init__("127.0.0.1:1", report, TOPIC)
         self.snapshots = list(snapshots)
 
     def snapshot(self) -> Cluster:
         return self.snapshots.pop(0) if len(self.snapshots) > 1 else self.snapshots[0]
 
-    def becomes(self, so: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
-        while not so(found := self.tell_changes()):
+    def poll_until(self, predicate: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
+        while not predicate(found := self.report_changes()):
             if len(self.snapshots) == 1 and found is self.snapshots[0]:
                 return None
         return found
 
 
 class FakePosting:
-    """The figures of posts that were never written."""
+    """Given measurements of posts that were never written."""
 
     def __init__(
         self, *, refused: int = 0, lost: int = 0, silence_seconds: float = 0.2, newest_shown: float = 0.0, waiting: int = 0
@@ -87,19 +87,19 @@ class FakePosting:
 
 
 class FakeDrill(Drill):
-    """Brokers are never touched; `done` has what would have been done to them."""
+    """Touches no broker. `done` lists the actions that it would have taken, and `reported` its messages."""
 
     def __init__(self, *snapshots: Cluster, posting: FakePosting | None = None, data: Path = Path("/data")) -> None:
         self.layout = Layout(data)
         self.replicas = 3
-        self.told: list[str] = []
+        self.reported: list[str] = []
         self.done: list[str] = []
-        self.pids = {f"broker-{one}": one for one in ALL}
+        self.pids = {f"broker-{node}": node for node in ALL}
         self.fake_posting = posting or FakePosting()
-        self.view = FakeView(snapshots, self.tell)
+        self.view = FakeView(snapshots, self.report)
 
-    def tell(self, text: Text, **values: object) -> None:
-        self.told.append(text.of("en", **values))
+    def report(self, text: Text, **values: object) -> None:
+        self.reported.append(text.of("en", **values))
 
     def posting(self, writers: int = 1, interval_seconds: float = 0.1) -> Any:
         return self.fake_posting
@@ -135,7 +135,7 @@ def record(key: str, offset: int = 0, *, partition: int = 0, topic: str = TOPIC,
 
 
 class FakePeople:
-    """One writer, whose board takes every other post and shows them once `shown` is set."""
+    """One user, and services that accept every second post and list the posts once `shown` is set."""
 
     ids = ("7",)
     board_id = "9"

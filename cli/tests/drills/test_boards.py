@@ -1,4 +1,4 @@
-"""Which drills a board refuses, and why."""
+"""Tests of which drills (failure experiments) a board can run, depending on its brokers, and of the error messages."""
 
 import shlex
 from pathlib import Path
@@ -13,13 +13,13 @@ from board_lessons.drills import DRILLS
 
 
 @pytest.mark.parametrize("layout", [Layout(Path("/data"), brokers=1), Layout(Path("/data"), external_broker="kafka:9092")])
-def test_lessons_that_only_write_and_read_run_everywhere(layout: Layout) -> None:
+def test_drills_that_break_no_broker_run_on_any_board(layout: Layout) -> None:
     for name in boards.ON_ANY_BOARD:
         boards.check(layout, name, 3)
     assert set(boards.offered(layout)) == boards.ON_ANY_BOARD
 
 
-def test_what_breaks_brokers_needs_three_of_the_boards_own() -> None:
+def test_drills_that_break_brokers_need_three_own_brokers() -> None:
     boards.check(Layout(Path("/data")), "leader-dies", 3)
     with pytest.raises(
         CliError, match="leader-dies needs three brokers, and those of this board are not its own; on every board run"
@@ -29,7 +29,7 @@ def test_what_breaks_brokers_needs_three_of_the_boards_own() -> None:
         boards.check(Layout(Path("/data"), brokers=1), "leader-dies", 3)
 
 
-def test_one_replica_is_for_drills_whose_answer_it_changes() -> None:
+def test_one_replica_is_accepted_only_by_drills_that_support_it() -> None:
     for drill in DRILLS.values():
         if drill.single is not None:
             boards.check(Layout(Path("/data")), drill.name, 1)
@@ -37,7 +37,7 @@ def test_one_replica_is_for_drills_whose_answer_it_changes() -> None:
         boards.check(Layout(Path("/data")), "one-post", 1)
 
 
-def test_a_refusal_names_commands_for_a_second_board_that_disturbs_no_first_one(tmp_path: Path) -> None:
+def test_error_suggests_commands_for_a_second_board_without_conflicts(tmp_path: Path) -> None:
     first = Layout(tmp_path / "data", brokers=1)
     with pytest.raises(CliError) as refusal:
         boards.check(first, "acks", 3)

@@ -1,4 +1,7 @@
-"""Whom the drills break, and which answer follows from what they see; each answer is reached once."""
+"""Tests of the drills (failure experiments) that break brokers, with scripted cluster snapshots and fake measurements.
+
+Each checks which broker is broken, which multiple-choice `answer` is chosen, and whether the lesson's statement `holds`.
+"""
 
 import pytest
 from board_cli.drills import brokers, playground
@@ -7,7 +10,7 @@ from board_cli.errors import CliError
 from .fakes import ALL, FakeDrill, FakePosting, snapshot
 
 WITHOUT_1 = (2, 3)
-# Broker 2 leads, its log end is read, and then it has a record more.
+# Broker 2 becomes the leader, its log end is read, and then its log grows by one record.
 TAKES_OVER = (snapshot(2, WITHOUT_1), snapshot(2, WITHOUT_1), snapshot(2, WITHOUT_1, committed=41))
 
 
@@ -19,7 +22,7 @@ TAKES_OVER = (snapshot(2, WITHOUT_1), snapshot(2, WITHOUT_1), snapshot(2, WITHOU
         (FakePosting(lost=1, silence_seconds=9.2), brokers.LOSES),
     ],
 )
-def test_leader_dies(posting: FakePosting, answer: int) -> None:
+def test_leader_dies_chooses_its_answer_from_delay_and_loss(posting: FakePosting, answer: int) -> None:
     drill = FakeDrill(snapshot(1), snapshot(None, WITHOUT_1), *TAKES_OVER, posting=posting)
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer != brokers.LOSES)
@@ -27,20 +30,20 @@ def test_leader_dies(posting: FakePosting, answer: int) -> None:
     assert drill.done == ["kill 1", "start"]
 
 
-def test_posting_that_hardly_stops_is_not_enough_without_another_leader() -> None:
+def test_leader_dies_does_not_hold_without_a_new_leader() -> None:
     drill = FakeDrill(snapshot(1), snapshot(None, WITHOUT_1))
     outcome = brokers.leader_dies(drill)
     assert (outcome.answer, outcome.holds) == (brokers.HARDLY_STOPS, False)
-    assert drill.told[-1] == "article-topic-0: no other broker leads it after 15 s"
+    assert drill.reported[-1] == "article-topic-0: no other broker leads it after 15 s"
     assert outcome.facts["old_leader"] == 1 and "new_leader" not in outcome.facts
 
 
-def test_a_new_leader_that_takes_no_record_is_not_enough() -> None:
+def test_failover_does_not_hold_if_the_new_leader_accepts_no_record() -> None:
     for script in (brokers.leader_dies, brokers.busy_and_broken):
         assert not script(FakeDrill(snapshot(1), snapshot(2, WITHOUT_1))).holds
 
 
-def test_no_leader_is_killed_before_there_is_something_to_lose() -> None:
+def test_leader_is_not_killed_before_a_write_is_acknowledged() -> None:
     drill = FakeDrill(snapshot(1), *TAKES_OVER)
     drill.fake_posting.flows = False
     with pytest.raises(CliError, match="before anything was broken"):
@@ -57,7 +60,9 @@ def test_no_leader_is_killed_before_there_is_something_to_lose() -> None:
         (FakePosting(), (1, 3), brokers.NOT_NOTICED),
     ],
 )
-def test_follower_falls_behind(posting: FakePosting, isr: tuple[int, ...], answer: int | None) -> None:
+def test_follower_falls_behind_chooses_its_answer_from_delay_and_isr(
+    posting: FakePosting, isr: tuple[int, ...], answer: int | None
+) -> None:
     drill = FakeDrill(snapshot(1), snapshot(1, isr), posting=posting)
     outcome = brokers.follower_falls_behind(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.UNTIL_IT_HAS_LEFT)
@@ -73,17 +78,19 @@ def test_follower_falls_behind(posting: FakePosting, isr: tuple[int, ...], answe
         (FakePosting(waiting=5, newest_shown=float("inf")), None),
     ],
 )
-def test_no_majority(posting: FakePosting, answer: int | None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_majority_chooses_its_answer_from_refused_waiting_and_lost_posts(
+    posting: FakePosting, answer: int | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
     drill = with_playgrounds(monkeypatch, posting, {"usual"})
     outcome = brokers.no_majority(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.EVENTS_WAIT)
     assert list(outcome.facts.items())[:3] == [("minimum_3", "NOT_ENOUGH_REPLICAS"), ("minimum_2", "OK"), ("waited", 5)]
-    assert "a write with one broker down and min.insync.replicas=3: refused (NOT_ENOUGH_REPLICAS)" in drill.told
+    assert "a write with one broker down and min.insync.replicas=3: refused (NOT_ENOUGH_REPLICAS)" in drill.reported
     assert drill.done == ["kill 2", "start", "suspend 1, 2", "resume"]
 
 
 @pytest.mark.parametrize("taking", [set(), {"usual", "strict"}])
-def test_events_that_wait_do_not_show_what_the_minimum_does(taking: set[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_majority_does_not_hold_unless_min_isr_decides_the_writes(taking: set[str], monkeypatch: pytest.MonkeyPatch) -> None:
     outcome = brokers.no_majority(with_playgrounds(monkeypatch, FakePosting(waiting=5), taking))
     assert (outcome.answer, outcome.holds) == (brokers.EVENTS_WAIT, False)
 
@@ -100,19 +107,19 @@ def with_playgrounds(monkeypatch: pytest.MonkeyPatch, posting: FakePosting, taki
     ("seen", "answer"),
     [(snapshot(1, controller=None), brokers.CLUSTER_STOPS), (snapshot(1, (1, 2), controller=(2, 8)), brokers.OTHERS_ELECT)],
 )
-def test_controller_dies(seen: object, answer: int) -> None:
+def test_controller_dies_chooses_its_answer_from_the_election(seen: object, answer: int) -> None:
     drill = FakeDrill(snapshot(1), seen)  # type: ignore[arg-type]
     outcome = brokers.controller_dies(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.OTHERS_ELECT)
     assert drill.done == ["kill 3", "start"]
 
 
-def test_a_new_controller_that_changes_nothing_is_not_enough() -> None:
+def test_controller_dies_does_not_hold_if_the_isr_never_shrinks() -> None:
     outcome = brokers.controller_dies(FakeDrill(snapshot(1), snapshot(1, controller=(2, 8))))
     assert (outcome.answer, outcome.holds) == (brokers.OTHERS_ELECT, False)
 
 
-def test_the_coordinator_of_a_board_without_posts_dies(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_coordinator_dies_works_on_a_board_without_earlier_posts(monkeypatch: pytest.MonkeyPatch) -> None:
     drill = FakeDrill(snapshot(1, committed=0))
 
     def post() -> FakePosting:
@@ -123,7 +130,7 @@ def test_the_coordinator_of_a_board_without_posts_dies(monkeypatch: pytest.Monke
     assert brokers.coordinator_dies(drill).holds
 
 
-def test_controller_dies_and_the_others_restart() -> None:
+def test_controller_dies_detects_a_restart_of_the_other_brokers() -> None:
     drill = FakeDrill(snapshot(1), snapshot(1, controller=(2, 8)))
     pids = iter([1, 2, 11, 12])
     drill.pid_of = lambda name: next(pids)  # type: ignore[method-assign]
@@ -140,7 +147,9 @@ def test_controller_dies_and_the_others_restart() -> None:
         (2, 41, True, brokers.GROUP_STOPS),
     ],
 )
-def test_coordinator_dies(coordinator: int, committed: int, flows: bool, answer: int) -> None:
+def test_coordinator_dies_chooses_its_answer_from_the_committed_offsets(
+    coordinator: int, committed: int, flows: bool, answer: int
+) -> None:
     drill = FakeDrill(snapshot(1), snapshot(1, coordinator=coordinator, committed=committed))
     drill.fake_posting.flows = flows
     outcome = brokers.coordinator_dies(drill)
@@ -156,7 +165,7 @@ def test_coordinator_dies(coordinator: int, committed: int, flows: bool, answer:
         (FakePosting(refused=1), brokers.SOME_REFUSED),
     ],
 )
-def test_rolling_restart(posting: FakePosting, answer: int) -> None:
+def test_rolling_restart_chooses_its_answer_from_delay_and_refusals(posting: FakePosting, answer: int) -> None:
     drill = FakeDrill(snapshot(1), posting=posting)
     outcome = brokers.rolling_restart(drill)
     assert (outcome.answer, outcome.holds) == (answer, answer == brokers.HARDLY_NOTICED)
@@ -164,7 +173,7 @@ def test_rolling_restart(posting: FakePosting, answer: int) -> None:
 
 
 @pytest.mark.parametrize(("rate", "answer"), [(9.9, brokers.BELOW_10), (50, brokers.FROM_10_TO_50), (51, brokers.ABOVE_50)])
-def test_the_answer_to_how_many_is_a_number(rate: float, answer: int) -> None:
+def test_posting_rate_is_mapped_to_its_range(rate: float, answer: int) -> None:
     assert brokers.speed(rate) == answer
 
 

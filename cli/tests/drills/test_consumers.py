@@ -1,4 +1,4 @@
-"""Which answer follows from where a consumer continues; each is reached once."""
+"""Tests of how the drills (failure experiments) about consumers choose their multiple-choice answer from measurements."""
 
 import json
 from contextlib import nullcontext
@@ -16,7 +16,7 @@ FAST = [0.1, 0.2, 0.1, 0.3, 0.1]
 @pytest.mark.parametrize(
     ("refused", "read", "answer"), [(1, 4, consumers.REFUSED), (0, 3, consumers.NEVER_READ), (0, 4, consumers.READ_LATER)]
 )
-def test_posts_while_popular_is_stopped(refused: int, read: int, answer: int) -> None:
+def test_stopped_consumer_answer_depends_on_refused_and_read_posts(refused: int, read: int, answer: int) -> None:
     assert consumers.after_stop(taken=4, refused=refused, read=read) == answer
 
 
@@ -31,13 +31,13 @@ def test_posts_while_popular_is_stopped(refused: int, read: int, answer: int) ->
         (43, consumers.END),
     ],
 )
-def test_where_a_killed_consumer_continues(began: int, answer: int | None) -> None:
+def test_killed_consumer_answer_depends_on_the_offset_where_it_resumes(began: int, answer: int | None) -> None:
     assert consumers.after_kill(committed=40, missed=42, began=began) == answer
 
 
 @pytest.fixture
 def drill(monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
-    """Without people and processes."""
+    """A drill whose users and processes are stubs."""
     drill = FakeDrill(snapshot(1))
     for name in ("people", "tail_from", "held", "log_of"):
         monkeypatch.setattr(drill, name, lambda *_: nullcontext())
@@ -45,10 +45,10 @@ def drill(monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
 
 
 @pytest.mark.parametrize(("began", "newcomer", "holds"), [(40, 40, True), (40, 0, False), (40, 41, False), (0, 40, False)])
-def test_the_group_itself_must_have_kept_the_offset_of_every_partition(
+def test_popular_is_killed_holds_only_if_the_group_kept_every_offset(
     drill: FakeDrill, began: int, newcomer: int, holds: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """popular has read offset 39 of two partitions, and missed 40. In the first of them all is well."""
+    """In two partitions, the consumer has read offset 39 and missed 40. The first partition always resumes correctly."""
     first, second = places = [("article-topic", 0), ("article-topic", 1)]
     offsets = iter([39, 40])
     monkeypatch.setattr(drill.view, "ends", lambda topic: dict.fromkeys(places, 41))
@@ -61,7 +61,7 @@ def test_the_group_itself_must_have_kept_the_offset_of_every_partition(
 
 
 @pytest.mark.parametrize(("lag", "holds"), [(5, True), (0, False)])
-def test_what_one_group_has_read_must_wait_for_the_other(
+def test_one_group_stops_holds_only_if_the_stopped_group_has_lag(
     drill: FakeDrill, lag: int, holds: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(drill.view, "known_lag", lambda group: lag)
@@ -78,7 +78,7 @@ def test_what_one_group_has_read_must_wait_for_the_other(
         ([0.1, 0.1, 9.0, 0.1, 0.2], consumers.CONTINUES),
     ],
 )
-def test_the_effect_on_another_group(meanwhile: list[float | None], answer: int) -> None:
+def test_other_groups_answer_depends_on_its_median_delay(meanwhile: list[float | None], answer: int) -> None:
     assert consumers.effect(FAST, meanwhile) == answer
 
 
@@ -86,20 +86,20 @@ def test_the_effect_on_another_group(meanwhile: list[float | None], answer: int)
     ("shares", "refused", "answer"),
     [([1, 1, 1, 1], False, members.HELPS), ([1, 1, 0, 1], False, members.IDLES), ([1, 1, 1], True, members.REFUSED)],
 )
-def test_the_use_of_a_fourth_consumer(shares: list[int], refused: bool, answer: int) -> None:
+def test_fourth_consumer_answer_depends_on_the_assignment(shares: list[int], refused: bool, answer: int) -> None:
     assert members.use_of_last(shares, refused=refused) == answer
 
 
-def test_what_two_consumers_have_read_and_what_none_has() -> None:
+def test_compare_counts_duplicate_and_unread_records() -> None:
     assert members.compare({b"a", b"b", b"c"}, [[b"a", b"b"], [b"b"], []]) == (1, 1)
 
 
-def test_a_pause_counts_when_it_ends_after_the_join() -> None:
+def test_longest_pause_counts_only_gaps_that_end_after_the_join() -> None:
     read_at = [0.0, 5.0, 5.5, 7.5, 7.75]
     assert [members.longest_pause(read_at, began) for began in (6.0, 7.6, 8.0)] == [2.0, 0.25, 0.0]
 
 
-def test_a_log_says_where_a_consumer_began_since_then(tmp_path: Path) -> None:
+def test_process_log_gives_the_first_assigned_offsets_in_new_lines(tmp_path: Path) -> None:
     path = tmp_path / "popular-worker.log"
 
     def write(*lines: str) -> None:

@@ -1,4 +1,4 @@
-"""What a drill does to the processes of the board, and that all of it is undone."""
+"""Tests of the `Drill` toolkit with real child processes: what it suspends or stops is restored, whatever fails."""
 
 import os
 from pathlib import Path
@@ -23,12 +23,14 @@ from .fakes import FakeView, snapshot
 
 @pytest.fixture
 def drill(tmp_path: Path) -> Drill:
-    turn = DrillLock(lock=None, journal=Journal(tmp_path / "journal"), report=Report(tmp_path / "report"))  # type: ignore[arg-type]
-    return Drill(Layout(tmp_path), Terminal(), "en", turn)
+    lock = DrillLock(lock=None, journal=Journal(tmp_path / "journal"), report=Report(tmp_path / "report"))  # type: ignore[arg-type]
+    return Drill(Layout(tmp_path), Terminal(), "en", lock)
 
 
 @pytest.mark.parametrize("raises", [False, True])
-def test_suspended_brokers_continue_whatever_happens(drill: Drill, children: Children, tmp_path: Path, raises: bool) -> None:
+def test_suspended_brokers_are_resumed_even_after_an_exception(
+    drill: Drill, children: Children, tmp_path: Path, raises: bool
+) -> None:
     first, last = children["broker-1"], children["broker-3"]
     try:
         with drill.suspended(1, 3):
@@ -42,7 +44,7 @@ def test_suspended_brokers_continue_whatever_happens(drill: Drill, children: Chi
     assert not (tmp_path / "journal").exists()
 
 
-def test_a_broker_that_ends_meanwhile_does_not_keep_the_other_suspended(drill: Drill, children: Children) -> None:
+def test_broker_that_dies_while_suspended_does_not_keep_the_other_suspended(drill: Drill, children: Children) -> None:
     with drill.suspended(1, 2):
         children["broker-1"].kill()
         children["broker-1"].wait()
@@ -50,7 +52,9 @@ def test_a_broker_that_ends_meanwhile_does_not_keep_the_other_suspended(drill: D
     assert became(children["broker-2"], os.WCONTINUED)
 
 
-def test_a_full_disk_keeps_no_broker_suspended(drill: Drill, children: Children, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_brokers_are_resumed_even_if_the_journal_cannot_be_written(
+    drill: Drill, children: Children, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def fail(journal: Journal) -> None:
         raise CliError("it cannot be written")
 
@@ -64,7 +68,9 @@ def test_a_full_disk_keeps_no_broker_suspended(drill: Drill, children: Children,
     assert became(children["broker-1"], os.WCONTINUED) and became(children["broker-2"], os.WCONTINUED)
 
 
-def test_a_held_process_is_gone_and_may_start_again_afterwards(drill: Drill, children: Children, tmp_path: Path) -> None:
+def test_held_process_is_stopped_and_in_the_journal_only_during_the_block(
+    drill: Drill, children: Children, tmp_path: Path
+) -> None:
     held = []
 
     def note(name: str) -> None:
@@ -78,19 +84,21 @@ def test_a_held_process_is_gone_and_may_start_again_afterwards(drill: Drill, chi
     assert held == ["popular worker"]
 
 
-@pytest.mark.parametrize("some", [True, False])
-def test_deleting_posts_is_a_step_when_there_are_some(drill: Drill, monkeypatch: pytest.MonkeyPatch, some: bool) -> None:
+@pytest.mark.parametrize("has_posts", [True, False])
+def test_deletion_of_posts_is_reported_only_if_there_are_posts(
+    drill: Drill, monkeypatch: pytest.MonkeyPatch, has_posts: bool
+) -> None:
     done: list[str] = []
-    people = SimpleNamespace(have_posts=lambda: some, delete_posts=lambda: done.append("deleted"))
+    people = SimpleNamespace(have_posts=lambda: has_posts, delete_posts=lambda: done.append("deleted"))
     monkeypatch.setattr(drills, "People", lambda layout, count: people)
-    monkeypatch.setattr(drill, "tell", lambda text: done.append(text.en))
+    monkeypatch.setattr(drill, "report", lambda text: done.append(text.en))
     drill.delete_posts()
     drill.people()
     drill.delete_posts()
-    assert done == (["deleting the posts of the drill", "deleted"] if some else [])
+    assert done == (["deleting the posts of the drill", "deleted"] if has_posts else [])
 
 
-def test_a_process_that_does_not_run_is_named(drill: Drill, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_pid_of_raises_if_the_process_or_the_board_is_not_running(drill: Drill, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(drills, "running_state", lambda layout: State(1, 8000, processes=[ProcessState("broker-1")]))
     with pytest.raises(CliError, match="broker-1 is not running"):
         drill.pid_of("broker-1")
@@ -99,22 +107,22 @@ def test_a_process_that_does_not_run_is_named(drill: Drill, monkeypatch: pytest.
         drill.pid_of("broker-1")
 
 
-def test_a_partition_without_a_leader_is_named(drill: Drill) -> None:
-    drill.view = FakeView([snapshot(None)], drill.tell)
+def test_leader_raises_if_the_partition_has_none(drill: Drill) -> None:
+    drill.view = FakeView([snapshot(None)], drill.report)
     with pytest.raises(CliError, match=f"it is not so that {drills.TOPIC}-0 has a leader"):
         drill.leader()
 
 
 @pytest.mark.parametrize(("leader", "controller", "follower"), [(1, 2, 3), (1, 1, 2), (2, 3, 1)])
 def test_a_follower_is_neither_leader_nor_controller(drill: Drill, leader: int, controller: int, follower: int) -> None:
-    """Looks that lack one of the two do not count."""
+    """Snapshots without a leader or without a controller are skipped."""
     unknown = (Cluster(), snapshot(leader, controller=None), snapshot(None, controller=(controller, 1)))
-    drill.view = FakeView([*unknown, snapshot(leader, controller=(controller, 1))], drill.tell)
+    drill.view = FakeView([*unknown, snapshot(leader, controller=(controller, 1))], drill.report)
     assert drill.follower() == follower
 
 
-def test_a_broker_is_back_when_another_process_is_in_the_isr(drill: Drill, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The controller may notice late that the old one has ended."""
+def test_restart_waits_for_a_new_process_that_is_in_the_isr(drill: Drill, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The controller may notice late that the old process has ended."""
     monkeypatch.setattr(drill, "end", lambda name, number: None)
     states = [("ready", 1), ("ready", 1), ("restarting", None), ("starting", 2), ("ready", 2), ("ready", 2)]
 
@@ -122,7 +130,7 @@ def test_a_broker_is_back_when_another_process_is_in_the_isr(drill: Drill, monke
         return ProcessState(name, *(states.pop(0) if len(states) > 1 else states[0]))
 
     monkeypatch.setattr(drill, "process", process)
-    drill.view = FakeView([snapshot(1), snapshot(1), snapshot(1), snapshot(1, (1, 3)), snapshot(2)], drill.tell)
+    drill.view = FakeView([snapshot(1), snapshot(1), snapshot(1), snapshot(1, (1, 3)), snapshot(2)], drill.report)
     drill.restart(2)
     assert states == [("ready", 2)]
     with pytest.raises(CliError, match="broker-2 has restarted and is in the ISR"):

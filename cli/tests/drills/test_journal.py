@@ -1,4 +1,4 @@
-"""Only processes that a drill has suspended are continued, also by others than the drill."""
+"""Tests of the journal in which a drill records the processes that it has suspended, so that others can resume them."""
 
 import os
 import shutil
@@ -22,7 +22,7 @@ def child() -> Iterator["subprocess.Popen[bytes]"]:
         process.kill()
 
 
-def test_without_changes_there_is_no_file(tmp_path: Path, child: "subprocess.Popen[bytes]") -> None:
+def test_journal_file_is_removed_when_all_changes_are_undone(tmp_path: Path, child: "subprocess.Popen[bytes]") -> None:
     path = tmp_path / "changes.json"
     own = Journal(path)
     own.suspend(child.pid)
@@ -36,7 +36,7 @@ def test_without_changes_there_is_no_file(tmp_path: Path, child: "subprocess.Pop
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_later_process_with_the_same_id_is_left_alone(
+def test_restore_ignores_a_process_that_reuses_the_pid(
     tmp_path: Path, child: "subprocess.Popen[bytes]", monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = tmp_path / "changes.json"
@@ -63,14 +63,14 @@ def test_a_copy_of_the_directory_leaves_the_processes_of_the_original_alone(
     assert became(child, os.WCONTINUED)
 
 
-def test_what_cannot_be_written_down_is_not_changed(tmp_path: Path, child: "subprocess.Popen[bytes]") -> None:
+def test_process_is_not_suspended_if_the_journal_cannot_be_written(tmp_path: Path, child: "subprocess.Popen[bytes]") -> None:
     own = Journal(tmp_path / "no such directory" / "changes.json")
     with pytest.raises(CliError, match=r"changes.json cannot be written: No such file"):
         own.suspend(child.pid)
     assert os.waitid(os.P_PID, child.pid, os.WSTOPPED | os.WNOHANG) is None
 
 
-def test_a_damaged_file_holds_nothing(tmp_path: Path) -> None:
+def test_damaged_journal_counts_as_empty(tmp_path: Path) -> None:
     path = tmp_path / "changes.json"
     path.write_text('{"suspended": {"1')
     assert journal.held(path) == frozenset()

@@ -1,4 +1,4 @@
-"""The order in which brokers become Apache Kafka and come back, and which answer follows."""
+"""Tests of the drills that migrate the brokers to Apache Kafka and back, with fake restarts: order, rollback and answer."""
 
 import subprocess
 from pathlib import Path
@@ -18,12 +18,12 @@ ORDER = (3, 1, 2)
 
 @pytest.fixture
 def drill(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeDrill:
-    """Each broker has a file, and has moved as soon as it is restarted."""
+    """A drill on three brokers with one segment each. A broker counts as migrated as soon as it is restarted."""
 
     def left(drill: Drill, *options: str) -> list[int]:
         kafka = apache_kafka.chosen(drill.layout.data)
         moved = kafka.brokers if kafka is not None else ()
-        return [one for one in ORDER if (one in moved) == ("--back" in options)]
+        return [broker for broker in ORDER if (broker in moved) == ("--back" in options)]
 
     for broker in ORDER:
         directory = tmp_path / f"broker-{broker}" / "article-topic-0"
@@ -56,7 +56,7 @@ def test_brokers_move_in_the_order_of_the_check_and_come_back(drill: FakeDrill, 
         migration.move_back(drill)
 
 
-def test_a_move_that_was_interrupted_continues(drill: FakeDrill) -> None:
+def test_interrupted_migration_resumes_with_the_remaining_brokers(drill: FakeDrill) -> None:
     ApacheKafka("java", "/elsewhere", (3,)).save(drill.layout.data)
     migration.move_to_kafka(drill)
     assert drill.done == ["restart 1", "restart 2"]
@@ -66,7 +66,7 @@ def test_a_move_that_was_interrupted_continues(drill: FakeDrill) -> None:
     ("stopped", "copied", "answer"),
     [(True, False, migration.BOARD_STOPS), (False, True, migration.FILES_ARE_COPIED), (False, False, migration.SAME_FILES)],
 )
-def test_what_a_move_takes(stopped: bool, copied: bool, answer: int) -> None:
+def test_answer_depends_on_downtime_and_copied_files(stopped: bool, copied: bool, answer: int) -> None:
     assert migration.after_move(stopped=stopped, copied=copied) == answer
 
 
@@ -82,7 +82,7 @@ def test_the_board_has_stopped_if_a_post_waited_longer_than_its_own_move(
     assert migration.move_to_kafka(drill).answer == answer
 
 
-def test_a_copied_file_is_seen(drill: FakeDrill, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_replaced_segment_file_is_detected_as_copied(drill: FakeDrill, monkeypatch: pytest.MonkeyPatch) -> None:
     segment = drill.layout.data / "broker-1" / "article-topic-0" / "00.log"
 
     def copy(broker_id: int, seconds: float) -> None:
@@ -95,7 +95,7 @@ def test_a_copied_file_is_seen(drill: FakeDrill, monkeypatch: pytest.MonkeyPatch
 
 
 @pytest.mark.parametrize("problem", [CliError("it does not start"), KeyboardInterrupt()])
-def test_a_broker_that_does_not_come_back_is_what_it_was(
+def test_failed_restart_rolls_the_brokers_assignment_back(
     drill: FakeDrill, monkeypatch: pytest.MonkeyPatch, problem: BaseException
 ) -> None:
     def fail(broker_id: int, seconds: float) -> None:
@@ -108,7 +108,7 @@ def test_a_broker_that_does_not_come_back_is_what_it_was(
     assert moved(drill) == ()
 
 
-def test_what_stands_in_the_way_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_check_retries_and_then_reports_what_blocks_the_migration(monkeypatch: pytest.MonkeyPatch) -> None:
     drill = FakeDrill(snapshot(1))
     behind = (1, "fix first: node 2 is not running\n")
     answers = iter([behind, (0, "cluster x\norder: 1, 3, 2 (…)\n"), (0, "done: every node is tinykraft\n"), behind])

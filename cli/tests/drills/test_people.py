@@ -1,4 +1,4 @@
-"""What the drills have written is deleted, and nothing else."""
+"""Tests that the drills' simulated users delete their own posts afterwards, and nobody else's."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,7 +10,7 @@ from board_cli.drills.people import People
 
 
 class FakeBoard:
-    """The posts of two of the drills' people, and one of somebody else."""
+    """Lists the posts of two simulated users (7 and 8), and one of a real member (5)."""
 
     def __init__(self) -> None:
         self.deleted: list[tuple[str, str]] = []
@@ -24,19 +24,19 @@ class FakeBoard:
         self.deleted.append((article_id, writer_id))
 
 
-def test_posts_of_all_drills_are_deleted_within_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_the_drills_posts_are_deleted_and_within_a_time_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     board = FakeBoard()
     monkeypatch.setattr(people, "log_in", lambda layout, *names, sample: dict(zip("7801234", names, strict=False)))
     monkeypatch.setattr(people, "ensure_board", lambda *_: "9")
     monkeypatch.setattr(People, "open", lambda self: board)
-    one = People(Layout(Path("/data")), 1)
-    assert one.ids == ("7",)
-    assert one.have_posts()
-    one.delete_posts()
+    users = People(Layout(Path("/data")), 1)
+    assert users.ids == ("7",)
+    assert users.have_posts()
+    users.delete_posts()
     assert board.deleted == [("14", "7"), ("12", "8"), ("11", "7")]
     board.deleted.clear()
     monkeypatch.setattr(people, "DELETE_SECONDS", -1.0)
-    one.delete_posts()
+    users.delete_posts()
     assert board.deleted == []
     monkeypatch.setattr(board, "pages", lambda *_, board_id: iter([{"id": "13", "writer_id": "5"}]))
-    assert not one.have_posts()
+    assert not users.have_posts()

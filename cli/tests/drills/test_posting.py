@@ -1,4 +1,4 @@
-"""Every post is counted, and looked for in the list that shows it."""
+"""Tests of `Posting`, which posts in threads during a drill and measures when each post appears, against fake services."""
 
 import time
 from collections.abc import Iterator
@@ -23,7 +23,7 @@ def posting(people: FakePeople, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pos
         yield posting
 
 
-def test_every_post_is_counted_and_looked_for_in_the_list(people: FakePeople, posting: Posting) -> None:
+def test_posts_are_counted_and_their_delay_is_measured(people: FakePeople, posting: Posting) -> None:
     wait_until(lambda: people.asked > 10, "posts")
     began, asked = time.monotonic(), people.asked
     # The first of them may have begun before, and every other one is refused.
@@ -42,7 +42,7 @@ def test_every_post_is_counted_and_looked_for_in_the_list(people: FakePeople, po
 
 
 @pytest.mark.parametrize("silent", [False, True])
-def test_posts_that_are_never_shown_are_lost(people: FakePeople, posting: Posting, silent: bool) -> None:
+def test_posts_that_never_appear_count_as_lost(people: FakePeople, posting: Posting, silent: bool) -> None:
     people.silent = silent
     wait_until(lambda: len(people.taken) > 1, "posts")
     assert not posting.wait_for_next(0)

@@ -1,4 +1,4 @@
-"""Which answer follows from the writes to the playground; each is reached once."""
+"""Tests of how the drills (experiments) about producers choose their multiple-choice answer, with fake writers."""
 
 from pathlib import Path
 
@@ -14,7 +14,7 @@ from .fakes import FakeDrill, snapshot
     ("with_one", "with_all", "answer"),
     [(None, None, producers.CANNOT_WRITE), (None, 0.1, producers.NEEDS_ALL_ADDRESSES), (0.1, 0.1, producers.CAN_WRITE)],
 )
-def test_a_client_with_one_address(with_one: float | None, with_all: float | None, answer: int) -> None:
+def test_one_address_answer_depends_on_which_writes_succeed(with_one: float | None, with_all: float | None, answer: int) -> None:
     assert producers.reach(with_one, with_all) == answer
 
 
@@ -27,12 +27,14 @@ def test_a_client_with_one_address(with_one: float | None, with_all: float | Non
         ({"0": None, "1": None, "all": None}, None),
     ],
 )
-def test_who_is_answered_at_once(took: dict[str, float | None], answer: int | None) -> None:
+def test_acks_answer_depends_on_which_settings_respond_quickly(took: dict[str, float | None], answer: int | None) -> None:
     assert producers.answered_at_once(took) == answer
 
 
 @pytest.mark.parametrize(("seconds", "answer"), [(0.1, producers.ALL_AT_ONCE), (8.2, producers.WITHOUT_FOLLOWERS)])
-def test_what_a_write_waited_for_comes_before_its_answer(seconds: float, answer: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_isr_change_is_reported_before_the_acknowledgement_that_waited_for_it(
+    seconds: float, answer: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     class Writer:
         """Only acks=all takes this long."""
 
@@ -47,17 +49,17 @@ def test_what_a_write_waited_for_comes_before_its_answer(seconds: float, answer:
     topics = ("playground", OFFSETS_TOPIC)
     drill = FakeDrill(snapshot(1, topics=topics), snapshot(1, topics=topics), snapshot(1, (1, 3), topics=topics))
     assert producers.acks(drill).answer == answer
-    assert {"acks=0: does not wait for an answer", "acks=1: answered after 0.000 s"} < set(drill.told)
-    told = [one for one in drill.told if "acks=all" in one or "ISR" in one]
+    assert {"acks=0: does not wait for an answer", "acks=1: answered after 0.000 s"} < set(drill.reported)
+    reported = [line for line in drill.reported if "acks=all" in line or "ISR" in line]
     waited = ["broker 2 left the ISR (watched partitions: 2)"] if answer == producers.WITHOUT_FOLLOWERS else []
-    assert told == [*waited, f"acks=all: answered after {seconds:.3f} s"]
+    assert reported == [*waited, f"acks=all: answered after {seconds:.3f} s"]
     assert not producers.acks(FakeDrill(snapshot(1, topics=topics))).holds, "the follower has never left the ISR"
 
 
 @pytest.mark.parametrize(
     ("having", "answer"), [((2,), producers.ON_ONE), ((1, 3), producers.ON_TWO), ((1, 2, 3), producers.ON_THREE)]
 )
-def test_copies_are_looked_for_in_the_files(
+def test_three_copies_counts_the_brokers_whose_segment_has_the_record(
     having: tuple[int, ...], answer: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class Writer:
@@ -81,6 +83,6 @@ def test_copies_are_looked_for_in_the_files(
     assert outcome.facts == {"copies": len(having), "brokers": ", ".join(map(str, having))}
 
 
-def test_a_record_that_is_nowhere_is_an_error() -> None:
+def test_record_in_no_segment_raises_an_error() -> None:
     with pytest.raises(CliError, match="no broker has it"):
         producers.copies(0)

@@ -1,4 +1,4 @@
-"""Which answer follows from the records that were found; each is reached once."""
+"""Tests of how the drills (experiments) about records choose their multiple-choice answer from the records they find."""
 
 import json
 import os
@@ -21,16 +21,18 @@ from .fakes import FakeDrill, record, snapshot
         (False, False, True, records.READ_EVENT),
     ],
 )
-def test_how_popular_learned_of_a_post(called: bool, reads_database: bool, has_read_event: bool, answer: int) -> None:
+def test_one_post_answer_depends_on_how_the_consumer_learned_of_it(
+    called: bool, reads_database: bool, has_read_event: bool, answer: int
+) -> None:
     assert records.way_of_learning(called=called, reads_database=reads_database, has_read_event=has_read_event) == answer
 
 
-def test_not_having_learned_of_it_is_no_answer() -> None:
+def test_one_post_raises_if_the_consumer_never_learned_of_it() -> None:
     with pytest.raises(CliError, match="popular did not learn of the post within 20 s"):
         records.way_of_learning(called=False, reads_database=False, has_read_event=False)
 
 
-def test_an_open_file_of_another_service_is_seen(tmp_path: Path) -> None:
+def test_has_open_detects_an_open_file_in_the_directory(tmp_path: Path) -> None:
     (tmp_path / "article").mkdir()
     with (tmp_path / "article" / "db.sqlite3").open("w"):
         assert records.has_open(os.getpid(), tmp_path / "article")
@@ -45,7 +47,7 @@ def test_an_open_file_of_another_service_is_seen(tmp_path: Path) -> None:
         ({"article-topic", "comment-topic"}, records.BOTH_GROW),
     ],
 )
-def test_which_topic_grows_by_a_comment(topics: set[str], answer: int) -> None:
+def test_one_comment_answer_depends_on_which_topics_grew(topics: set[str], answer: int) -> None:
     assert records.grown(topics) == answer
 
 
@@ -62,8 +64,8 @@ def test_a_comment_that_is_in_no_topic_is_an_error() -> None:
         ({"a": (0,), "b": (2,)}, records.SPREAD),
     ],
 )
-def test_where_posts_are(partitions: dict[str, tuple[int, ...]], answer: int) -> None:
-    found = [record(key, partition=one) for key, several in partitions.items() for one in several]
+def test_six_posts_answer_depends_on_the_partitions_of_the_records(partitions: dict[str, tuple[int, ...]], answer: int) -> None:
+    found = [record(key, partition=number) for key, several in partitions.items() for number in several]
     assert records.placement(partitions.keys(), found) == answer
     with pytest.raises(CliError, match="not all posts reached article-topic"):
         records.placement({*partitions, "missing"}, found)
@@ -80,16 +82,16 @@ WRITTEN = [("a", 1), ("b", 1), ("a", 2), ("b", 2)]
         ([("a", 1), ("a", 2), ("b", 2), ("b", 1)], records.NO_ORDER),
     ],
 )
-def test_in_which_order_likes_are_read(read: list[tuple[str, int]], answer: int) -> None:
+def test_likes_answer_depends_on_the_order_in_which_they_are_read(read: list[tuple[str, int]], answer: int) -> None:
     assert records.order_of(WRITTEN, read) == answer
     with pytest.raises(CliError, match="4 likes were written, and 3 read"):
         records.order_of(WRITTEN, read[1:])
 
 
-def test_the_order_in_which_likes_were_read_is_a_fact(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The people like in turn; the log has the partition of the second post first."""
+def test_likes_in_turn_reports_the_written_and_the_read_order(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The users like two posts alternately, and the consumer reads the second post's partition first."""
     people = SimpleNamespace(ids="12345", post=None, board=SimpleNamespace(like=lambda *_, liked: None))
-    found = [record(key, value=json.dumps({"data": {"like_count": one}}).encode()) for key in "yx" for one in range(1, 6)]
+    found = [record(key, value=json.dumps({"data": {"like_count": count}}).encode()) for key in "yx" for count in range(1, 6)]
     drill = FakeDrill(snapshot(1))
     tail = nullcontext(SimpleNamespace(of=lambda keys, count: found))
     for name, value in {"people": people, "tail": tail, "tail_from": tail}.items():
@@ -99,7 +101,7 @@ def test_the_order_in_which_likes_were_read_is_a_fact(monkeypatch: pytest.Monkey
         "order_written": "A1 B1 A2 B2 A3 B3 A4 B4 A5 B5",
         "order": "B1 B2 B3 B4 B5 A1 A2 A3 A4 A5",
     }
-    found.sort(key=lambda one: (one.value, one.key))
+    found.sort(key=lambda like: (like.value, like.key))
     by_chance = records.likes_in_turn(drill)
     assert (by_chance.answer, by_chance.holds) == (records.ALL_IN_ORDER, True)
 
@@ -116,5 +118,5 @@ CREATED, CHANGED, DELETED = (record("a", offset, value=value) for offset, value 
         ([record("a", 5, value=b"other"), record("a", 6, value=b"gone")], records.RECORDS_MOVE_UP),
     ],
 )
-def test_what_is_at_the_offset_of_a_deleted_post(now: list[records.Record], answer: int) -> None:
+def test_deleted_post_answer_depends_on_the_record_at_its_offset(now: list[records.Record], answer: int) -> None:
     assert records.after_deletion(CREATED, CHANGED, now) == answer

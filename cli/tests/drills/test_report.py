@@ -1,4 +1,4 @@
-"""The report of a run: read while it is written, bounded, and replaced by the next."""
+"""Tests of a drill's report file: it can be read while it is written, has a size limit, and is replaced by the next run."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from board_lessons.text import Text
 STEP = Text("{count}개", "{count} posts")
 
 
-def test_a_run_is_read_line_by_line(tmp_path: Path) -> None:
+def test_report_is_readable_while_it_is_written_and_replaced_by_the_next_run(tmp_path: Path) -> None:
     path = tmp_path / "run.jsonl"
     assert report.read(path) is None
     report.begin(path, "acks", by="minji", replicas=1)
@@ -31,7 +31,7 @@ def test_a_run_is_read_line_by_line(tmp_path: Path) -> None:
     assert later.steps == []
 
 
-def test_it_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_steps_and_length_of_the_problem_are_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(report, "STEPS_MAX", 2)
     path = tmp_path / "run.jsonl"
     report.begin(path, "acks", by="", replicas=3)
@@ -45,7 +45,7 @@ def test_it_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert (run.state, run.problem) == ("failed", "x" * PROBLEM_CHARACTERS_MAX)
 
 
-def test_a_full_disk_does_not_keep_the_drill_from_restoring(tmp_path: Path) -> None:
+def test_write_error_in_the_report_is_ignored(tmp_path: Path) -> None:
     Report(tmp_path / "no such directory" / "run.jsonl").step(STEP, count=1)
 
 

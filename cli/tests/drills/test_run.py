@@ -1,4 +1,4 @@
-"""A drill begins and ends with a whole cluster."""
+"""Tests that running a drill (failure experiment) waits for a healthy cluster before and after, and reports failures."""
 
 import pytest
 from board_cli.clients.api import NoResponse, Refused
@@ -14,22 +14,22 @@ BROKEN = snapshot(1, (1, 2))
 
 @pytest.fixture(autouse=True)
 def script(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It breaks something."""
+    """Replace the drill `acks` by one that checks that the cluster is healthy, and reports one step."""
 
     def break_it(drill: Drill) -> Outcome:
         assert drill.view.snapshot() == snapshot(1)
-        drill.tell(run.texts.RATE, rate=1.0)
+        drill.report(run.texts.RATE, rate=1.0)
         return Outcome(1, True)
 
     monkeypatch.setitem(run.SCRIPTS, "acks", break_it)
     monkeypatch.setattr("board_cli.drills.view.GROUPS", ("read-view",))
 
 
-def test_everything_is_waited_for_before_and_after() -> None:
+def test_cluster_is_in_sync_before_and_after_the_drill() -> None:
     drill = FakeDrill(BROKEN, snapshot(1), snapshot(1), BROKEN, snapshot(1))
     assert run.measure("acks", drill) == Outcome(1, True)
     assert drill.done == ["delete the posts"]
-    assert drill.told == [
+    assert drill.reported == [
         "broker 3 is back in the ISR (watched partitions: 2)",
         run.texts.RATE.of("en", rate=1.0),
         "broker 3 left the ISR (watched partitions: 2)",
@@ -38,7 +38,7 @@ def test_everything_is_waited_for_before_and_after() -> None:
     ]
 
 
-def test_what_does_not_come_back_is_an_error() -> None:
+def test_cluster_that_does_not_recover_raises_an_error() -> None:
     with pytest.raises(CliError, match="it is not so that every replica is in the ISR"):
         run.measure("acks", FakeDrill(snapshot(1), snapshot(1), BROKEN))
 
@@ -51,7 +51,7 @@ def test_what_does_not_come_back_is_an_error() -> None:
         (NoResponse("POST /v1/articles"), "it could not be measured: POST /v1/articles"),
     ],
 )
-def test_what_cannot_be_measured_is_an_error(error: Exception, message: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_kafka_and_http_errors_become_cli_errors(error: Exception, message: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(drill: Drill) -> Outcome:
         raise error
 

@@ -1,4 +1,4 @@
-"""Which answer follows from the steps that two workers have printed."""
+"""Tests of how the drill that kills a Celery worker chooses its multiple-choice answer from the steps that were printed."""
 
 import pytest
 from board_cli.drills import tasks
@@ -16,7 +16,9 @@ from board_cli.drills.tasks import Step
         ((), 1, None, False),
     ],
 )
-def test_what_became_of_the_task(after: tuple[int, ...], left: int, answer: int | None, holds: bool) -> None:
+def test_answer_depends_on_the_step_at_which_the_second_worker_begins(
+    after: tuple[int, ...], left: int, answer: int | None, holds: bool
+) -> None:
     seen = [Step("killed", 1, 1, 9.0), *(Step("other", number, 2, 10.25) for number in after)]
     outcome = tasks.judge(seen, "killed", 10.0, last=3, left=left)
     assert (outcome.answer, outcome.holds, outcome.facts.get("takeover_ms")) == (answer, holds, 250 if after else None)

@@ -1,4 +1,4 @@
-"""The drill about transactions: what counts as its sentence, and that it leaves nothing open."""
+"""Tests of the drill that kills a transactional producer: how it judges what consumers read, and its cleanup."""
 
 import asyncio
 from dataclasses import replace
@@ -28,14 +28,16 @@ ENDED = Seen(19, 19, tuple("ABCxABC"), tuple("xABC"))
         (replace(OPEN, committed=("x",)), ENDED, EACH_ONCE, False),
     ],
 )
-def test_the_sentence_holds_only_when_both_moments_agree(while_open: Seen, in_the_end: Seen, answer: int, holds: bool) -> None:
+def test_statement_holds_only_if_the_open_and_the_final_state_are_right(
+    while_open: Seen, in_the_end: Seen, answer: int, holds: bool
+) -> None:
     outcome = judge(10, while_open, in_the_end)
     assert (outcome.answer, outcome.holds) == (answer, holds)
 
 
 @pytest.mark.soak
-def test_a_drill_that_is_ended_leaves_no_transaction_open(kafka_broker: BrokerProcess) -> None:
-    def tell(text: object, **values: object) -> None:
+def test_interrupted_drill_leaves_no_transaction_open(kafka_broker: BrokerProcess) -> None:
+    def report(text: object, **values: object) -> None:
         if text is texts.PLAIN_WRITTEN:
             raise SystemExit
 
@@ -44,7 +46,7 @@ def test_a_drill_that_is_ended_leaves_no_transaction_open(kafka_broker: BrokerPr
         return found.last_stable, found.log_end
 
     layout = SimpleNamespace(bootstrap_servers=kafka_broker.bootstrap_servers, client_file=lambda: "")
-    drill: Any = SimpleNamespace(layout=layout, tell=tell)
+    drill: Any = SimpleNamespace(layout=layout, report=report)
     with pytest.raises(SystemExit):
         worker_dies(drill)
     # Three orders, the other record and the marker.

@@ -1,4 +1,4 @@
-"""What the hook before an upgrade decides. tests/kubernetes scales real brokers."""
+"""Tests of the Helm hook that empties surplus brokers before an upgrade, with a fake cluster. tests/kubernetes uses real ones."""
 
 from pathlib import Path
 
@@ -20,7 +20,7 @@ def commands_to_keep_three(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, po
 
 
 def test_surplus_brokers_are_cordoned_first_and_emptied_even_if_they_are_down(monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = Cluster(brokers={one: Broker(one, "broker", 9092, fenced=one == 3) for one in range(5)})
+    cluster = Cluster(brokers={node: Broker(node, "broker", 9092, fenced=node == 3) for node in range(5)})
     assert commands_to_keep_three(monkeypatch, cluster, pods=5) == [
         "configs --alter --entity-type=brokers --entity-name=4 --add-config=cordoned.log.dirs=*",
         "decommission 3",

@@ -1,4 +1,4 @@
-"""The setup and the hook before an upgrade stop at an external Valkey that evicts."""
+"""Tests that the Helm chart's setup Job and pre-upgrade hook reject an external Valkey that evicts keys."""
 
 from argparse import Namespace
 from collections.abc import Callable
@@ -13,7 +13,7 @@ from peers.valkey import valkey
 
 @pytest.mark.full
 @pytest.mark.parametrize("step", [setup, pytest.param(before_upgrade, marks=pytest.mark.soak)])
-def test_a_valkey_that_evicts_stops_the_step(
+def test_external_valkey_with_an_eviction_policy_fails_the_step(
     step: Callable[..., None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     with valkey(tmp_path, {"maxmemory-policy": "allkeys-lru"}) as server:

@@ -1,4 +1,4 @@
-"""One process: started, ready, ended, and what its log says."""
+"""Tests of `Child`, the supervisor's handle on one process, with small real programs: start, readiness, signals and log."""
 
 import os
 import signal
@@ -19,7 +19,7 @@ def child_of(tmp_path: Path, code: str, ready_url: str | None = None, port: int 
     return Child(ProcessSpec("web", command, tmp_path / "work", {"WORD": "hello"}, 0, port, ready_url), tmp_path / "web.log")
 
 
-def test_it_runs_in_its_directory_with_its_environment_alone(tmp_path: Path) -> None:
+def test_child_runs_in_its_directory_with_only_its_own_environment(tmp_path: Path) -> None:
     child = child_of(tmp_path, "import os; print(os.getcwd(), dict(os.environ).get('WORD'), 'HOME' in os.environ)")
     assert child.end_of() is None
     child.start()
@@ -28,7 +28,7 @@ def test_it_runs_in_its_directory_with_its_environment_alone(tmp_path: Path) -> 
     assert child.end_of() == "exit status 0"
 
 
-def test_where_the_kernel_has_no_prctl_it_runs_as_well(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_child_starts_on_a_system_without_prctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ctypes.CDLL", lambda name: object())
     child = child_of(tmp_path, "print('hello')")
     child.start()
@@ -36,7 +36,7 @@ def test_where_the_kernel_has_no_prctl_it_runs_as_well(tmp_path: Path, monkeypat
     assert (child.end_of(), child.log_path.read_text()) == ("exit status 0", "hello\n")
 
 
-def test_without_a_url_it_is_ready_when_its_port_answers(tmp_path: Path) -> None:
+def test_child_without_a_url_is_ready_when_its_port_is_open(tmp_path: Path) -> None:
     port = free_ports(1)[0]
     code = "import socket, sys\ns = socket.create_server(('127.0.0.1', int(sys.argv[1])))\nwhile True: s.accept()[0].close()"
     child = child_of(tmp_path, code, port=port)
@@ -51,7 +51,7 @@ def test_without_a_url_it_is_ready_when_its_port_answers(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize(("status", "ready"), [(200, True), (503, False)])
-def test_with_a_url_its_status_decides(tmp_path: Path, status: int, ready: bool) -> None:
+def test_child_with_a_url_is_ready_only_on_a_success_status(tmp_path: Path, status: int, ready: bool) -> None:
     port = free_ports(1)[0]
     code = f"""
 import http.server, sys
@@ -71,7 +71,7 @@ http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
         wait_until(child.end_of, "its end")
 
 
-def test_an_answer_that_is_no_http_is_not_ready(tmp_path: Path) -> None:
+def test_response_that_is_not_http_counts_as_not_ready(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
 
@@ -87,8 +87,7 @@ def test_an_answer_that_is_no_http_is_not_ready(tmp_path: Path) -> None:
         thread.join()
 
 
-def test_a_signal_reaches_what_it_started(tmp_path: Path) -> None:
-    """A child and its own children are one group."""
+def test_signal_reaches_the_childs_whole_process_group(tmp_path: Path) -> None:
     code = "import subprocess, sys\np = subprocess.Popen(['sleep', '1000'])\nprint(p.pid, flush=True)\np.wait()"
     child = child_of(tmp_path, code)
     child.spec.env["PATH"] = os.environ["PATH"]
@@ -103,14 +102,14 @@ def test_a_signal_reaches_what_it_started(tmp_path: Path) -> None:
     )
 
 
-def test_the_end_of_a_log_is_short_and_indented(tmp_path: Path) -> None:
+def test_log_tail_is_limited_and_indented(tmp_path: Path) -> None:
     child = child_of(tmp_path, "")
     assert child.log_tail() == ""
     child.log_path.write_bytes(b"\xff" * 100_000 + b"\n" + b"".join(b"line %d\n" % number for number in range(100)))
     assert child.log_tail().splitlines() == [f"    line {number}" for number in range(100 - LOG_TAIL_LINES, 100)]
 
 
-def test_the_end_of_a_log_holds_nothing_of_earlier_starts(tmp_path: Path) -> None:
+def test_log_tail_has_no_lines_of_earlier_starts(tmp_path: Path) -> None:
     child = child_of(tmp_path, "print('new')")
     child.log_path.write_text("old\n")
     child.start()
@@ -118,7 +117,7 @@ def test_the_end_of_a_log_holds_nothing_of_earlier_starts(tmp_path: Path) -> Non
     assert child.log_tail() == "    new"
 
 
-def test_a_program_that_does_not_exist_is_an_error_at_once(tmp_path: Path) -> None:
+def test_missing_program_raises_at_start(tmp_path: Path) -> None:
     child = Child(ProcessSpec("web", ("/no/such/program",), tmp_path, {}, 0, 1), tmp_path / "web.log")
     with pytest.raises(FileNotFoundError, match="/no/such/program"):
         child.start()

@@ -1,4 +1,4 @@
-"""Copies of fork servers: like programs in all that the board relies on, and started whatever becomes of a server."""
+"""Tests of the fork servers with real processes: a forked process behaves like a new program, and survives a server failure."""
 
 import json
 import os
@@ -23,7 +23,7 @@ from waiting import wait_until
 
 from ..supervisor.supervised import is_alive
 
-# Python has not loaded the first when it starts. The second makes room for a command line.
+# Python does not import the first by itself. The second only pads the server's command line.
 PRELOADED = ("colorsys", "not_installed" * 40)
 SELF_PORTRAIT = """
 import json, os, random, signal, sys
@@ -38,13 +38,13 @@ SLEEPER = "import time\nprint('up', flush=True)\ntime.sleep(600)"
 
 
 class Family:
-    """Children of this process, from one `Forks`."""
+    """Starts children of this process from one `Forks`. `portrait` runs one to its end, and parses the JSON that it prints."""
 
     def __init__(self, data: Path) -> None:
         self.layout = Layout(data)
         self.layout.log_directory.mkdir()
-        self.said: list[str] = []
-        self.forks = Forks(self.layout, lambda: None, self.said.append, (*PRELOADED, "random"))
+        self.output: list[str] = []
+        self.forks = Forks(self.layout, lambda: None, self.output.append, (*PRELOADED, "random"))
         self.children: list[Child] = []
 
     def spec(self, code: str) -> ProcessSpec:
@@ -76,13 +76,13 @@ def family(tmp_path: Path) -> Iterator[Family]:
         yield made
 
 
-def test_a_copy_is_like_a_program_that_has_imported_the_modules(family: Family) -> None:
+def test_forked_process_is_like_a_new_program_that_has_imported_the_modules(family: Family) -> None:
     spec = family.spec(SELF_PORTRAIT)
-    program, one, other = family.portrait(replace(spec, forked=False)), family.portrait(spec), family.portrait(spec)
-    assert ["colorsys" in found.pop("modules") for found in (program, one, other)] == [False, True, True]
-    assert len({found.pop("random") for found in (program, one, other)}) == 3
-    assert program == one == other
-    assert (one["parent"], one["leads"], one["word"], one["home"]) == (os.getpid(), True, "hello", None)
+    program, first, second = family.portrait(replace(spec, forked=False)), family.portrait(spec), family.portrait(spec)
+    assert ["colorsys" in found.pop("modules") for found in (program, first, second)] == [False, True, True]
+    assert len({found.pop("random") for found in (program, first, second)}) == 3
+    assert program == first == second
+    assert (first["parent"], first["leads"], first["word"], first["home"]) == (os.getpid(), True, "hello", None)
 
 
 @pytest.mark.full
@@ -94,7 +94,9 @@ def test_a_copy_is_like_a_program_that_has_imported_the_modules(family: Family) 
         ("import os\nprint('last', flush=True)\nos.kill(os.getpid(), 9)", "killed by SIGKILL", "last"),
     ],
 )
-def test_its_end_is_known(family: Family, code: str, end: str, last_line: str) -> None:
+def test_exit_status_and_last_output_of_a_forked_process_are_reported(
+    family: Family, code: str, end: str, last_line: str
+) -> None:
     child = family.start(family.spec(code))
     wait_until(child.end_of, "its end")
     assert isinstance(child.process, Forked)
@@ -102,14 +104,14 @@ def test_its_end_is_known(family: Family, code: str, end: str, last_line: str) -
 
 
 @pytest.mark.full
-def test_copies_outlive_their_server_and_the_next_gets_a_new_one(family: Family) -> None:
+def test_forked_processes_survive_their_server_which_is_then_restarted(family: Family) -> None:
     first, server = family.start(family.spec(SLEEPER)), family.forks.pid
     assert server is not None
     os.kill(server, signal.SIGKILL)
     wait_until(lambda: family.forks.pid is None, "the server's end")
     second = family.start(first.spec)
     assert isinstance(second.process, Forked) and family.forks.pid not in (None, server)
-    assert (first.end_of(), family.said) == (None, [])
+    assert (first.end_of(), family.output) == (None, [])
     first.signal(signal.SIGTERM)
     assert first.ends_within(60) and first.end_of() == "killed by SIGTERM"
     assert not second.ends_within(0.05) and second.end_of() == "killed by SIGKILL"
@@ -121,43 +123,43 @@ def test_a_server_that_hangs_is_replaced(family: Family, monkeypatch: pytest.Mon
     family.portrait(spec)
     assert family.forks.pid is not None
     os.kill(family.forks.pid, signal.SIGSTOP)
-    monkeypatch.setattr(forks_module, "COPY_SECONDS", 0.05)
+    monkeypatch.setattr(forks_module, "FORK_SECONDS", 0.05)
     assert "colorsys" not in family.portrait(spec)["modules"]
-    assert "web starts without the fork server, and takes more memory: no answer" in family.said[0]
+    assert "web starts without the fork server, and takes more memory: no answer" in family.output[0]
     assert "colorsys" in family.portrait(spec)["modules"]
 
 
 @pytest.mark.full
-def test_a_server_that_cannot_work_is_tried_once(family: Family) -> None:
-    family.forks = Forks(family.layout, lambda: None, family.said.append, (".relative",))
+def test_server_that_fails_at_its_first_fork_is_not_tried_again(family: Family) -> None:
+    family.forks = Forks(family.layout, lambda: None, family.output.append, (".relative",))
     assert [family.portrait(family.spec(SELF_PORTRAIT))["word"] for _ in range(2)] == ["hello", "hello"]
-    assert len(family.said) == 1
+    assert len(family.output) == 1
 
 
-def test_without_linux_processes_are_programs(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_prctl_processes_start_as_new_programs(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ctypes.CDLL", lambda name: object())
-    family.forks = Forks(family.layout, lambda: None, family.said.append, PRELOADED)
+    family.forks = Forks(family.layout, lambda: None, family.output.append, PRELOADED)
     spec = replace(family.spec(SELF_PORTRAIT), shares=("sched",))
     family.forks.begin()
     family.forks.prepare([spec, spec])
     assert {"colorsys", "sched"}.isdisjoint(family.portrait(spec)["modules"])
-    assert (family.forks.pid, family.said) == (None, [])
+    assert (family.forks.pid, family.output) == (None, [])
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("forked", [True, False])
-def test_what_several_share_is_loaded_for_the_start_alone(family: Family, forked: bool) -> None:
+def test_shared_modules_are_preloaded_only_during_startup(family: Family, forked: bool) -> None:
     spec = replace(family.spec(SELF_PORTRAIT), shares=("sched",), forked=forked)
     family.forks.prepare([spec, spec])
     found = family.portrait(spec)
     assert "sched" in found["modules"] and ("colorsys" in found["modules"]) == forked
     assert (found["parent"], found["shown"], found["stdin"]) == (os.getpid(), "\0".join(spec.command), "")
-    family.forks.settle()
+    family.forks.close_startup_servers()
     assert "sched" not in family.portrait(spec)["modules"]
 
 
 @pytest.mark.full
-def test_a_process_names_an_invalid_setting_itself(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_setting_is_reported_by_the_process_and_not_the_server(family: Family, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LOG_LEVEL", "loud")
     spec = family.layout.manage_process(SERVICES["popular"], "popular", "check")
     family.forks.prepare([spec, spec])
@@ -167,7 +169,7 @@ def test_a_process_names_an_invalid_setting_itself(family: Family, monkeypatch: 
 
 
 @pytest.mark.full
-def test_all_die_with_the_supervisor(family: Family) -> None:
+def test_server_and_forked_processes_die_with_the_supervisor(family: Family) -> None:
     family.spec(SLEEPER)
     code = """
 import sys, time
@@ -190,7 +192,7 @@ time.sleep(600)
 
 @pytest.mark.full
 @pytest.mark.parametrize("modules", [MODULES, BROKER_MODULES], ids=["services", "brokers"])
-def test_the_preloaded_modules_leave_nothing_that_copies_must_not_share(modules: tuple[str, ...]) -> None:
+def test_preloaded_modules_open_no_file_start_no_thread_and_read_no_settings(modules: tuple[str, ...]) -> None:
     code = """
 import importlib, os, sys
 files = os.listdir("/proc/self/fd")

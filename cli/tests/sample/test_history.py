@@ -1,4 +1,4 @@
-"""What the seeded board looks like, without a board."""
+"""Tests of the sample data that `board seed` generates: determinism, size and consistency. No board is started."""
 
 import random
 from collections import Counter
@@ -20,11 +20,11 @@ def history() -> History:
     return generate(PEOPLE, STAFF, BOARDS, NOW)
 
 
-def test_it_is_the_same_every_time(history: History) -> None:
+def test_sample_data_is_deterministic(history: History) -> None:
     assert generate(PEOPLE, STAFF, BOARDS, NOW) == history
 
 
-def test_it_is_as_large_as_a_board_that_is_used(history: History) -> None:
+def test_sample_data_has_the_expected_size_and_variety(history: History) -> None:
     assert len(history.articles) == len({article["title"] for article in history.articles}) == 400
     assert {article["board_id"] for article in history.articles} == set(BOARDS.values())
     threads = Counter(comment["article_id"] for comment in history.comments)
@@ -34,7 +34,7 @@ def test_it_is_as_large_as_a_board_that_is_used(history: History) -> None:
     assert 150 < hangul < 300
 
 
-def test_nothing_is_answered_before_it_is_written(history: History) -> None:
+def test_comments_are_newer_than_their_parents_and_at_most_five_deep(history: History) -> None:
     written = {record["id"]: datetime.fromisoformat(record["created_at"]) for record in (*history.articles, *history.comments)}
     assert len(written) == len(history.articles) + len(history.comments)
     assert min(written.values()) > NOW - timedelta(days=10)
@@ -48,15 +48,15 @@ def test_nothing_is_answered_before_it_is_written(history: History) -> None:
     assert max(depths.values()) == 5
 
 
-def test_whoever_said_something_had_read_it(history: History) -> None:
-    said = {article["id"]: {like["user_id"] for like in article["likes"]} for article in history.articles}
+def test_view_counts_cover_everybody_who_liked_or_commented(history: History) -> None:
+    participants = {article["id"]: {like["user_id"] for like in article["likes"]} for article in history.articles}
     for comment in history.comments:
-        said[comment["article_id"]].add(comment["writer_id"])
+        participants[comment["article_id"]].add(comment["writer_id"])
     views: dict[str, int] = {}
     for record in history.views:
         assert record["view_count"] >= views.get(record["article_id"], 0)
         views[record["article_id"]] = record["view_count"]
-    assert all(views.get(article_id, 0) >= len(people) for article_id, people in said.items())
+    assert all(views.get(article_id, 0) >= len(people) for article_id, people in participants.items())
     assert len(views) > 0.95 * len(history.articles)
 
 
@@ -67,10 +67,10 @@ def test_staff_write_the_notices(history: History) -> None:
 @pytest.mark.parametrize(
     ("text", "expected"), [("{책}을", "책을"), ("{지도}을", "지도를"), ("{서울}으로", "서울로"), ("{글}가", "글이")]
 )
-def test_particles_fit_the_word_before_them(text: str, expected: str) -> None:
+def test_korean_particle_agrees_with_the_chosen_word(text: str, expected: str) -> None:
     assert chosen(text, random.Random(1)) == expected
 
 
-def test_a_club_gets_all_posts_on_the_boards_that_it_has() -> None:
+def test_posts_of_missing_boards_go_to_an_existing_one() -> None:
     boards = {slug: board_id for slug, board_id in BOARDS.items() if slug not in ("kafka", "django")}
     assert {article["board_id"] for article in generate(PEOPLE, STAFF, boards, NOW).articles} == set(boards.values())

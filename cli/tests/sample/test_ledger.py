@@ -1,4 +1,4 @@
-"""Promises are kept in their order, and a gap is never hidden."""
+"""Tests of the ledger in which `board load` records its writes: order, interrupted writes, and write errors."""
 
 import errno
 import os
@@ -9,7 +9,7 @@ import pytest
 from board_cli.sample.ledger import Entry, Ledger, read_ledgers
 
 
-def test_what_was_added_is_read_in_its_order(tmp_path: Path) -> None:
+def test_entries_are_readable_in_order_before_the_ledger_is_closed(tmp_path: Path) -> None:
     entries = [
         Entry("create", "1", version=1),
         Entry("like", "1", user_id="7"),
@@ -18,13 +18,13 @@ def test_what_was_added_is_read_in_its_order(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path / "ledger" / "1.jsonl")
     for entry in entries:
         ledger.add(entry)
-    # Before it is closed: a load that is killed leaves what it had been promised.
+    # A load that is killed never closes its ledger.
     assert list(read_ledgers(tmp_path / "ledger")) == entries
     assert ledger.count == 3
     ledger.close()
 
 
-def test_several_loads_are_read_one_after_the_other(tmp_path: Path) -> None:
+def test_ledger_files_are_read_in_the_order_of_their_names(tmp_path: Path) -> None:
     for name in ("20260302-000000-1", "20260301-000000-1"):
         ledger = Ledger(tmp_path / f"{name}.jsonl")
         ledger.add(Entry("create", name))
@@ -32,7 +32,7 @@ def test_several_loads_are_read_one_after_the_other(tmp_path: Path) -> None:
     assert [entry.article_id for entry in read_ledgers(tmp_path)] == ["20260301-000000-1", "20260302-000000-1"]
 
 
-def test_a_line_that_was_cut_off_is_passed_over(tmp_path: Path) -> None:
+def test_truncated_last_line_is_skipped(tmp_path: Path) -> None:
     path = tmp_path / "1.jsonl"
     ledger = Ledger(path)
     ledger.add(Entry("create", "1"))
@@ -41,8 +41,8 @@ def test_a_line_that_was_cut_off_is_passed_over(tmp_path: Path) -> None:
     assert list(read_ledgers(tmp_path)) == [Entry("create", "1")]
 
 
-def test_a_write_that_was_under_way_is_uncertain(tmp_path: Path) -> None:
-    """A load was killed: what it had sent and heard nothing of may have gone either way."""
+def test_write_without_an_outcome_is_read_as_uncertain(tmp_path: Path) -> None:
+    """A killed load may have sent a write without receiving the response."""
     ledger = Ledger(tmp_path / "1.jsonl")
     liked, unliked, other = Entry("like", "1", user_id="7"), Entry("unlike", "1", user_id="7"), Entry("delete", "2")
     for entry in (liked, unliked):
@@ -56,12 +56,12 @@ def test_a_write_that_was_under_way_is_uncertain(tmp_path: Path) -> None:
     ledger.close()
 
 
-def test_without_a_load_there_are_no_promises(tmp_path: Path) -> None:
+def test_missing_ledger_directory_gives_no_entries(tmp_path: Path) -> None:
     assert list(read_ledgers(tmp_path / "none")) == []
 
 
 @pytest.mark.skipif(not os.path.exists("/dev/full"), reason="needs /dev/full")
-def test_a_full_disk_ends_it_at_the_gap() -> None:
+def test_ledger_rejects_all_entries_after_a_write_error() -> None:
     ledger = Ledger(Path("/dev/full"))
     for _ in range(2):  # nothing more is taken, even if there were room again
         with pytest.raises(OSError, match="No space left") as raised:

@@ -1,4 +1,4 @@
-"""Which id a new broker gets, and what is refused before anything changes. tests/e2e/test_brokers.py runs the steps."""
+"""Tests of `board brokers add` and `remove`: the choice of ids, and rejected requests. tests/e2e runs the real steps."""
 
 from pathlib import Path
 
@@ -35,7 +35,7 @@ def refusal(monkeypatch: pytest.MonkeyPatch, layout: Layout, words: str) -> str:
 
 
 @pytest.mark.parametrize(("ids", "expected"), [(THREE, 4), ((2, 3, 4), 5), ((1, 8, 9), 2)])
-def test_the_next_id(tmp_path: Path, ids: tuple[int, ...], expected: int) -> None:
+def test_new_broker_gets_the_next_id_and_wraps_around(tmp_path: Path, ids: tuple[int, ...], expected: int) -> None:
     Membership(3, ids, ids).save(tmp_path)
     assert brokers.free_id(Layout(tmp_path)) == expected
 
@@ -47,7 +47,7 @@ def test_an_id_whose_port_or_directory_is_taken_is_skipped(tmp_path: Path, busy_
 
 
 @pytest.mark.parametrize(
-    ("membership", "words", "said"),
+    ("membership", "words", "expected"),
     [
         (Membership.initial(1), "remove 1", "it is the only one"),
         (Membership.initial(3), "remove 2", "three replicas do not fit on two brokers"),
@@ -58,15 +58,17 @@ def test_an_id_whose_port_or_directory_is_taken_is_skipped(tmp_path: Path, busy_
         (Membership(1, (1, 2), (1,)), "add --empty", "the third broker cannot stay empty"),
     ],
 )
-def test_what_cannot_be_done(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, membership: Membership, words: str, said: str
+def test_impossible_change_is_rejected_with_its_reason(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, membership: Membership, words: str, expected: str
 ) -> None:
     membership.save(tmp_path)
-    assert said in refusal(monkeypatch, Layout(tmp_path, brokers=membership.initial_count), words)
+    assert expected in refusal(monkeypatch, Layout(tmp_path, brokers=membership.initial_count), words)
 
 
 @pytest.mark.parametrize("words", ["add", "remove 1"])
-def test_boards_whose_brokers_cannot_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys, words: str) -> None:
+def test_change_is_rejected_with_external_or_migrated_brokers_a_drill_or_compose(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys, words: str
+) -> None:
     layout = Layout(tmp_path)
     assert "not the board's own" in refusal(monkeypatch, Layout(tmp_path, external_broker="kafka.invalid:9092"), words)
     drill = drill_lock.take(layout, "acks")

@@ -1,4 +1,4 @@
-"""Which brokers restart when the controllers change, and in which order."""
+"""Tests of which brokers are restarted when the quorum's voters change, and in which order, with a mock cluster."""
 
 from pathlib import Path
 from unittest.mock import Mock
@@ -21,9 +21,9 @@ from tinykraft_cluster.values import Cluster, Quorum, Voter
 )
 def test_restarts_when_broker_4_replaces_voter_2(tmp_path: Path, known: list[int], status: str, restarted: list[int]) -> None:
     Membership(3, (1, 2, 3, 4), (1, 2, 3, 4), 8000, removing=2).save(tmp_path)
-    processes = {f"broker-{one}": ProcessState(f"broker-{one}", "ready", known_controllers=known) for one in (1, 2, 3, 4)}
+    processes = {f"broker-{node}": ProcessState(f"broker-{node}", "ready", known_controllers=known) for node in (1, 2, 3, 4)}
     processes["broker-2"].status, processes["broker-4"].known_controllers = status, [1, 2, 3]
     cluster = Mock(layout=Layout(tmp_path), processes=lambda: processes)
-    cluster.snapshot_with.return_value = Cluster(quorum=Quorum(1, 1, tuple(Voter(one, 0, 0) for one in (1, 2, 3))))
+    cluster.snapshot_with.return_value = Cluster(quorum=Quorum(1, 1, tuple(Voter(node, 0, 0) for node in (1, 2, 3))))
     controllers.promote(cluster, [4])
-    assert [call.args[0] for call in cluster.restart.call_args_list] == [f"broker-{one}" for one in restarted]
+    assert [call.args[0] for call in cluster.restart.call_args_list] == [f"broker-{node}" for node in restarted]

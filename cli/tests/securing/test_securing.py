@@ -1,4 +1,4 @@
-"""The choice, the secrets and the rights of a secured board, without any process."""
+"""Tests of a secured board without starting it: the decision to secure it, its secrets and certificates, and its ACLs."""
 
 import ssl
 import stat
@@ -18,7 +18,7 @@ from tinykraft_wire.protocol.acls import AclOperation
 from tinykraft_wire.tls.contexts import client_context
 
 
-def test_a_wish_counts_before_what_is_remembered_and_that_before_the_default(tmp_path: Path) -> None:
+def test_explicit_choice_overrides_the_stored_one_which_overrides_the_default(tmp_path: Path) -> None:
     assert choice.decide(tmp_path, None, is_new_and_public=False) is None
     assert choice.decide(tmp_path, None, is_new_and_public=True) is True
     choice.store(tmp_path, False)
@@ -28,24 +28,24 @@ def test_a_wish_counts_before_what_is_remembered_and_that_before_the_default(tmp
     assert choice.decide(tmp_path, None, is_new_and_public=False) is True
 
 
-def test_an_unknown_word_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_value_of_board_secure_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(choice.VARIABLE, "maybe")
     with pytest.raises(CliError, match="on or off"):
         choice.wished()
 
 
-def test_secrets_are_for_their_owner_and_on_no_command_line(tmp_path: Path) -> None:
+def test_secrets_are_private_files_and_appear_in_no_process_spec(tmp_path: Path) -> None:
     layout = Layout(tmp_path, secure=True)
     embedded.Security(layout, print).prepare()
     assert {stat.S_IMODE(path.stat().st_mode) for path in layout.secrets.root.rglob("*") if path.is_file()} == {0o600}
     passwords = {ClientFile.read(layout.client_file(name)).settings["sasl.password"] for name in SERVICES}
     assert len(passwords) == len(SERVICES)
     passwords.add((layout.secrets.of("web") / "valkey-password").read_text().strip())
-    assert not [one for one in passwords if one in repr(layout.processes())]
+    assert not [password for password in passwords if password in repr(layout.processes())]
 
 
 def shake_hands(client: ssl.SSLContext, key_store: Path) -> None:
-    """ssl.SSLError unless the client accepts the certificate."""
+    """Run a TLS handshake in memory. Raises ssl.SSLError unless the client accepts the certificate."""
     server, up, down = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.MemoryBIO(), ssl.MemoryBIO()
     server.load_cert_chain(key_store)
     asking, answering = client.wrap_bio(down, up, server_hostname="127.0.0.1"), server.wrap_bio(up, down, server_side=True)
@@ -55,7 +55,7 @@ def shake_hands(client: ssl.SSLContext, key_store: Path) -> None:
     asking.do_handshake()
 
 
-def test_a_day_later_there_is_a_new_certificate_that_running_clients_accept(
+def test_certificate_is_renewed_after_a_day_and_running_clients_accept_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     layout = Layout(tmp_path, secure=True)
@@ -80,7 +80,7 @@ def test_certificates_stay_valid_when_the_clock_is_set_back_by_a_year(tmp_path: 
         assert certificate.not_valid_before_utc.timestamp() < time.time() - 366 * 86_400
 
 
-def test_damaged_secrets_are_made_again(tmp_path: Path) -> None:
+def test_damaged_secrets_are_regenerated(tmp_path: Path) -> None:
     layout = Layout(tmp_path, secure=True)
     files.write(layout.secrets, ["127.0.0.1"], {})
     for path in layout.secrets.authority.iterdir():
@@ -94,8 +94,8 @@ def test_damaged_secrets_are_made_again(tmp_path: Path) -> None:
 
 def test_only_publishers_write_events_and_consumers_read_only_their_topics() -> None:
     def granted(operation: AclOperation) -> set[tuple[str, str]]:
-        found = [one for one in acls.wanted() if one.operation == operation and one.resource_name in TOPICS]
-        return {(one.principal.removeprefix("User:"), one.resource_name) for one in found}
+        found = [acl for acl in acls.wanted() if acl.operation == operation and acl.resource_name in TOPICS]
+        return {(acl.principal.removeprefix("User:"), acl.resource_name) for acl in found}
 
     own = {("web", "user-topic"), ("article", "article-topic"), ("comment", "comment-topic")}
     assert granted(AclOperation.WRITE) == own | {("web", "article-topic")}
@@ -104,11 +104,11 @@ def test_only_publishers_write_events_and_consumers_read_only_their_topics() -> 
 
 def test_the_manual_names_every_topic_and_group_that_needs_a_right() -> None:
     text = (ROOT / "docs/security.md").read_text("utf-8")
-    assert not [one for one in acls.needed() if f"`{one.name}`" not in text and not one.name.endswith(".dlt")]
+    assert not [right for right in acls.needed() if f"`{right.name}`" not in text and not right.name.endswith(".dlt")]
 
 
 @pytest.mark.parametrize("is_new", [True, False])
-def test_under_compose_only_a_new_public_board_is_secured_unasked(
+def test_under_compose_only_a_new_public_board_is_secured_by_default(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_new: bool
 ) -> None:
     places, brokers = Secrets(tmp_path / "secrets"), tmp_path / "brokers"

@@ -1,4 +1,4 @@
-"""The board raises the feature levels of its own brokers, says so, and leaves other clusters alone."""
+"""Tests that a board raises the Kafka feature levels of its own brokers at startup, and never those of an external cluster."""
 
 import subprocess
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ LEVELS = {"transaction.version": 2, "group.version": 1, "share.version": 1}
 
 @pytest.fixture
 def older(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    """The board's broker, at the levels of the first release."""
+    """Start a broker with the feature levels of the first release, and yield its address."""
     with BrokerThread() as broker:
         features = [f"--feature={name}" for name in LEVELS]
         assert cli.main(["features", "--bootstrap-server", broker.bootstrap_servers, "disable", *features]) == 0
@@ -27,25 +27,27 @@ def older(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
         yield broker.bootstrap_servers
 
 
-def said(layout: Layout) -> list[str]:
+def raise_levels(layout: Layout) -> list[str]:
     lines: list[str] = []
     feature_levels.raise_levels(layout, lambda: None, lines.append)
     return [line.partition(";")[0] for line in lines]
 
 
 @pytest.mark.full
-def test_only_its_own_cluster_is_raised_and_only_once(older: str, tmp_path: Path) -> None:
+def test_levels_are_raised_once_and_only_on_the_boards_own_cluster(older: str, tmp_path: Path) -> None:
     layout = Layout(tmp_path)
-    assert said(replace(layout, external_broker=older)) == []
-    assert said(layout) == [f"raised {name} of the brokers from 0 to {level}" for name, level in LEVELS.items()]
-    assert said(layout) == []
+    assert raise_levels(replace(layout, external_broker=older)) == []
+    assert raise_levels(layout) == [f"raised {name} of the brokers from 0 to {level}" for name, level in LEVELS.items()]
+    assert raise_levels(layout) == []
 
 
 @pytest.mark.full
-def test_a_refusal_is_a_warning_with_the_command(older: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rejected_upgrade_gives_a_warning_with_the_command_to_retry(
+    older: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(feature_levels, "LEVEL", 3)
     monkeypatch.setattr(feature_levels, "RETRY_SECONDS", 0)
-    warning, *others = said(Layout(tmp_path))
+    warning, *others = raise_levels(Layout(tmp_path))
     assert [line.split()[:2] for line in others] == [["raised", "group.version"], ["raised", "share.version"]]
     assert warning.startswith("warning: transaction.version stays at 0: Could not upgrade")
     assert warning.endswith(f"broker features --bootstrap-server {older} upgrade --feature transaction.version=3")
@@ -53,7 +55,7 @@ def test_a_refusal_is_a_warning_with_the_command(older: str, tmp_path: Path, mon
 
 @pytest.mark.full
 def test_compose_raises_the_levels_once(older: str) -> None:
-    """The end of the script of the container `topics`."""
+    """This runs the last part of the script of the container `topics`."""
     (script,) = yaml.safe_load(generator.FILE.read_text("utf-8"))["services"]["topics"]["command"]
     script = f'cluster="--bootstrap-server {older}"\n' + script[script.index("features()") :].replace("$$", "$")
     environment = {"PATH": f"{Path(tinykraft()).parent}:/usr/bin:/bin"}

@@ -1,4 +1,4 @@
-"""What hinders a start is said, with what to do."""
+"""Tests of the checks before a board starts (directory, disk space, ports, brokers), and of the remedies in their messages."""
 
 import socket
 from pathlib import Path
@@ -10,13 +10,13 @@ from board_cli.services import SERVICES
 from board_cli.startup import preconditions
 
 
-def test_a_usable_directory_is_made_and_left_clean(tmp_path: Path) -> None:
+def test_new_data_directory_is_created_without_leftover_files(tmp_path: Path) -> None:
     layout = Layout(tmp_path / "new" / "data")
     preconditions.check_data_directory(layout)
     assert [path.name for path in layout.data.iterdir()] == ["log"]
 
 
-def test_a_file_in_the_way_is_named(tmp_path: Path) -> None:
+def test_file_in_place_of_the_data_directory_is_reported(tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_text("")
     for data in (path, path / "below"):
@@ -25,7 +25,7 @@ def test_a_file_in_the_way_is_named(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["README.md", "article"])
-def test_a_directory_of_something_else_is_refused_and_left_as_it_is(tmp_path: Path, name: str) -> None:
+def test_foreign_directory_is_rejected_and_left_unchanged(tmp_path: Path, name: str) -> None:
     """Even if it has a directory `broker`, or a file with the name of a directory of a board."""
     (tmp_path / "broker").mkdir()
     (tmp_path / name).touch()
@@ -35,7 +35,7 @@ def test_a_directory_of_something_else_is_refused_and_left_as_it_is(tmp_path: Pa
     assert sorted(tmp_path.rglob("*")) == before
 
 
-def test_a_directory_that_a_board_has_begun_is_used_again(tmp_path: Path) -> None:
+def test_directory_of_an_interrupted_first_start_is_accepted(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     for name in ("log", "run", "valkey", "article", "comment", "broker-1", "broker-3", "ledger", "simulation", "lost+found"):
         (tmp_path / name).mkdir()
@@ -46,7 +46,7 @@ def test_a_directory_that_a_board_has_begun_is_used_again(tmp_path: Path) -> Non
     preconditions.check_data_directory(layout)
 
 
-def test_too_little_room_is_said_in_figures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_low_disk_space_is_reported_with_the_sizes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(preconditions, "FREE_BYTES_MIN", 1 << 60)
     with pytest.raises(CliError, match=rf"{tmp_path} has \d+ MiB free, at least \d+ MiB are needed"):
         preconditions.check_data_directory(Layout(tmp_path))
@@ -63,7 +63,7 @@ def free_layout() -> Layout:
     raise AssertionError("no free ports")
 
 
-def test_a_taken_port_is_named_with_who_needs_it() -> None:
+def test_busy_port_is_reported_with_the_process_that_needs_it() -> None:
     layout = free_layout()
     port = layout.web_port(SERVICES["comment"])
     message = rf"comment needs port {port}, .*in use.*--port-base \d+"
@@ -73,7 +73,7 @@ def test_a_taken_port_is_named_with_who_needs_it() -> None:
 
 
 @pytest.mark.parametrize(("made_with", "wanted"), [(1, 3), (3, 1)])
-def test_a_board_of_another_number_of_brokers_is_left_alone(tmp_path: Path, made_with: int, wanted: int) -> None:
+def test_directory_for_another_number_of_brokers_is_rejected(tmp_path: Path, made_with: int, wanted: int) -> None:
     old, new = Layout(tmp_path, brokers=made_with), Layout(tmp_path, brokers=wanted)
     (tmp_path / old.broker_name(1)).mkdir()
     with pytest.raises(CliError, match=rf"--brokers {made_with}, or begin another board with --data"):

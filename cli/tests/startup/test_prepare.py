@@ -1,4 +1,4 @@
-"""Topics, tables, and the cluster that a data directory belongs to."""
+"""Tests of the steps before the services start, against real brokers: topics, the cluster id, migrations and keys."""
 
 import base64
 import socket
@@ -31,7 +31,7 @@ def stop() -> None:
     raise Stop
 
 
-def test_topics_are_made_once_and_events_are_kept_for_ever() -> None:
+def test_topic_creation_is_idempotent_and_event_topics_have_unlimited_retention() -> None:
     with BrokerThread() as broker:
         for _ in range(2):
             prepare.create_topics(broker.bootstrap_servers, go_on)
@@ -41,7 +41,9 @@ def test_topics_are_made_once_and_events_are_kept_for_ever() -> None:
         queues = ["popular-jobs", "read-view-jobs"]
         assert topics == dict.fromkeys(events, 3) | dict.fromkeys(queues, 1)
         resources = [ConfigResource(ResourceType.TOPIC, name) for name in topics]
-        retention = {one.name: future.result()["retention.ms"].value for one, future in admin.describe_configs(resources).items()}
+        retention = {
+            resource.name: future.result()["retention.ms"].value for resource, future in admin.describe_configs(resources).items()
+        }
         # What waits in a queue for a day is out of date.
         assert retention == dict.fromkeys(events, "-1") | dict.fromkeys(queues, "86400000")
 
@@ -50,7 +52,7 @@ def test_topics_are_made_once_and_events_are_kept_for_ever() -> None:
 @pytest.mark.parametrize(
     ("name", "value"), [("retention.ms", "604800000"), ("retention.bytes", "1000000"), ("cleanup.policy", "compact")]
 )
-def test_a_topic_that_loses_events_is_refused_with_the_command_that_mends_it(name: str, value: str) -> None:
+def test_topic_that_loses_events_is_rejected_with_a_command_that_fixes_it(name: str, value: str) -> None:
     with BrokerThread() as broker:
         admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
         admin.create_topics([NewTopic(TOPICS[0], 3, config={**prepare.RETENTION_SETTINGS, name: value})])[TOPICS[0]].result(30)
@@ -78,10 +80,10 @@ def forbidden(names: list[Any]) -> dict[Any, "Future[None]"]:
 
 
 @pytest.mark.full
-def test_an_account_without_rights_to_administer_needs_only_that_the_topics_exist(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_account_without_admin_rights_works_if_the_topics_exist(monkeypatch: pytest.MonkeyPatch) -> None:
     with BrokerThread() as broker:
         prepare.create_topics(broker.bootstrap_servers, go_on)
-        monkeypatch.setattr(AdminClient, "create_topics", lambda _, topics, **__: forbidden([one.topic for one in topics]))
+        monkeypatch.setattr(AdminClient, "create_topics", lambda _, topics, **__: forbidden([topic.topic for topic in topics]))
         monkeypatch.setattr(AdminClient, "describe_configs", lambda _, resources, **__: forbidden(resources))
         warnings: list[str] = []
         prepare.create_topics(broker.bootstrap_servers, go_on, warnings.append)
@@ -93,7 +95,7 @@ def test_an_account_without_rights_to_administer_needs_only_that_the_topics_exis
 
 
 @pytest.mark.full
-def test_three_brokers_get_three_replicas_whatever_their_default_and_a_single_one_is_named() -> None:
+def test_new_topics_get_three_replicas_and_an_existing_one_with_one_gets_a_warning() -> None:
     with Cluster(3, {"default.replication.factor": "1", "min.insync.replicas": "1"}) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
         admin.create_topics([NewTopic(TOPICS[0], 3, config=prepare.RETENTION_SETTINGS)])[TOPICS[0]].result(30)
@@ -105,7 +107,7 @@ def test_three_brokers_get_three_replicas_whatever_their_default_and_a_single_on
 
 
 @pytest.mark.full
-def test_a_broker_that_is_not_there_is_said_and_a_stop_is_heard(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_topic_creation_times_out_without_a_broker_and_can_be_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(prepare, "REQUEST_TIMEOUT_SECONDS", 0.3)
     monkeypatch.setattr(prepare, "CREATE_TIMEOUT_SECONDS", 0.5)
     with pytest.raises(CliError, match=r"could not be created on the broker at 127.0.0.1:1: "):
@@ -114,7 +116,9 @@ def test_a_broker_that_is_not_there_is_said_and_a_stop_is_heard(monkeypatch: pyt
         prepare.create_topics("127.0.0.1:1", stop)
 
 
-def test_brokers_that_hang_delay_neither_a_stop_nor_the_start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_leader_election_on_hanging_brokers_times_out_and_can_be_cancelled(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         monkeypatch.setattr(Layout, "bootstrap_servers", f"127.0.0.1:{silent.getsockname()[1]}")
         with pytest.raises(Stop):
@@ -123,7 +127,7 @@ def test_brokers_that_hang_delay_neither_a_stop_nor_the_start(tmp_path: Path, mo
         prepare.spread_leaders(Layout(tmp_path), go_on)
 
 
-def test_a_data_directory_stays_with_its_cluster(tmp_path: Path) -> None:
+def test_other_cluster_is_rejected_unless_a_republish_is_pending(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     with BrokerThread() as first, BrokerThread() as second:
         for _ in range(2):
@@ -136,7 +140,7 @@ def test_a_data_directory_stays_with_its_cluster(tmp_path: Path) -> None:
         assert (tmp_path / prepare.CLUSTER_FILE).read_text().strip() != cluster_id
 
 
-def test_a_cluster_of_several_brokers_is_named_once(tmp_path: Path) -> None:
+def test_cluster_id_for_several_brokers_is_generated_once(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     prepare.name_cluster(layout)
     name = layout.cluster_id_file.read_text().strip()
@@ -149,13 +153,13 @@ def test_a_cluster_of_several_brokers_is_named_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("layout", [{"brokers": 1}, {"external_broker": "kafka.example:9092"}])
-def test_one_broker_or_one_elsewhere_needs_no_name(tmp_path: Path, layout: dict[str, Any]) -> None:
+def test_no_cluster_id_is_generated_for_a_single_or_external_broker(tmp_path: Path, layout: dict[str, Any]) -> None:
     prepare.name_cluster(Layout(tmp_path, **layout))
     assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.full
-def test_tables_are_made(tmp_path: Path) -> None:
+def test_migration_creates_the_tables_and_can_be_repeated(tmp_path: Path) -> None:
     for _ in range(2):
         prepare.migrate(Layout(tmp_path), SERVICES["article"], go_on)
     database = sqlite3.connect(tmp_path / "article" / "db.sqlite3")
@@ -166,7 +170,7 @@ def test_tables_are_made(tmp_path: Path) -> None:
 
 
 @pytest.mark.full
-def test_a_migration_that_fails_is_told_in_its_own_words(tmp_path: Path) -> None:
+def test_failed_migration_is_reported_with_its_output(tmp_path: Path) -> None:
     (tmp_path / "article" / "db.sqlite3").mkdir(parents=True)
     with pytest.raises(CliError, match=r"(?s)manage.py migrate of article failed:\n.*unable to open database file"):
         prepare.migrate(Layout(tmp_path), SERVICES["article"], go_on)
@@ -180,7 +184,7 @@ def test_a_migration_ends_when_the_board_is_asked_to_stop(tmp_path: Path) -> Non
 
 
 @pytest.mark.full
-def test_keys_are_made_once_and_the_private_ones_are_for_one_service(tmp_path: Path) -> None:
+def test_keys_are_created_once_and_only_web_gets_the_private_ones(tmp_path: Path) -> None:
     layout = Layout(tmp_path)
     prepare.make_keys(layout, go_on)
     files = [layout.public_key_file, *layout.private_key_files.values()]

@@ -1,4 +1,4 @@
-"""A supervisor over small children, as tests see it: what it says, its state, and what it leaves behind."""
+"""Runs fake_board.py, a real supervisor over small children, and gives tests its output, its state and its leftover processes."""
 
 import subprocess
 import sys
@@ -15,11 +15,11 @@ PROGRAM = Path(__file__).with_name("fake_board.py")
 
 
 class Supervised:
-    """A supervisor process and what it says."""
+    """A supervisor process. `output` has the lines that were read from it so far."""
 
     def __init__(self, data: Path) -> None:
         self.layout = Layout(data, free_ports(1)[0] - CONTROL_PORT_OFFSET)
-        self.said: list[str] = []
+        self.output: list[str] = []
         self.process: subprocess.Popen[str] | None = None
 
     def start(self, *children: str) -> None:
@@ -27,27 +27,27 @@ class Supervised:
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
 
     def until(self, text: str) -> None:
-        """Read on to a line that holds `text`."""
+        """Read its output up to the next line that contains `text`."""
         assert self.process is not None and self.process.stdout is not None
         for line in self.process.stdout:
-            self.said.append(line.rstrip())
+            self.output.append(line.rstrip())
             if text in line:
                 return
-        raise AssertionError(f"never said {text!r}: {self.said}")
+        raise AssertionError(f"never said {text!r}: {self.output}")
 
     def send(self, number: int) -> None:
         assert self.process is not None
         self.process.send_signal(number)
 
     def end(self) -> int:
-        """Everything that is still said, and the exit status."""
+        """Read the remaining output, and return the exit status."""
         assert self.process is not None
         out, _ = self.process.communicate()
-        self.said += out.splitlines()
+        self.output += out.splitlines()
         return self.process.returncode
 
     def pids(self, name: str) -> list[int]:
-        """Of all starts of a child so far."""
+        """Return the process ids of all starts of this child so far."""
         path = self.layout.data / f"{name}.pids"
         return [int(line) for line in path.read_text().splitlines()] if path.exists() else []
 
@@ -70,11 +70,11 @@ def is_alive(pid: int) -> bool:
 
 @contextmanager
 def supervised_on(data: Path) -> Iterator[Supervised]:
-    """Nothing is left of it at the end."""
-    one = Supervised(data)
-    yield one
-    if one.process is not None and one.process.stdout is not None:
-        one.process.kill()
-        one.process.wait()
-        one.process.stdout.close()
-    wait_until(lambda: one.left_behind() == [], "no child left")
+    """Yield a supervisor that is not started yet. Afterwards kill it, and check that no child remains."""
+    supervised = Supervised(data)
+    yield supervised
+    if supervised.process is not None and supervised.process.stdout is not None:
+        supervised.process.kill()
+        supervised.process.wait()
+        supervised.process.stdout.close()
+    wait_until(lambda: supervised.left_behind() == [], "no child left")

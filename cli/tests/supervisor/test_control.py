@@ -1,4 +1,7 @@
-"""A drill that breaks processes, and whatever dies meanwhile: everything is restored. Drills are started as a page does, too."""
+"""Tests of the supervisor's control port, and of its cleanup when a drill (failure experiment) or the supervisor itself dies.
+
+A real supervisor runs two small children, `store` and `web`. fake_drill.py suspends the first and keeps the second stopped.
+"""
 
 import signal
 import subprocess
@@ -22,15 +25,15 @@ ORDER = {"name": "popular-stops", "by": "minji"}
 
 @pytest.fixture
 def board(tmp_path: Path) -> Iterator[Supervised]:
-    with supervised_on(tmp_path / "data") as one:
-        one.start("store=good", "web=good")
-        one.until("ready")
-        yield one
+    with supervised_on(tmp_path / "data") as supervised:
+        supervised.start("store=good", "web=good")
+        supervised.until("ready")
+        yield supervised
 
 
 @pytest.fixture
 def drill(board: Supervised) -> Iterator["subprocess.Popen[str]"]:
-    """One that was started in a shell, and has broken both processes."""
+    """A drill that was started from a shell, and has broken both children."""
     with subprocess.Popen([sys.executable, str(DRILL), str(board.layout.data)], stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout is not None
@@ -42,7 +45,7 @@ def drill(board: Supervised) -> Iterator["subprocess.Popen[str]"]:
 
 
 def ask(board: Supervised, method: str, order: object = None, **headers: str) -> tuple[int, dict[str, Any]]:
-    """Status and body of an answer; with the right token unless `headers` has another."""
+    """Send a request to /run, by default with the right token, and return its status and body."""
     token = board.layout.control_token_file.read_text()
     with new_session() as session:
         url = f"http://127.0.0.1:{board.layout.control_port}/run"
@@ -55,17 +58,17 @@ def is_suspended(pid: int) -> bool:
 
 
 def check_whole(board: Supervised) -> None:
-    """Store runs on as it was, and web again."""
+    """Check that `store` was resumed, `web` was restarted, and the journal is gone."""
     store = board.pids("store")[0]
     wait_until(lambda: not is_suspended(store), "store to run on")
-    wait_until(lambda: [one.status for one in board.state().processes] == ["ready", "ready"], "all processes ready")
+    wait_until(lambda: [process.status for process in board.state().processes] == ["ready", "ready"], "all processes ready")
     assert board.pids("store") == [store]
     assert len(board.pids("web")) == 2
     assert not board.layout.drill_journal.exists()
 
 
 @pytest.mark.full
-def test_what_a_killed_drill_has_broken_is_restored(board: Supervised, drill: "subprocess.Popen[str]") -> None:
+def test_supervisor_restores_what_a_killed_drill_has_broken(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     assert is_suspended(board.pids("store")[0])
     assert board.state().processes[1].status == "held"
     drill.kill()
@@ -76,7 +79,7 @@ def test_what_a_killed_drill_has_broken_is_restored(board: Supervised, drill: "s
 
 
 @pytest.mark.full
-def test_a_suspended_drill_is_ended_and_the_next_one_may_run(board: Supervised, drill: "subprocess.Popen[str]") -> None:
+def test_suspended_drill_is_ended_and_its_lock_is_freed(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     drill.send_signal(signal.SIGSTOP)
     assert drill.wait(30) == -signal.SIGTERM
     board.until("a drill is suspended; ending it")
@@ -85,23 +88,20 @@ def test_a_suspended_drill_is_ended_and_the_next_one_may_run(board: Supervised, 
 
 
 @pytest.mark.full
-def test_the_next_start_is_whole_when_the_supervisor_was_killed_as_well(
-    board: Supervised, drill: "subprocess.Popen[str]"
-) -> None:
-    """The drill has outlived it, and would break the new one as well."""
+def test_new_supervisor_ends_a_drill_that_outlived_the_killed_one(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     board.send(signal.SIGKILL)
     assert board.end() == -signal.SIGKILL
     wait_until(lambda: board.left_behind() == [], "no child left")
     board.start("store=good", "web=good")
     board.until("ready")
     assert drill.wait(30) == -signal.SIGTERM
-    assert [one.status for one in board.state().processes] == ["ready", "ready"]
+    assert [process.status for process in board.state().processes] == ["ready", "ready"]
     assert not board.layout.drill_journal.exists()
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("is_suspended_itself", [False, True])
-def test_the_end_of_the_board_ends_the_drill_and_what_it_holds(
+def test_stopping_the_board_ends_the_drill_and_all_children(
     board: Supervised, drill: "subprocess.Popen[str]", is_suspended_itself: bool
 ) -> None:
     if is_suspended_itself:
@@ -114,7 +114,7 @@ def test_the_end_of_the_board_ends_the_drill_and_what_it_holds(
 
 
 @pytest.mark.full
-def test_a_second_drill_is_refused_wherever_it_is_started(board: Supervised, drill: "subprocess.Popen[str]") -> None:
+def test_second_drill_is_rejected_over_http_and_from_a_shell(board: Supervised, drill: "subprocess.Popen[str]") -> None:
     status, body = ask(board, "POST", ORDER)
     assert (status, body["run"]["name"], body["run"]["state"]) == (409, "popular-stops", "running")
     assert "started by a shell" in body["title"]
@@ -126,7 +126,7 @@ def test_a_second_drill_is_refused_wherever_it_is_started(board: Supervised, dri
 
 
 @pytest.mark.full
-def test_a_drill_from_the_page_is_reported_to_its_end(board: Supervised) -> None:
+def test_drill_started_over_http_is_reported_until_it_finishes(board: Supervised) -> None:
     assert ask(board, "GET") == (200, {"run": None, "offered": list(DRILLS)})
     status, begun = ask(board, "POST", {**ORDER, "replicas": 3})
     assert status == 201
@@ -144,7 +144,7 @@ def test_a_drill_from_the_page_is_reported_to_its_end(board: Supervised) -> None
 
 
 @pytest.mark.full
-def test_a_drill_from_the_page_dies_with_the_supervisor(board: Supervised) -> None:
+def test_drill_started_over_http_dies_with_the_supervisor(board: Supervised) -> None:
     ask(board, "POST", ORDER)
     board.until("a drill keeps it stopped")
     pid = int(board.layout.drill_lock_file.read_text())
@@ -153,7 +153,7 @@ def test_a_drill_from_the_page_dies_with_the_supervisor(board: Supervised) -> No
 
 
 @pytest.mark.full
-def test_the_control_port_is_for_the_owner_of_the_board_alone(board: Supervised) -> None:
+def test_control_port_requires_the_token_and_a_loopback_host(board: Supervised) -> None:
     assert board.layout.control_token_file.stat().st_mode & 0o777 == 0o600
     assert ask(board, "GET", Authorization="Bearer wrong")[0] == 401
     assert ask(board, "GET", Authorization=board.layout.control_token_file.read_text())[0] == 401
@@ -162,8 +162,8 @@ def test_the_control_port_is_for_the_owner_of_the_board_alone(board: Supervised)
 
 
 @pytest.mark.full
-def test_a_bad_order_names_its_field(board: Supervised) -> None:
-    for order, said in (
+def test_invalid_request_gets_400_that_names_the_field(board: Supervised) -> None:
+    for order, expected in (
         ([], "the body is no JSON object"),
         ({"by": "minji"}, "name: None is no drill; there are "),
         ({**ORDER, "name": ["x"]}, "name: ['x'] is no drill"),
@@ -175,11 +175,11 @@ def test_a_bad_order_names_its_field(board: Supervised) -> None:
     ):
         status, body = ask(board, "POST", order)
         assert status == 400
-        assert said in body["title"]
+        assert expected in body["title"]
 
 
 @pytest.mark.full
-def test_other_paths_and_methods_do_not_exist(board: Supervised) -> None:
+def test_other_methods_get_405_and_other_paths_404(board: Supervised) -> None:
     assert ask(board, "DELETE")[0] == 405
     token = board.layout.control_token_file.read_text()
     url = f"http://127.0.0.1:{board.layout.control_port}/"
@@ -187,9 +187,9 @@ def test_other_paths_and_methods_do_not_exist(board: Supervised) -> None:
 
 
 @pytest.mark.full
-def test_a_taken_port_is_named(board: Supervised) -> None:
+def test_busy_control_port_is_reported(board: Supervised) -> None:
     second = Supervised(board.layout.data.with_name("other"))
     second.layout = type(second.layout)(second.layout.data, board.layout.port_base)
     second.start("store=good")
     assert second.end() == 1
-    assert f"the control port needs port {board.layout.control_port}, which is not available" in second.said[-1]
+    assert f"the control port needs port {board.layout.control_port}, which is not available" in second.output[-1]

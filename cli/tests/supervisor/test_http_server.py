@@ -1,4 +1,4 @@
-"""Nobody can hold the small server up, whatever they send."""
+"""Tests of the supervisor's threadless HTTP server over raw sockets: parsing, size and connection limits, and slow clients."""
 
 import socket
 import threading
@@ -43,7 +43,7 @@ def port() -> Iterator[int]:
 
 
 def send(port: int, *parts: bytes) -> bytes:
-    """Everything that is answered until the server closes the connection."""
+    """Send the parts, and return all bytes that arrive until the server closes the connection."""
     with socket.create_connection(("127.0.0.1", port), timeout=60) as client:
         for part in parts:
             client.sendall(part)
@@ -51,12 +51,12 @@ def send(port: int, *parts: bytes) -> bytes:
 
 
 def test_a_request_may_arrive_in_pieces(port: int) -> None:
-    said = send(port, b"POST / HTTP/1.1\r\nHost: localhost\r\ncontent-le", b"ngth: 5\r\n\r\nhe", b"llo")
-    assert said.startswith(b"HTTP/1.1 200 OK\r\n")
-    assert said.endswith(b'{"method": "POST", "body": "hello", "filling": ""}')
+    output = send(port, b"POST / HTTP/1.1\r\nHost: localhost\r\ncontent-le", b"ngth: 5\r\n\r\nhe", b"llo")
+    assert output.startswith(b"HTTP/1.1 200 OK\r\n")
+    assert output.endswith(b'{"method": "POST", "body": "hello", "filling": ""}')
 
 
-def test_a_long_answer_arrives_whole(port: int) -> None:
+def test_large_response_arrives_completely(port: int) -> None:
     head, _, body = send(port, b"GET /5000000 HTTP/1.1\r\nHost: localhost\r\n\r\n").partition(b"\r\n\r\n")
     assert f"Content-Length: {len(body)}".encode() in head
     assert len(body) > 5_000_000
@@ -76,17 +76,17 @@ def test_a_long_answer_arrives_whole(port: int) -> None:
         (b"GET /broken HTTP/1.1\r\nHost: localhost\r\n\r\n", b"500"),
     ],
 )
-def test_what_cannot_be_served_is_refused(port: int, sent: bytes, status: bytes) -> None:
+def test_invalid_oversized_or_failing_request_gets_an_error_status(port: int, sent: bytes, status: bytes) -> None:
     assert send(port, sent).split()[1] == status
 
 
-def test_an_answer_that_cannot_be_sent_ends_one_connection_only(port: int) -> None:
+def test_response_that_cannot_be_encoded_closes_only_its_connection(port: int) -> None:
     assert send(port, b"GET /half-a-character HTTP/1.1\r\nHost: localhost\r\n\r\n").endswith(b'{"title": "\\ud800"}')
     assert send(port, b"GET /no-json HTTP/1.1\r\nHost: localhost\r\n\r\n") == b""
     assert send(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").startswith(b"HTTP/1.1 200")
 
 
-def test_requests_that_never_end_hold_up_nobody_and_are_closed(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unfinished_requests_block_nobody_and_time_out(port: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(http_server, "CONNECTION_SECONDS", 600.0)
     silent = [socket.create_connection(("127.0.0.1", port), timeout=60) for _ in range(CONNECTIONS_MAX - 1)]
     for client in silent:
@@ -106,13 +106,13 @@ def test_connections_over_the_limit_are_closed_at_once(port: int) -> None:
         client.close()
 
 
-def test_a_bell_ends_the_wait() -> None:
-    bell, ringing = socket.socketpair()
+def test_bytes_on_the_wakeup_socket_end_serve_early() -> None:
+    wakeup, sender = socket.socketpair()
     server = Server("127.0.0.1", 0, lambda request: Response(HTTPStatus.OK, {}))
-    with bell, ringing:
-        server.interrupt_by(bell)
-        ringing.send(b"ab")
+    with wakeup, sender:
+        server.interrupt_by(wakeup)
+        sender.send(b"ab")
         server.serve(1_000_000)
         server.close()
         with pytest.raises(BlockingIOError):
-            bell.recv(1, socket.MSG_DONTWAIT)
+            wakeup.recv(1, socket.MSG_DONTWAIT)

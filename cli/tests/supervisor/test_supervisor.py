@@ -1,4 +1,4 @@
-"""Children are started in order, restarted when they die, and none is left, whatever happens to the supervisor."""
+"""Tests of a real supervisor over small children (fake_board.py): start order, restarts, and shutdown without leftovers."""
 
 import os
 import signal
@@ -17,16 +17,16 @@ from .supervised import Supervised, supervised_on
 
 @pytest.fixture
 def supervised(tmp_path: Path) -> Iterator[Supervised]:
-    with supervised_on(tmp_path / "data") as one:
-        yield one
+    with supervised_on(tmp_path / "data") as supervisor:
+        yield supervisor
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
-def test_it_starts_in_order_and_leaves_nothing(supervised: Supervised, number: int) -> None:
+def test_children_start_in_order_and_a_signal_stops_all_of_them(supervised: Supervised, number: int) -> None:
     supervised.start("store=good", "web=good", "worker=good")
     supervised.until("ready")
-    assert supervised.said == [
+    assert supervised.output == [
         "starting store",
         *(f"migrating {service.name}" for service in SERVICES.values() if service.database),
         f"creating topics on {supervised.layout.bootstrap_servers}",
@@ -40,13 +40,13 @@ def test_it_starts_in_order_and_leaves_nothing(supervised: Supervised, number: i
     assert [p.pid for p in state.processes] == [supervised.pids(n)[0] for n in ("store", "web", "worker")]
     supervised.send(number)
     assert supervised.end() == 0
-    assert supervised.said[-1] == "stopping"
+    assert supervised.output[-1] == "stopping"
     assert supervised.left_behind() == []
     assert list((supervised.layout.data / "run").iterdir()) == []
 
 
 @pytest.mark.full
-def test_a_child_that_dies_is_restarted_and_that_is_said(supervised: Supervised) -> None:
+def test_dead_child_is_reported_and_restarted_with_backoff(supervised: Supervised) -> None:
     supervised.start("store=good", "web=good")
     supervised.until("ready")
     os.kill(supervised.pids("web")[0], signal.SIGKILL)
@@ -62,7 +62,7 @@ def test_a_child_that_dies_is_restarted_and_that_is_said(supervised: Supervised)
 
 
 @pytest.mark.full
-def test_one_that_dies_while_others_start_is_waited_for(supervised: Supervised) -> None:
+def test_child_that_dies_during_startup_is_restarted(supervised: Supervised) -> None:
     supervised.start("store=once", "web=good")
     supervised.until("ready")
     if len(supervised.pids("store")) == 1:  # the start was faster than its death
@@ -72,28 +72,28 @@ def test_one_that_dies_while_others_start_is_waited_for(supervised: Supervised) 
 
 
 @pytest.mark.full
-def test_one_that_never_starts_is_given_up_with_the_end_of_its_log(supervised: Supervised) -> None:
+def test_child_that_never_starts_fails_the_start_with_its_log_tail(supervised: Supervised) -> None:
     supervised.start("store=good", "web=dies")
     assert supervised.end() == 1
-    message = "\n".join(supervised.said)
+    message = "\n".join(supervised.output)
     assert "error: web does not start (exit status 1); the end of " in message
-    assert "    no reason to live" in supervised.said
+    assert "    no reason to live" in supervised.output
     assert len(supervised.pids("web")) == 3
     assert supervised.left_behind() == []
     assert list((supervised.layout.data / "run").iterdir()) == []
 
 
 @pytest.mark.full
-def test_one_that_refuses_a_setting_is_not_tried_again(supervised: Supervised) -> None:
+def test_child_that_rejects_a_setting_is_not_restarted(supervised: Supervised) -> None:
     supervised.start("store=good", "web=refuses")
     assert supervised.end() == 1
-    assert "error: web does not start (exit status 2); the end of " in "\n".join(supervised.said)
+    assert "error: web does not start (exit status 2); the end of " in "\n".join(supervised.output)
     assert len(supervised.pids("web")) == 1
 
 
 @pytest.mark.full
-def test_one_that_dies_for_ever_later_is_tried_on(supervised: Supervised) -> None:
-    """The board goes on with what it has; a disk that has room again, for instance, mends it."""
+def test_process_that_fails_after_startup_keeps_being_restarted(supervised: Supervised) -> None:
+    """The rest of the board keeps running, and the cause, such as a full disk, may go away."""
     supervised.start("store=good", "web=good")
     supervised.until("ready")
     port_holder = supervised.layout.data / "web.pids"
@@ -109,26 +109,26 @@ def test_one_that_dies_for_ever_later_is_tried_on(supervised: Supervised) -> Non
 
 
 @pytest.mark.full
-def test_one_that_does_not_listen_to_sigterm_is_killed_and_named(supervised: Supervised) -> None:
+def test_child_that_ignores_sigterm_is_killed_and_reported(supervised: Supervised) -> None:
     supervised.start("store=good", "web=stubborn", "worker=stubborn")
     supervised.until("ready")
     began = time.monotonic()
     supervised.send(signal.SIGTERM)
     assert supervised.end() == 0
-    assert [line.split()[0] for line in supervised.said if "was killed" in line] == ["web", "worker"]
+    assert [line.split()[0] for line in supervised.output if "was killed" in line] == ["web", "worker"]
     # They wait side by side, not one after the other; 10 s are promised, the rest is for a slow machine.
     assert time.monotonic() - began < 20
     assert supervised.left_behind() == []
 
 
 @pytest.mark.full
-def test_a_stopped_child_ends_as_well(supervised: Supervised) -> None:
+def test_suspended_child_exits_at_shutdown_without_being_killed(supervised: Supervised) -> None:
     supervised.start("store=good", "web=good")
     supervised.until("ready")
     os.kill(supervised.pids("web")[0], signal.SIGSTOP)
     supervised.send(signal.SIGTERM)
     assert supervised.end() == 0
-    assert not [line for line in supervised.said if "was killed" in line]
+    assert not [line for line in supervised.output if "was killed" in line]
 
 
 @pytest.mark.full
@@ -145,23 +145,23 @@ def test_children_die_with_a_killed_supervisor_and_the_next_one_starts(supervise
 
 
 @pytest.mark.full
-def test_a_second_supervisor_is_told_who_runs(supervised: Supervised) -> None:
+def test_second_supervisor_fails_with_the_pid_of_the_first(supervised: Supervised) -> None:
     supervised.start("store=good")
     supervised.until("ready")
     assert supervised.process is not None
     second = Supervised(supervised.layout.data)
     second.start("store=good")
     assert second.end() == 1
-    assert f"error: a board already runs on {supervised.layout.data} (process {supervised.process.pid})" in second.said[-1]
+    assert f"error: a board already runs on {supervised.layout.data} (process {supervised.process.pid})" in second.output[-1]
     assert supervised.state().phase == "ready"
     assert len(supervised.pids("store")) == 1
 
 
 @pytest.mark.full
-def test_a_stop_while_it_starts_is_heard(supervised: Supervised) -> None:
+def test_sigterm_during_startup_stops_the_supervisor(supervised: Supervised) -> None:
     supervised.start("store=dies", "web=good")
     supervised.until("store died")
     supervised.send(signal.SIGTERM)
     assert supervised.end() == 0
-    assert supervised.said[-1] == "stopping"
+    assert supervised.output[-1] == "stopping"
     assert supervised.pids("web") == []

@@ -1,4 +1,4 @@
-"""What backup and restore refuse, and what a failure leaves behind. tests/promises/test_backups.py has real databases."""
+"""Tests of what backup and restore reject, and what a failure leaves behind. tests/promises has tests with real databases."""
 
 import errno
 import hashlib
@@ -38,8 +38,8 @@ def read(content: bytes) -> dict[str, bytes]:
 
 
 def zipped(members: dict[str, bytes], *, listed: dict[str, bytes] | None = None, **manifest: Any) -> bytes:
-    """By another program than ours. `listed`: what the manifest describes."""
-    files = {name: {"bytes": len(one), "sha256": hashlib.sha256(one).hexdigest()} for name, one in (listed or members).items()}
+    """Build an archive without our writer. `listed` has the files that the manifest describes, if they differ."""
+    files = {name: {"bytes": len(data), "sha256": hashlib.sha256(data).hexdigest()} for name, data in (listed or members).items()}
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as made:
         made.writestr("manifest.json", json.dumps({"format": 1, "created": "once", "files": files} | manifest))
@@ -55,7 +55,7 @@ def refusal(capsys: pytest.CaptureFixture[str], *words: object) -> str:
 
 @pytest.fixture
 def data(tmp_path: Path) -> Path:
-    """Looks like a board until a database is opened."""
+    """A data directory with empty database files, which passes for a board until one is opened."""
     layout = Layout(tmp_path / "data")
     for service in SERVICES.values():
         if service.database:
@@ -65,7 +65,7 @@ def data(tmp_path: Path) -> Path:
 
 
 @pytest.mark.full
-def test_no_changed_byte_and_no_cut_gives_other_contents() -> None:
+def test_truncated_or_corrupted_archive_never_yields_wrong_contents() -> None:
     whole = written(MEMBERS)
     assert read(whole) == MEMBERS
     for place in range(len(whole)):
@@ -77,7 +77,7 @@ def test_no_changed_byte_and_no_cut_gives_other_contents() -> None:
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "expected"),
     [
         (b"", "is not a backup of the board: it is empty"),
         (b"SQLite format 3\0", "is not a backup of the board"),
@@ -95,9 +95,11 @@ def test_no_changed_byte_and_no_cut_gives_other_contents() -> None:
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_a_bad_archive_changes_nothing(content: bytes, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_archive_is_rejected_before_anything_is_written(
+    content: bytes, expected: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "file").write_bytes(content)
-    assert said in refusal(capsys, "restore", tmp_path / "file", "--data", tmp_path / "new")
+    assert expected in refusal(capsys, "restore", tmp_path / "file", "--data", tmp_path / "new")
     assert os.listdir(tmp_path) == ["file"]
 
 
@@ -107,7 +109,7 @@ def test_a_member_that_was_replaced_is_found_by_its_checksum() -> None:
         found.check(lambda _: None)
 
 
-def test_a_directory_with_anything_in_it_is_refused(data: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_restore_rejects_a_directory_that_is_not_empty_or_in_use(data: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert f"{data} is not empty: it holds article" in refusal(capsys, "restore", "file", "--data", data)
     assert "is not a directory" in refusal(capsys, "restore", "file", "--data", data / "web/db.sqlite3")
     held = lock.take(Layout(data).lock_file)
@@ -115,7 +117,7 @@ def test_a_directory_with_anything_in_it_is_refused(data: Path, capsys: pytest.C
     held.release()
 
 
-def test_a_restore_needs_its_file_and_space(
+def test_restore_rejects_a_missing_file_and_a_full_disk(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     words = ("restore", tmp_path / "file", "--data", tmp_path / "new")
@@ -126,7 +128,7 @@ def test_a_restore_needs_its_file_and_space(
     assert os.listdir(tmp_path) == ["file"]
 
 
-def test_a_restore_that_fails_takes_its_files_along(tmp_path: Path) -> None:
+def test_failed_restore_removes_its_files(tmp_path: Path) -> None:
     (tmp_path / "lost+found").mkdir()
     for layout in (Layout(tmp_path), Layout(tmp_path / "new")):
         with pytest.raises(OSError, match="full"), destination.filling(layout):  # noqa: PT012 - its end is under test
@@ -139,7 +141,7 @@ def test_a_restore_that_fails_takes_its_files_along(tmp_path: Path) -> None:
         assert os.listdir(tmp_path) == ["lost+found"]
 
 
-def test_what_was_put_beside_an_unfinished_restore_is_kept(data: Path) -> None:
+def test_unfinished_restore_is_not_replaced_if_other_files_were_added(data: Path) -> None:
     Layout(data).restore_marker.touch()
     destination.check(Layout(data))
     (data / "notes.txt").touch()
@@ -147,7 +149,9 @@ def test_what_was_put_beside_an_unfinished_restore_is_kept(data: Path) -> None:
         destination.check(Layout(data))
 
 
-def test_a_backup_needs_a_whole_board_and_a_new_name(data: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_backup_rejects_an_incomplete_board_and_an_unusable_file_name(
+    data: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     (tmp_path / "old").write_text("precious")
     assert "old exists already" in refusal(capsys, "backup", tmp_path / "old", "--data", data)
     assert f"{tmp_path} is a directory" in refusal(capsys, "backup", tmp_path, "--data", data)
@@ -160,13 +164,13 @@ def test_a_backup_needs_a_whole_board_and_a_new_name(data: Path, tmp_path: Path,
     assert sorted(os.listdir(tmp_path)) == ["data", "old"] and (tmp_path / "old").read_text() == "precious"
 
 
-def test_a_file_that_would_end_with_its_container_is_refused(capsys: pytest.CaptureFixture[str], monkeypatch: Any) -> None:
+def test_backup_in_a_container_rejects_a_path_outside_any_volume(capsys: pytest.CaptureFixture[str], monkeypatch: Any) -> None:
     monkeypatch.setenv(MARK, "1")
     monkeypatch.setattr(os.path, "ismount", lambda path: path == Path("/"))
     assert "backup - > FILE" in refusal(capsys, "backup", "/app/board.zip", "--data", "/nowhere")
 
 
-def test_a_backup_that_fails_is_no_zip_file() -> None:
+def test_output_of_a_failed_backup_is_not_a_valid_zip_file() -> None:
     def members() -> Iterator[tuple[str, list[bytes]]]:
         yield "keys/secret", [b"s"]
         raise CliError("a database has gone")
@@ -177,14 +181,14 @@ def test_a_backup_that_fails_is_no_zip_file() -> None:
     assert file.getvalue() and not zipfile.is_zipfile(file)
 
 
-def test_a_backup_leaves_the_board_its_space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_backup_stops_before_it_fills_the_boards_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=FREE_BYTES_MIN + 5))
     with pytest.raises(CliError, match="too full"), output.new_file(tmp_path / "file", tmp_path) as write:
         write(b"six b.")
     assert os.listdir(tmp_path) == []
 
 
-def test_of_two_backups_with_one_name_the_first_stays(tmp_path: Path) -> None:
+def test_concurrent_backup_with_the_same_name_does_not_replace_the_first(tmp_path: Path) -> None:
     (tmp_path / f"{output.DRAFT_PREFIX}killed").write_text("half")
     with ExitStack() as slow:
         slow.enter_context(output.new_file(tmp_path / "file", tmp_path))(bytes(1 << 20))
@@ -196,7 +200,7 @@ def test_of_two_backups_with_one_name_the_first_stays(tmp_path: Path) -> None:
     assert os.listdir(tmp_path) == ["file"] and (tmp_path / "file").read_text() == "first"
 
 
-def test_names_as_people_type_them(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_file_argument_accepts_relative_paths_tilde_and_dash(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", "/home/minji")
     files = [build_parser().parse_args(["backup", text]).file for text in ("백업 1.zip", "~/board.zip", "-")]

@@ -1,4 +1,4 @@
-"""The four services as dictionaries, for what only needs their answers. Everything agrees until a test changes it."""
+"""In-memory fakes of four services' REST APIs, for the tests of `board verify`. They agree until a test changes one."""
 
 import copy
 import json
@@ -19,15 +19,15 @@ def article(article_id: str, board_id: str = "1", version: int = 1) -> Json:
 
 
 class FakeBoard(Board):
-    """Three articles of one board, number 3 with two likes and a comment; all of them shown everywhere."""
+    """Three articles on one board. Article 3 has two likes and a comment."""
 
     def __init__(self) -> None:
         self.articles = {number: article(number) for number in ("1", "2", "3")}
         self.likes: dict[str, set[str]] = {"3": {"7", "8"}}
         self.comments: dict[str, Json] = {"90": {"id": "90", "article_id": "3", "deleted": False}}
         self.views = {
-            number: {**copy.deepcopy(one), "like_count": 2 * (number == "3"), "comment_count": int(number == "3")}
-            for number, one in self.articles.items()
+            number: {**copy.deepcopy(stored), "like_count": 2 * (number == "3"), "comment_count": int(number == "3")}
+            for number, stored in self.articles.items()
         }
         for view in self.views.values():
             view["excerpt"] = view["content"]
@@ -43,11 +43,11 @@ class FakeBoard(Board):
         self.decisions: list[Json] = []
 
     def log(self) -> LogView:
-        """The events that made all this."""
+        """Return the view of an event log that matches the current data."""
         view = LogView()
-        for number, one in sorted(self.articles.items()):
-            data = {name: one[name] for name in ("board_id", "title", "created_at")}
-            self._event(view, "article.created", number, one["version"], **data)
+        for number, stored in sorted(self.articles.items()):
+            data = {name: stored[name] for name in ("board_id", "title", "created_at")}
+            self._event(view, "article.created", number, stored["version"], **data)
         for number, users in self.likes.items():
             self._event(view, "article.liked", number, len(users), like_count=len(users))
         self._event(view, "article.viewed", "3", 4, view_count=5)
@@ -87,23 +87,36 @@ class FakeBoard(Board):
                 return page(self.decisions, query)
             case "article", ["articles", "states"]:
                 shown = sorted(self.articles.keys() - self.hidden, key=int, reverse=True)
-                return page([{**self.articles[one], "like_count": len(self.likes.get(one, ()))} for one in shown], query)
+                return page(
+                    [{**self.articles[article_id], "like_count": len(self.likes.get(article_id, ()))} for article_id in shown],
+                    query,
+                )
             case "article", ["articles", "access"]:
-                return {"items": [{"id": one, "hidden": one in self.hidden} for one in ids if one in self.articles]}
+                return {
+                    "items": [
+                        {"id": article_id, "hidden": article_id in self.hidden}
+                        for article_id in ids
+                        if article_id in self.articles
+                    ]
+                }
             case "article", ["articles", number, "likes", "me"]:
                 return {"liked": by in self.likes.get(number, ())}
             case "comment", ["comment-counts"]:
                 commented = [comment["article_id"] for comment in self.comments.values()]
-                return {"items": [{"article_id": one, "comment_count": commented.count(one)} for one in ids]}
+                return {"items": [{"article_id": article_id, "comment_count": commented.count(article_id)} for article_id in ids]}
             case "comment", ["comments", number]:
                 return self.comments.get(number)
             case "read-view", ["articles", number]:
                 return self.views.get(number)
             case "read-view", ["articles"] if "ids" in query:
-                return {"items": [self.views[one] for one in ids if one in self.views]}
+                return {"items": [self.views[article_id] for article_id in ids if article_id in self.views]}
             case "read-view", ["articles"]:
                 listed = self.view_lists.get(query["board_id"], [])
-                views = [self.views[one] for one in listed if self.source[one] == "projection" and one in self.views]
+                views = [
+                    self.views[article_id]
+                    for article_id in listed
+                    if self.source[article_id] == "projection" and article_id in self.views
+                ]
                 return page(views, query) | {"total": len(views), "pinned": [view for view in views if view["pinned"]]}
             case "popular", ["popular"]:
                 today = query["date"] == datetime.now(ZONE).date().isoformat()

@@ -1,4 +1,4 @@
-"""Every kind of difference is found and named, and nothing else is."""
+"""Tests of the comparisons of `board verify` against fake services: each planted difference is reported, and nothing else."""
 
 from collections.abc import Callable
 
@@ -23,7 +23,7 @@ PROMISES = [
 
 
 def differences_of(board: FakeBoard, ledger: list[Entry], change: Callable[[], object] = lambda: None) -> list[str]:
-    """All three comparisons; `change` comes after the log was written."""
+    """Run all three comparisons, and return the differences. `change` is applied after the event log is built."""
     log = board.log()
     change()
     found = Differences()
@@ -36,11 +36,11 @@ def differences_of(board: FakeBoard, ledger: list[Entry], change: Callable[[], o
     return found.texts
 
 
-def test_nothing_differs_where_all_agree() -> None:
+def test_consistent_board_has_no_differences() -> None:
     assert differences_of(FakeBoard(), PROMISES) == []
 
 
-def test_what_staff_have_hidden_is_neither_lost_nor_shown() -> None:
+def test_article_hidden_by_staff_is_not_a_difference() -> None:
     board = FakeBoard()
 
     def hide() -> None:
@@ -61,7 +61,7 @@ def test_what_staff_have_hidden_is_neither_lost_nor_shown() -> None:
         (Entry("like", "3", user_id="6"), ("remove_likes", "user", "6")),
     ],
 )
-def test_what_staff_have_removed_is_not_lost(entry: Entry, decision: tuple[str, str, str]) -> None:
+def test_write_removed_by_staff_is_not_reported_as_lost(entry: Entry, decision: tuple[str, str, str]) -> None:
     board, (action, kind, subject_id) = FakeBoard(), decision
     board.decisions = [{"action": action, "kind": kind, "subject_id": "77"}]
     assert len(differences_of(board, [entry])) == 1
@@ -69,7 +69,7 @@ def test_what_staff_have_removed_is_not_lost(entry: Entry, decision: tuple[str, 
     assert differences_of(board, [entry]) == []
 
 
-# What is changed behind the back of everybody else -> what is said of it.
+# Each case has a name, a change to one store only, and the expected message.
 PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
     ("like count", lambda b: b.views["3"].update(like_count=5), "read-view, article 3, like_count: expected 2, found 5"),
     ("comment count", lambda b: b.views["3"].update(comment_count=0), "read-view, article 3, comment_count: expected 1, found 0"),
@@ -118,14 +118,14 @@ PLANTED: list[tuple[str, Callable[[FakeBoard], object], str]] = [
 ]
 
 
-@pytest.mark.parametrize(("change", "said"), [case[1:] for case in PLANTED], ids=[case[0] for case in PLANTED])
-def test_a_planted_difference_is_named(change: Callable[[FakeBoard], object], said: str) -> None:
+@pytest.mark.parametrize(("change", "expected"), [case[1:] for case in PLANTED], ids=[case[0] for case in PLANTED])
+def test_planted_difference_is_reported(change: Callable[[FakeBoard], object], expected: str) -> None:
     board = FakeBoard()
     texts = differences_of(board, PROMISES, lambda: change(board))
-    assert any(said in text for text in texts), texts
+    assert any(expected in text for text in texts), texts
 
 
-def test_articles_are_asked_for_by_the_hundred() -> None:
+def test_articles_are_requested_in_batches() -> None:
     board = FakeBoard()
     for number in map(str, range(4, 1001)):
         board.articles[number] = article(number)
@@ -137,12 +137,12 @@ def test_articles_are_asked_for_by_the_hundred() -> None:
     assert board.requests < 60
 
 
-def test_an_update_that_was_promised_is_at_its_origin() -> None:
+def test_acknowledged_update_that_the_service_lacks_is_reported() -> None:
     texts = differences_of(FakeBoard(), [Entry("create", "1", version=1), Entry("update", "1", version=2)])
     assert texts == ["article 1 has at least version 2 at its origin: expected True, found False"]
 
 
-def test_a_write_without_an_answer_may_have_gone_either_way() -> None:
+def test_write_without_a_response_may_have_either_outcome() -> None:
     doubtful = [
         Entry("like", "3", user_id="7"),
         Entry("unlike", "3", user_id="7", certain=False),
@@ -157,7 +157,7 @@ def test_a_write_without_an_answer_may_have_gone_either_way() -> None:
     assert differences_of(board, gone) == []
 
 
-def test_a_like_that_comes_again_after_one_without_an_answer_stays_in_doubt() -> None:
-    """The unanswered one may still be on its way, and arrive last."""
+def test_like_stays_uncertain_after_an_earlier_write_without_a_response() -> None:
+    """The earlier request may still be in flight, and arrive last."""
     entries = [Entry("unlike", "3", user_id="8", certain=False), Entry("unlike", "3", user_id="8")]
     assert differences_of(FakeBoard(), entries) == []

@@ -1,4 +1,7 @@
-"""What the marks of a partition say."""
+"""Tests of how `board verify` decides from the marks of republishes whether a partition contains the whole state.
+
+A mark is a type, the service that wrote it, and a time. `run` gives the two marks around one complete republish.
+"""
 
 import pytest
 from board_cli.verify.completeness import BEGAN, ENDED, INCOMPLETE, Completeness
@@ -26,7 +29,9 @@ def run(source: str, time: str, *between: tuple[str, str, str]) -> list[tuple[st
         (0, [*run(WEB, "2", (INCOMPLETE, WEB, "1")), (INCOMPLETE, WEB, "1")], None),
     ],
 )
-def test_what_a_partition_lacks(start: int, marks: list[tuple[str, str, str]], lack: str | None) -> None:
+def test_partition_is_complete_only_after_a_full_republish_by_each_source(
+    start: int, marks: list[tuple[str, str, str]], lack: str | None
+) -> None:
     partition = Completeness("article-topic", start)
     for mark_type, source, time in marks:
         partition.take({"type": mark_type, "source": source, "time": time, "data": {"run": time, "reason": "lost"}})

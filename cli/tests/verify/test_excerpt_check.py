@@ -1,4 +1,4 @@
-"""Which excerpts `verify` accepts."""
+"""Tests of which excerpts of a post `board verify` accepts as matching its text."""
 
 import pytest
 from board_cli.verify.excerpts import agrees
@@ -16,5 +16,5 @@ from board_cli.verify.excerpts import agrees
         ("", "> I can drive", False),
     ],
 )
-def test_an_excerpt_of_this_or_an_earlier_release_has_the_words_of_its_text(excerpt: str, text: str, is_right: bool) -> None:
+def test_excerpt_is_accepted_only_if_it_matches_the_start_of_its_text(excerpt: str, text: str, is_right: bool) -> None:
     assert agrees(excerpt, text) == is_right

@@ -1,4 +1,4 @@
-"""What the event log says, read without the projections' own code."""
+"""Tests of `LogView`, the state and the popular lists that `board verify` computes from the event log by itself."""
 
 import json
 from datetime import date
@@ -45,7 +45,7 @@ def view_of(*values: bytes | None) -> LogView:
     return view
 
 
-def test_the_newest_version_counts_whatever_the_order() -> None:
+def test_newest_version_wins_in_any_order_of_events() -> None:
     view = view_of(
         likes(2, 2), likes(1, 1), comments(4, 4), comments(3, 3), created(version=2, kind="article.updated"), created()
     )
@@ -54,7 +54,7 @@ def test_the_newest_version_counts_whatever_the_order() -> None:
     assert (view.events, view.unreadable) == (6, 0)
 
 
-def test_what_happens_after_the_end_of_the_day_is_not_in_its_list() -> None:
+def test_events_after_the_first_day_do_not_change_the_score() -> None:
     view = view_of(created(), likes(5, 5, LAST_SECOND), likes(9, 9, NEXT_DAY), comments(1, 1, NEXT_DAY))
     assert view.popular(DAY, 10) == [("1", 15)]
     assert view.popular(date(2026, 3, 2), 10) == []
@@ -65,7 +65,7 @@ def test_views_count_once_each_until_the_end_of_the_day() -> None:
     assert view_of(created(), likes(1, 1), *reversed(seen)).popular(DAY, 10) == [("1", 10)]
 
 
-def test_the_list_is_cut_sorted_and_without_deleted_articles() -> None:
+def test_popular_list_is_sorted_limited_and_without_deleted_articles() -> None:
     values = [created(str(number)) for number in range(1, 13)]
     values += [likes(number // 2, 1, subject=str(number)) for number in range(1, 13)]
     values.append(created("12", 2, "article.deleted"))
@@ -80,7 +80,7 @@ def test_a_hidden_article_is_in_no_list_until_it_is_shown_again() -> None:
     assert view_of(*values, created(version=3, kind="article.updated")).popular(DAY, 10) == [("1", 3)]
 
 
-def test_unknown_types_are_passed_over_and_bad_bodies_counted() -> None:
+def test_unknown_event_types_are_skipped_and_malformed_events_counted() -> None:
     bad = [None, b"", b"{", b"[]", event("article.liked", 1), event("comment.created", 1, "yesterday", comment_count=1)]
     view = view_of(created(), event("article.pinned", 9), *bad)
     assert (view.events, view.unreadable) == (8, 6)
@@ -105,16 +105,16 @@ def test_the_topics_are_read_from_the_beginning_to_their_end() -> None:
 
 
 @pytest.mark.full
-def test_verify_and_purge_come_to_an_end_that_is_a_marker() -> None:
+def test_reading_ends_at_a_trailing_transaction_marker() -> None:
     with BrokerThread({"transaction.state.log.num.partitions": "1"}) as broker:
         create_topics(broker.bootstrap_servers, lambda: None)
         Transacting(broker.bootstrap_servers).write(TOPICS[0], created("1")).commit().write(TOPICS[0], created("2")).abort()
         view = read_log(broker.bootstrap_servers)
         assert (view.events, view.articles.keys()) == (1, {"1"})
-        assert [one.value() for one in records(broker.bootstrap_servers, {(TOPICS[0], 0): range(4)})] == [created("1")]
+        assert [record.value() for record in records(broker.bootstrap_servers, {(TOPICS[0], 0): range(4)})] == [created("1")]
 
 
-def test_a_broker_that_is_gone_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreachable_broker_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(log_view, "TIMEOUT_SECONDS", 0.5)
     with pytest.raises(CliError, match=r"the broker at 127.0.0.1:1 does not answer"):
         read_log("127.0.0.1:1")

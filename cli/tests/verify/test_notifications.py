@@ -1,4 +1,4 @@
-"""Notifications against the log."""
+"""Tests of how `board verify` compares members' notifications with their causes in the event log, on a small fixed story."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -13,10 +13,10 @@ Rows = dict[str, list[dict[str, Any]]]
 
 
 def causes() -> Causes:
-    """1 writes a post, 2 comments and names 3, 1 replies, 3 writes a comment that staff hide."""
+    """User 1 writes a post, 2 comments and mentions 3, 1 replies, and 3 writes a comment that staff hide."""
     found, common = Causes(), {"article_id": "10", "created_at": NOW}
     events: list[tuple[str, dict[str, Any]]] = [
-        *(("user.created", {"user_id": one, "name": f"User{one}", "version": 1}) for one in "123"),
+        *(("user.created", {"user_id": user, "name": f"User{user}", "version": 1}) for user in "123"),
         ("article.created", {"title": "제목", "content": "", "writer_id": "1"}),
         ("comment.created", {"comment_id": "20", "content": "@user3 보세요", "writer_id": "2"}),
         ("comment.created", {"comment_id": "21", "content": "`@user3`", "writer_id": "1", "parent_id": "20"}),
@@ -48,11 +48,11 @@ def compared(rows: Rows) -> str:
     return "\n".join(differences.texts)
 
 
-def test_the_right_ones_make_no_difference() -> None:
+def test_correct_notifications_give_no_difference() -> None:
     assert compared(right()) == ""
 
 
-def test_a_follower_may_be_told_of_each_text_once_and_of_a_notice_besides() -> None:
+def test_follow_and_notice_notifications_are_allowed_once_per_text() -> None:
     rows = right()
     rows["3"] += [row("thread", "21", "1", "`@user3`"), row("post", "", "1", ""), row("notice", "", None, "")]
     assert compared(rows) == ""
@@ -70,16 +70,16 @@ def test_a_post_of_a_blocked_writer_has_no_title() -> None:
 
 
 @pytest.mark.parametrize(("person", "place"), [("1", 0), ("2", 0), ("3", 0), ("3", 1)])
-def test_one_that_is_missing_or_there_twice_is_found(person: str, place: int) -> None:
+def test_missing_or_duplicate_notification_is_reported(person: str, place: int) -> None:
     rows = right()
-    one = rows[person].pop(place)
+    removed = rows[person].pop(place)
     assert "expected 1, found 0" in compared(rows)
-    rows[person] += [one, one]
+    rows[person] += [removed, removed]
     assert "expected 1, found 2" in compared(rows)
 
 
 @pytest.mark.parametrize(
-    ("person", "wrong", "said"),
+    ("person", "wrong", "expected"),
     [
         ("1", row("comment", "22", "3", "광고"), "its text can be read"),
         ("1", row("comment", "21", "1", "`@user3`"), "is a comment for that user"),
@@ -89,7 +89,7 @@ def test_one_that_is_missing_or_there_twice_is_found(person: str, place: int) ->
         ("3", row("mention", "21", "1", "`@user3`") | {"title": "옛 제목"}, "title"),
     ],
 )
-def test_one_without_a_cause_or_with_another_text_is_found(person: str, wrong: dict[str, Any], said: str) -> None:
+def test_notification_without_a_cause_or_with_a_wrong_text_is_reported(person: str, wrong: dict[str, Any], expected: str) -> None:
     rows = right()
     rows[person].append(wrong)
-    assert said in compared(rows)
+    assert expected in compared(rows)

@@ -1,4 +1,4 @@
-"""The origins are asked for everything that anybody has ever named."""
+"""Tests that `board verify` reads every article that the log, the lists or the load's ledger name, from fake services."""
 
 import pytest
 from board_cli.clients.api import NoResponse
@@ -9,20 +9,20 @@ from board_cli.verify import LogView, SourceData
 from .fake_services import FakeBoard, article
 
 
-def test_everything_the_log_the_lists_and_the_ledger_name_is_read() -> None:
+def test_articles_named_by_log_lists_or_ledger_are_all_read() -> None:
     board = FakeBoard()
     log = board.log()
     board.articles["6"] = article("6")  # its event is not there yet; the list names it
     with Terminal().progress() as progress:
         sources = SourceData.read(board, log, [Entry("create", "5")], progress)
-    assert sources.articles == {one: {**board.articles[one], "like_count": 2 * (one == "3")} for one in "1236"}
+    assert sources.articles == {number: {**board.articles[number], "like_count": 2 * (number == "3")} for number in "1236"}
     assert sources.deleted == {"5"}
     assert sources.boards == {"1": ["6", "3", "2", "1"], "2": []}
     assert sources.like_counts == {"1": 0, "2": 0, "3": 2, "6": 0}
     assert sources.comment_counts == {"1": 0, "2": 0, "3": 1, "6": 0}
 
 
-def test_silence_is_no_absence() -> None:
+def test_unreachable_service_raises_instead_of_looking_empty() -> None:
     board = FakeBoard()
     board.silent = True
     with Terminal().progress() as progress, pytest.raises(NoResponse):

@@ -1,4 +1,4 @@
-"""docs/learn says what the pages say."""
+"""Tests that the generated pages in docs/learn match the lessons' current texts."""
 
 import pytest
 from board_lessons.__main__ import DIRECTORY

@@ -1,4 +1,4 @@
-"""Every drill is complete in both languages, short, and can be copied into a shell."""
+"""Tests of the drills' texts and shell commands: complete in both languages, short, and without unfilled placeholders."""
 
 import re
 import shlex
@@ -36,12 +36,12 @@ def test_a_drill_is_complete_in_both_languages(drill: Drill) -> None:
 
 @pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_an_explanation_is_short(drill: Drill, language: str) -> None:
+def test_explanation_has_at_most_three_sentences(drill: Drill, language: str) -> None:
     sentences = re.findall(r"[.?](?= |$)", drill.why.of(language))
     assert 1 <= len(sentences) <= SENTENCES_MAX
 
 
-def test_nineteen_sentences_have_a_drill_each() -> None:
+def test_each_of_the_nineteen_lessons_has_its_own_drill() -> None:
     assert [lesson.number for lesson in LESSONS] == list(range(1, 20))
     assert len({lesson.drill for lesson in LESSONS}) == len(LESSONS)
     assert {lesson.drill for lesson in LESSONS} <= DRILLS.keys()
@@ -57,7 +57,7 @@ def test_commands_can_be_copied_into_a_shell(drill: Drill) -> None:
             assert not re.search(r'{(?!")', line) and "broker-1:" not in line
 
 
-def test_a_broker_is_broken_where_it_runs() -> None:
+def test_restart_command_fits_local_brokers_and_compose() -> None:
     drill = DRILLS["rolling-restart"]
     here = tools.commands(drill, tools.place("localhost:19092,localhost:19093"))
     assert "id=1; kill -TERM $(lsof -t -i :$((19091 + id)) -s TCP:LISTEN)" in here
@@ -69,7 +69,7 @@ def test_an_added_broker_is_found_on_its_own_port() -> None:
     assert where.kill == "kill -KILL $(lsof -t -i :$((id == 4 ? 9118 : 9091 + id)) -s TCP:LISTEN)"
 
 
-def test_a_killed_broker_is_started_again() -> None:
+def test_killed_broker_is_started_again_only_under_compose() -> None:
     """Compose leaves it down; the board's supervisor does not."""
     drill = DRILLS["leader-dies"]
     assert tools.commands(drill, tools.in_compose(tools.USUAL))[-1] == "docker compose start broker-$id"
@@ -77,31 +77,31 @@ def test_a_killed_broker_is_started_again() -> None:
 
 
 @pytest.mark.parametrize("name", [name for name, drill in DRILLS.items() if "{kill}" in "".join(drill.kafka)])
-def test_the_cluster_says_which_broker_to_kill(name: str) -> None:
+def test_commands_look_up_which_broker_to_kill(name: str) -> None:
     """Earlier lessons move leaders. The id is set outside any subshell, since the last command needs it."""
     assert any(line.startswith("id=$(") for line in DRILLS[name].kafka)
 
 
-def test_records_of_earlier_lessons_do_not_blur_the_answer() -> None:
+def test_commands_compare_the_state_before_and_after_their_writes() -> None:
     assert DRILLS["one-comment"].kafka[-3::2] == (ENDS, ENDS)
     assert DRILLS["six-posts"].kafka[-3:] == DRILLS["one-address"].kafka[-3:] == (ENDS, SIX, ENDS)
     _create, first, *_, last = DRILLS["popular-is-killed"].kafka
     assert first == last
 
 
-def test_commands_have_topics_of_their_own() -> None:
+def test_topics_are_extracted_from_the_create_commands() -> None:
     assert tools.topics(DRILLS["no-majority"]) == ("my-acks", "my-strict")
     assert tools.topics(DRILLS["controller-dies"]) == ()
 
 
-def test_every_fact_is_said_with_its_value() -> None:
+def test_every_fact_is_rendered_with_its_value() -> None:
     # With acks=0 nobody waits, so there is no time to say.
     for name in FACTS.keys() - {"acks_0_seconds"}:
         for language in LANGUAGES:
             assert "17" in say(name, 17, language)
 
 
-def test_each_offset_is_said_with_its_partition() -> None:
+def test_offsets_are_rendered_with_their_partitions() -> None:
     assert say("end", "12/9/14", "ko") == "끝 오프셋 (파티션 0: 12, 파티션 1: 9, 파티션 2: 14)"
     for name in ("committed", "end", "continued_at", "newcomer_at"):
         assert say(name, "12/–", "en").endswith("(partition 0: 12, partition 1: –)")

@@ -1,4 +1,4 @@
-"""A drill's function can be read in a checkout; elsewhere nothing fails."""
+"""Tests of reading the source of the function that a lesson shows. A missing function gives an empty string."""
 
 import ast
 import re
@@ -12,14 +12,14 @@ from board_lessons.drills import DRILLS
 
 
 @pytest.mark.parametrize("drill", DRILLS.values(), ids=DRILLS)
-def test_it_is_the_function_and_nothing_else(drill: Drill) -> None:
+def test_source_is_exactly_the_named_function(drill: Drill) -> None:
     (found,) = ast.parse(source.function(drill)).body
     assert isinstance(found, ast.FunctionDef | ast.AsyncFunctionDef)
     assert found.name == re.split("[:.]", drill.code)[-1]
 
 
 @pytest.mark.parametrize("text", [None, "def wanted(", "def renamed(): ..."])
-def test_what_cannot_be_found_is_empty(text: str | None, tmp_path: Path) -> None:
+def test_missing_or_unparsable_function_gives_an_empty_string(text: str | None, tmp_path: Path) -> None:
     if text is not None:
         (tmp_path / "one.py").write_text(text, "utf-8")
     assert source.function(replace(DRILLS["acks"], code="one.py:wanted"), tmp_path) == ""

@@ -1,4 +1,4 @@
-"""A text in both languages, with values in it."""
+"""Tests of `Text`, a text in Korean and English with placeholders."""
 
 import pytest
 from board_lessons.text import Text

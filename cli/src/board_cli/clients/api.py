@@ -1,7 +1,7 @@
-"""The board's REST API as the commands use it: one session per thread, every call with a time-out.
+"""The commands' client for the board's REST API. Each thread needs its own `Board`, and every request has a timeout.
 
-Owns URLs and the parsing of responses. An error status raises `Refused` with the service's message; a missing response raises
-`NoResponse`: whether the request took effect is then unknown, and callers must not assume either.
+An error status raises `Refused` with the service's message. `NoResponse` means that it is unknown whether the request took
+effect.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -20,7 +20,7 @@ Json = dict[str, Any]
 
 
 class Refused(Exception):
-    """A status of 400 or above."""
+    """The service responded with a status of 400 or above."""
 
     def __init__(self, status: int, what: str) -> None:
         super().__init__(f"{status} {what}")
@@ -28,11 +28,11 @@ class Refused(Exception):
 
 
 class NoResponse(Exception):
-    """No complete response arrived within the time-out."""
+    """No complete response arrived before the timeout."""
 
 
 class Board:
-    """The services of one board."""
+    """An HTTP session with the services of one board."""
 
     def __init__(
         self,
@@ -41,7 +41,7 @@ class Board:
         timeout_seconds: float = TIMEOUT_SECONDS,
         find_key: Callable[[], str | None] | None = None,
     ) -> None:
-        """`tokens`: by user id, for the users who write. With `find_key`, which returns the service key, it reads all boards."""
+        """`tokens` maps user ids to tokens. `find_key` returns the service key, which gives access to private boards."""
         self._find_key, self._key = find_key, ""
         self.urls = urls
         self._tokens = tokens or {}
@@ -63,10 +63,7 @@ class Board:
     def call(
         self, service: str, method: str, path: str, body: Json | None = None, *, by: str | None = None, **query: str
     ) -> requests.Response:
-        """Send one request as the user with this id.
-
-        Raises Refused if the status is 400 or above, and NoResponse if no response arrives.
-        """
+        """Send one request as the user whose id is `by`. Raises Refused or NoResponse."""
         url = f"{self.urls[service]}/v1/{path}"
         headers = {"Authorization": f"Bearer {self._tokens[by]}"} if by is not None else {}
         send = partial(self._session.request, method, url, json=body, params=query, timeout=self._timeout_seconds)
@@ -90,7 +87,7 @@ class Board:
         return response
 
     def find(self, service: str, path: str, *, by: str | None = None, **query: str) -> requests.Response | None:
-        """GET; None when the resource does not exist, or no longer does."""
+        """Send a GET. Return None if the status is 404 or 410."""
         try:
             return self.call(service, "GET", path, None, by=by, **query)
         except Refused as refusal:
@@ -99,12 +96,12 @@ class Board:
             raise
 
     def pages(self, service: str, path: str, **query: str) -> Iterator[Json]:
-        """All items of a list, page by page."""
+        """Yield all items of a paginated list."""
         for _, items in self.responses(service, path, **query):
             yield from items
 
     def responses(self, service: str, path: str, **query: str) -> Iterator[tuple[requests.Response, list[Json]]]:
-        """Each page of a list, with its items."""
+        """Yield the response and the items of each page of a list."""
         cursor = ""
         while True:
             position = {"cursor": cursor} if cursor else {}
@@ -116,18 +113,17 @@ class Board:
                 return
 
     def by_ids(self, service: str, path: str, ids: Sequence[str], **query: str) -> Iterator[Json]:
-        """The items of a list that takes `ids`, with one request for as many as a page holds."""
+        """Yield the items with these ids, with one request for each PAGE_SIZE of them."""
         for first in range(0, len(ids), PAGE_SIZE):
-            yield from self.call(service, "GET", path, None, **query, ids=",".join(ids[first : first + PAGE_SIZE])).json()[
-                "items"
-            ]
+            batch = ",".join(ids[first : first + PAGE_SIZE])
+            yield from self.call(service, "GET", path, None, **query, ids=batch).json()["items"]
 
     def boards(self) -> dict[str, str]:
-        """Slug -> id of all boards."""
+        """Return the id of each board by its slug."""
         return {board["slug"]: board["id"] for board in self.call("article", "GET", "boards").json()["items"]}
 
     def create_board(self, slug: str, name_ko: str, name_en: str, staff_id: str) -> str:
-        """The id of the new board."""
+        """Create a board, and return its id."""
         body = {"slug": slug, "name_ko": name_ko, "name_en": name_en}
         return str(self.call("article", "POST", "boards", body, by=staff_id).json()["id"])
 

@@ -1,7 +1,4 @@
-"""Problems of the brokers, found in their metrics: one line each, and none when all is well.
-
-docs/metrics.md explains the metrics.
-"""
+"""Finds the brokers' problems in their Prometheus metrics, for `board status`. docs/metrics.md explains the metrics."""
 
 import math
 import re
@@ -16,10 +13,10 @@ TIMEOUT_SECONDS = 3.0
 SAMPLE = re.compile(r"(\w+(?:\{.*\})?) (\S+)")
 UNDER_REPLICATED = "kafka_server_replicamanager_underreplicatedpartitions"
 OFFLINE = "kafka_controller_kafkacontroller_offlinepartitionscount"
-# By broker id; a follower leaves the ISR after replica.lag.time.max.ms, which is 30 s.
+# The label is a broker id. A follower leaves the ISR after replica.lag.time.max.ms, which is 30 s.
 FOLLOWER_LAG_MS = re.compile(r'tinykraft_follower_lag_ms\{follower="(\d+)"\}')
 LAG_MS_MAX = 5_000
-# The longest within the last two minutes.
+# The longest delay of the event loop within the last two minutes.
 LOOP_DELAY_MS = 'tinykraft_loop_delay_ms{quantile="0.999"}'
 LOOP_DELAY_MS_MAX = 1_000
 FSYNC_MS = re.compile(r'kafka_log_logflushstats_logflushrateandtimems\{lane="\w+",quantile="0.999"\}')
@@ -28,14 +25,14 @@ Metrics = Mapping[str, float]
 
 
 class Finding(NamedTuple):
-    """One problem. `is_fault`: more than slowness."""
+    """One problem. `is_fault` is false if a broker is merely slow."""
 
     text: str
     is_fault: bool
 
 
 def find_problems(urls: Mapping[str, str]) -> list[Finding]:
-    """Read the metrics of all brokers. `urls`: by broker name."""
+    """Fetch the metrics from `urls`, which are keyed by broker name, and return the problems."""
     found: list[Finding] = []
     metrics: dict[str, Metrics] = {}
     for name, url in urls.items():
@@ -49,36 +46,36 @@ def find_problems(urls: Mapping[str, str]) -> list[Finding]:
 
 
 def read(text: str) -> Metrics:
-    """Samples by name and labels, as in the text."""
+    """Parse Prometheus's text format into values by metric name and labels."""
     return {found[1]: float(found[2]) for found in map(SAMPLE.fullmatch, text.splitlines()) if found is not None}
 
 
 def judge(figures: Mapping[str, Metrics]) -> list[Finding]:
-    """The problems of all brokers. `figures`: by broker name."""
+    """Return the problems in these metrics, which are keyed by broker name."""
     found = []
-    offline = max((one.get(OFFLINE, 0) for one in figures.values()), default=0)
+    offline = max((metrics.get(OFFLINE, 0) for metrics in figures.values()), default=0)
     if offline:
         found.append(Finding(f"{offline:.0f} partitions have no leader", is_fault=True))
-    for name, one in figures.items():
-        lacking = one.get(UNDER_REPLICATED, 0)
+    for name, metrics in figures.items():
+        lacking = metrics.get(UNDER_REPLICATED, 0)
         if lacking:
             found.append(Finding(f"{name} leads {lacking:.0f} partitions that lack an in-sync replica", is_fault=True))
-        held_up = one.get(LOOP_DELAY_MS, 0)
+        held_up = metrics.get(LOOP_DELAY_MS, 0)
         if held_up > LOOP_DELAY_MS_MAX:
             found.append(
                 Finding(f"{name} was held up for about {held_up / 1000:.0f} s within the last two minutes", is_fault=False)
             )
-        fsync = _largest(value for key, value in one.items() if FSYNC_MS.fullmatch(key))
+        fsync = _largest(value for key, value in metrics.items() if FSYNC_MS.fullmatch(key))
         if fsync > FSYNC_MS_MAX:
             found.append(Finding(f"{name} has a slow disk: an fsync took about {fsync / 1000:.0f} s", is_fault=False))
     return found + _behind(figures)
 
 
 def _behind(metrics: Mapping[str, Metrics]) -> list[Finding]:
-    """Each broker whose replicas lag behind, once."""
+    """Return one finding for each broker whose replicas lag."""
     lag_ms: dict[str, float] = {}
-    for one in metrics.values():
-        for key, value in one.items():
+    for samples in metrics.values():
+        for key, value in samples.items():
             found = FOLLOWER_LAG_MS.fullmatch(key)
             if found is not None and value > LAG_MS_MAX:
                 lag_ms[found[1]] = max(lag_ms.get(found[1], 0), value)
@@ -86,5 +83,5 @@ def _behind(metrics: Mapping[str, Metrics]) -> list[Finding]:
 
 
 def _largest(values: Iterable[float]) -> float:
-    """The maximum, or 0 without values; ignores NaN, which means that nothing was measured."""
+    """Return the maximum, or 0 without values. NaN means that nothing was measured, and is ignored."""
     return max((value for value in values if not math.isnan(value)), default=0)

@@ -1,7 +1,4 @@
-"""How far the board's consumer groups have come, and waiting until they have caught up.
-
-`tinykraft_cluster` reads the cluster; a broker that is starting or loading its groups is asked again here.
-"""
+"""Reads the offsets and the lag of the board's consumer groups, and waits until they have caught up."""
 
 import asyncio
 from collections.abc import Sequence
@@ -22,11 +19,11 @@ SNAPSHOTS_WITHOUT_LAG = 2
 
 
 class BrokerSilent(CliError):
-    """No broker answers, or one does not that knows some groups or how far their partitions reach."""
+    """No broker responds, or one that coordinates a group or leads one of its partitions does not."""
 
 
 def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> list[Position]:
-    """Of all groups, sorted; partitions that are assigned but have no committed offset yet are included."""
+    """Return the sorted positions of all groups, including assigned partitions without a commit. Raises BrokerSilent."""
     security = kafka_clients.security(bootstrap_servers)
     for _ in attempts(TIMEOUT_SECONDS, POLL_SECONDS):
         try:
@@ -41,9 +38,9 @@ def group_positions(bootstrap_servers: str, *, with_seconds: bool = False) -> li
 
 
 def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_seconds: float) -> list[str]:
-    """Until all these groups are at lag 0 everywhere; what is still missing after `timeout_seconds`, in words.
+    """Wait until these groups have no lag. Return descriptions of the lag that remains at the timeout.
 
-    A broker that is just starting again is waited for as well; BrokerSilent when it does not come back.
+    Raises BrokerSilent if a broker is still unavailable then.
     """
     without_lag, behind = 0, list[str]()
     failure: BrokerSilent | None = None
@@ -62,11 +59,11 @@ def wait_for_groups(bootstrap_servers: str, group_ids: Sequence[str], timeout_se
 
 
 def what_is_behind(positions: Sequence[Position], group_ids: Sequence[str]) -> list[str]:
-    """In words: groups without a partition, and partitions with records that a group has not taken."""
-    missing = [group_id for group_id in group_ids if not any(one.group == group_id for one in positions)]
+    """Describe the groups that have no partition, and the partitions with unread records."""
+    missing = [group_id for group_id in group_ids if not any(position.group == group_id for position in positions)]
     # A partition without a record has no committed offset, and needs none.
-    behind = [one for one in positions if one.group in group_ids and (one.log_end if one.lag is None else one.lag)]
+    behind = [row for row in positions if row.group in group_ids and (row.log_end if row.lag is None else row.lag)]
     return [f"group {group_id} has no partition" for group_id in missing] + [
-        f"group {one.group} is behind on {one.topic}-{one.partition}: committed {one.committed}, log end {one.log_end}"
-        for one in behind
+        f"group {row.group} is behind on {row.topic}-{row.partition}: committed {row.committed}, log end {row.log_end}"
+        for row in behind
     ]

@@ -27,7 +27,7 @@ def note_backup(data: Path, *, is_complete: bool) -> None:
 
 
 def note_purge(data: Path) -> None:
-    """Call it when the schedule has changed or an attempt has ended. `overdue_at` is None while the job is off."""
+    """Write the purge's note, after its schedule has changed or an attempt has ended. `overdue_at` is None if it is off."""
     record = Record(data)
     history, due_at = record.history(), record.due_at()
     overdue_at = None if due_at is None else due_at + OVERDUE_SECONDS

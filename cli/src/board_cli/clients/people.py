@@ -1,6 +1,6 @@
-"""Tokens for the commands, and who is staff, from the service that owns the accounts: `manage.py tokens` and `staff`.
+"""Issues tokens and manages staff for the commands, by running `manage.py` of the service that owns the accounts.
 
-It reads the private key in the data directory, which the directory's owner may do. Over the network users log in.
+This needs the private key in the data directory, so only the owner of that directory can do it.
 """
 
 import json
@@ -40,18 +40,12 @@ def log_in(
 
 
 def tokens_of(layout: Layout, user_ids: frozenset[str]) -> dict[str, str]:
-    """Return a token by user id, also for writers from before accounts existed. The result is cached.
-
-    Raises CliError if manage.py fails or times out.
-    """
+    """Return a token by user id, also for writers from before accounts existed. Results are cached. Raises CliError."""
     return {person["id"]: person["token"] for person in _by_ids(layout, user_ids)}
 
 
 def who_has_left(layout: Layout, user_ids: frozenset[str]) -> set[str]:
-    """Return those of the ids whose accounts were deleted. It shares the cache of `tokens_of`.
-
-    Raises CliError if manage.py fails or times out.
-    """
+    """Return the ids whose accounts were deleted. Shares the cache of `tokens_of`. Raises CliError."""
     return {person["id"] for person in _by_ids(layout, user_ids) if person.get("left")}
 
 
@@ -61,10 +55,7 @@ def _by_ids(layout: Layout, user_ids: frozenset[str]) -> list[Json]:
 
 
 def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:
-    """Return the id of the board with this slug, which a staff user creates if it is missing.
-
-    Raises CliError if that fails, or if members cannot write there.
-    """
+    """Return the id of the board with this slug, which is created if it is missing. Raises CliError if members cannot write."""
     with closing(Board.of(layout)) as board:
         try:
             found = next((item for item in board.call("article", "GET", "boards").json()["items"] if item["slug"] == slug), None)
@@ -82,7 +73,7 @@ def ensure_board(layout: Layout, slug: str, name_ko: str, name_en: str) -> str:
 
 
 def make_staff(layout: Layout, name: str) -> None:
-    """Let a person who has signed up do what staff may. Raises CliError if nobody has this name."""
+    """Give an existing account staff rights. Raises CliError if nobody has this name."""
     manage(layout, "staff", name)
 
 
@@ -92,7 +83,7 @@ def revoke_staff(layout: Layout, name: str) -> None:
 
 
 def setup_link(layout: Layout) -> str:
-    """A new link that creates the first staff account; empty if the board has staff. Raises CliError if manage.py fails."""
+    """Return a new link that creates the first staff account, or an empty string if there is staff. Raises CliError."""
     return manage(layout, "setup_link").strip()
 
 
@@ -101,10 +92,7 @@ def _tokens(layout: Layout, *arguments: str) -> dict[str, str]:
 
 
 def manage(layout: Layout, command: str, *arguments: str) -> str:
-    """Run a manage.py command of the service that owns the accounts, and return its output.
-
-    Raises CliError if it fails or times out.
-    """
+    """Run `manage.py` of the service that owns the accounts, and return its output. Raises CliError if it fails or times out."""
     service = next(service for service in SERVICES.values() if service.keys)
     try:
         done = subprocess.run(

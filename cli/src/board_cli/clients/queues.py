@@ -12,6 +12,7 @@ from board_cli.services import SERVICES
 
 NAMESPACE = "board"
 ASK_SECONDS = 5.0
+_READ_WRITE = (AclOperation.READ, AclOperation.WRITE)
 
 
 def url(bootstrap_servers: str) -> str:
@@ -23,33 +24,30 @@ def group(queue: str) -> str:
 
 
 def topics(queue: str) -> list[str]:
-    """What waits, what waits for its time, and dead letters."""
+    """Return the queue's topics for ready tasks, delayed tasks and dead letters."""
     return [f"{NAMESPACE}.{kind}.{queue}" for kind in ("queue", "delayed", "dead")]
 
 
 def rights_to_use(queue: str) -> list[Right]:
-    on_topics = [
-        Right(one, ResourceType.TOPIC, name) for name in topics(queue) for one in (AclOperation.READ, AclOperation.WRITE)
-    ]
+    on_topics = [Right(operation, ResourceType.TOPIC, name) for name in topics(queue) for operation in _READ_WRITE]
     return [*on_topics, Right(AclOperation.READ, ResourceType.GROUP, group(queue))]
 
 
 def rights_to_create(queue: str) -> list[Right]:
-    """A worker makes the topics that are missing, and lets the group begin at their start."""
-    on_group = [
-        Right(one, ResourceType.GROUP, group(queue)) for one in (AclOperation.DESCRIBE_CONFIGS, AclOperation.ALTER_CONFIGS)
-    ]
+    """Return the rights that a worker needs to create missing topics, and to make the group start at their beginning."""
+    operations = (AclOperation.DESCRIBE_CONFIGS, AclOperation.ALTER_CONFIGS)
+    on_group = [Right(operation, ResourceType.GROUP, group(queue)) for operation in operations]
     return [*(Right(AclOperation.CREATE, ResourceType.TOPIC, name) for name in topics(queue)), *on_group]
 
 
 def classic_topics(bootstrap_servers: str) -> list[str]:
-    """Those that periodic jobs need because they cannot use share groups; all of them when that is not known."""
+    """Return the topics for the periodic jobs that cannot use share groups, or for all jobs if that is unknown."""
     names = [service.jobs_topic for service in SERVICES.values() if service.jobs]
     return [name for name in names if not is_usable(bootstrap_servers, name)]
 
 
 def is_usable(bootstrap_servers: str, queue: str) -> bool:
-    """Whether the cluster has share groups, and lets the board use this queue."""
+    """Return whether the cluster has share groups, and lets the board use this queue."""
     try:
         file, security = kafka_clients.file_of(bootstrap_servers), kafka_clients.security(bootstrap_servers)
         if not offers_share_groups(bootstrap_servers, security, ASK_SECONDS):

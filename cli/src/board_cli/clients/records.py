@@ -16,21 +16,18 @@ Ranges = Mapping[tuple[str, int], range]
 
 
 def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
-    """Yield the records in these ranges of offsets.
-
-    Raises CliError if the brokers send nothing for too long, and KafkaException if they report an error.
-    """
+    """Yield the records in these ranges. Raises CliError if the brokers stall, and KafkaException if they report an error."""
     left = {key: offsets for key, offsets in ranges.items() if offsets}
     if not left:
         return
     limits = {"queued.max.messages.kbytes": QUEUE_KILOBYTES, "fetch.queue.backoff.ms": 10}
-    # The last record does not tell the end where markers of transactions follow it.
+    # Partition EOF events are needed, because transaction markers may follow the last record.
     settings = {"auto.offset.reset": "error", "enable.partition.eof": True, **limits}
     with closing(Consumer(kafka_clients.for_consumer(bootstrap_servers, settings))) as consumer:
         consumer.assign([TopicPartition(*key, offsets.start) for key, offsets in left.items()])
-        heard_at = time.monotonic()
+        progress_at = time.monotonic()
         while left:
-            if time.monotonic() - heard_at > TIMEOUT_SECONDS:
+            if time.monotonic() - progress_at > TIMEOUT_SECONDS:
                 raise CliError(f"the log could not be read to its end; still missing: {sorted(left)}")
             if (message := consumer.poll(POLL_SECONDS)) is None:
                 continue
@@ -40,6 +37,6 @@ def records(bootstrap_servers: str, ranges: Ranges) -> Iterator[Message]:
             if error is None and offset in left.get(key, ()):
                 yield message
             if key in left:
-                heard_at = time.monotonic()
+                progress_at = time.monotonic()
                 if (offset + 1 if error is None else offset) >= left[key].stop:
                     del left[key]

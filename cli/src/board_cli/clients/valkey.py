@@ -44,15 +44,17 @@ def with_address(url: str, host: str, port: int) -> str:
 
 
 class _SentinelWithDead(Sentinel):
+    """Lists all replicas, where redis-py skips the unreachable ones."""
+
     def filter_slaves(self, slaves: Any) -> list[tuple[str, int]]:
         return [(replica["ip"], replica["port"]) for replica in slaves]
 
 
 def server_urls(url: str, *, with_dead: bool = False) -> list[str]:
-    """Return the URL itself, or for a Sentinel URL those of the primary and its live replicas, which have files of their own.
+    """Return the URL itself, or for a Sentinel URL the URLs of the primary and its live replicas.
 
-    `with_dead` adds the replicas that the Sentinels know but cannot reach.
-    The services have checked the URL (`servicekit.runtime.valkey`). Raises RedisError if no Sentinel knows a primary.
+    `with_dead` adds unreachable replicas. Raises RedisError if no Sentinel knows a primary. The services validate the URL with
+    `servicekit.runtime.valkey.SentinelUrl`, which this package may not import; that module's tests check that both agree.
     """
     parts = urlsplit(url)
     scheme, _, kind = parts.scheme.partition("+")

@@ -1,4 +1,4 @@
-"""`./board backup FILE`: one archive of the databases at one moment, the keys and the uploads; the board may run or not."""
+"""`./board backup FILE`: write a consistent archive of the databases, keys and uploads, whether the board runs or not."""
 
 import argparse
 import os
@@ -58,7 +58,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _owners(layout: Layout) -> list[Service]:
-    """Those with a database. A consumer that came with this release has none before the first start, and needs only the log."""
+    """Return the services with a database. A newly added consumer has none before its first start, and needs only the log."""
     owners = [service for service in SERVICES.values() if service.database]
     if containers.is_inside():
         return owners
@@ -83,9 +83,9 @@ def _check_board(layout: Layout) -> None:
 def _members(
     layout: Layout, readers: list[databases.Database], dumper: databases.Database, missing: set[str], progress: Progress
 ) -> Members:
-    """Files come after the snapshot, so that every upload which a row names is there, unless it has been deleted.
+    """Yield the name and content of each member of the archive, and leave the names of absent uploads in `missing`.
 
-    At the end, `missing` has the uploads that a row names and that were not found.
+    Files are read after the databases' snapshot, so every upload that a row names exists, unless it has been deleted.
     """
     tasks = {reader: progress.add_task(reader.name, total=None) for reader in readers}
     snapshots = databases.take_snapshots(readers)

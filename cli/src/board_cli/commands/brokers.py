@@ -54,22 +54,22 @@ def _list(cluster: RunningCluster, terminal: Terminal) -> None:
     layout, snapshot = cluster.layout, cluster.snapshot()
     if not snapshot.brokers:
         raise CliError(f"no broker answers at {layout.bootstrap_servers}; see {PROGRAM} status")
-    addresses = {one: f"{HOST}:{layout.broker_port(one)}" for one in layout.broker_ids}
-    addresses |= {one.node_id: f"{one.host}:{one.port}" for one in snapshot.brokers.values()}
-    roles = {one.node_id: "voter" for one in snapshot.quorum.voters} if snapshot.quorum else dict.fromkeys(addresses, "unknown")
+    addresses = {broker_id: f"{HOST}:{layout.broker_port(broker_id)}" for broker_id in layout.broker_ids}
+    addresses |= {broker.node_id: f"{broker.host}:{broker.port}" for broker in snapshot.brokers.values()}
+    roles = {node.node_id: "voter" for node in snapshot.quorum.voters} if snapshot.quorum else dict.fromkeys(addresses, "unknown")
     partitions = snapshot.partitions.values()
     table = plain_table("broker", "address", "state", "controller", "replicas", "leaders")
-    for one, address in sorted(addresses.items()):
+    for broker_id, address in sorted(addresses.items()):
         table.add_row(
-            str(one),
+            str(broker_id),
             address,
-            "up" if one in snapshot.alive else "down",
-            "active" if one == snapshot.controller else roles.get(one, "-"),
-            str(sum(one in partition.replicas for partition in partitions)),
-            str(sum(one == partition.leader for partition in partitions)),
+            "up" if broker_id in snapshot.alive else "down",
+            "active" if broker_id == snapshot.controller else roles.get(broker_id, "-"),
+            str(sum(broker_id in partition.replicas for partition in partitions)),
+            str(sum(broker_id == partition.leader for partition in partitions)),
         )
     terminal.show(table)
-    if moving := sum(one.is_moving for one in partitions):
+    if moving := sum(partition.is_moving for partition in partitions):
         terminal.say(f"partitions whose replicas are being moved: {moving}")
     if layout.membership.unfinished:
         terminal.say(layout.membership.unfinished)

@@ -1,6 +1,6 @@
-"""`./board down`: SIGTERM to the supervisor, then wait until its lock is free.
+"""`./board down`: send SIGTERM to the supervisor, and wait until it has released its lock.
 
-If the supervisor was killed, this removes its remaining files; its processes have died with it.
+If the supervisor was killed, its processes have died with it, and this removes the files that it has left.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""`./board groups`: how far each group has come, in the columns of Kafka's `consumer-groups --describe`, and in seconds."""
+"""`./board groups`: print each consumer group's offsets and lag, like `kafka-consumer-groups --describe`."""
 
 import argparse
 
@@ -12,9 +12,9 @@ def run(arguments: argparse.Namespace) -> int:
     positions = group_positions(layout.bootstrap_servers, with_seconds=True)
     columns = ("GROUP", "TOPIC", "PARTITION", "COMMITTED-OFFSET", "LOG-END-OFFSET", "LAG", "SECONDS", "MEMBER", "HOST")
     table = plain_table(*columns)
-    for one in positions:
-        seconds = None if one.seconds_behind is None else round(one.seconds_behind, 1)
-        values = (one.group, one.topic, one.partition, one.committed, one.log_end, one.lag, seconds, one.member, one.host)
+    for row in positions:
+        seconds = None if row.seconds_behind is None else round(row.seconds_behind, 1)
+        values = (row.group, row.topic, row.partition, row.committed, row.log_end, row.lag, seconds, row.member, row.host)
         table.add_row(*("-" if value is None else str(value) for value in values))
     terminal = Terminal()
     if positions:

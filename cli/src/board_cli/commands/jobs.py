@@ -1,4 +1,4 @@
-"""`./board jobs`: run the services' periodic jobs now, through their queues as always."""
+"""`./board jobs`: enqueue the services' periodic jobs now, without waiting for their schedule."""
 
 import argparse
 import re
@@ -35,7 +35,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _why(errors: str) -> str:
-    """The last line without class names; the message of a Kafka client is in the middle of it."""
+    """Extract a readable cause from the last line of a failed command's standard error."""
     last = (errors.strip().splitlines() or ["it ended without output"])[-1].removeprefix("CommandError: ")
     found = re.search(r'KafkaError\{.*?str="(.*?)"\}', last)
     return f"no broker took the jobs: {found.group(1)}; see {PROGRAM} status" if found else last

@@ -32,7 +32,7 @@ ARTICLES_PER_THREAD_MAX = 200
 SAMPLE_SHARE = 0.2
 VIEW_POLL_SECONDS = 0.01
 SERVER_ERROR = 500
-# The share of the intended rate below which a message is shown.
+# A message is shown if the load reaches less than this fraction of the intended rate.
 REACHED_SHARE = 0.9
 VIEW_TIMEOUT_SECONDS = 60.0
 # How long tokens outlast the load, which still waits for its last writes to appear.
@@ -52,7 +52,7 @@ ACTIONS = (
 
 @dataclass
 class Metrics:
-    """The counts of all threads."""
+    """Counters that all threads share."""
 
     requests: int = 0
     reads: int = 0
@@ -140,7 +140,7 @@ def _watch(terminal: Terminal, seconds: float, metrics: Metrics, stop: threading
 
 @dataclass(frozen=True)
 class Place:
-    """The board and the users of the load."""
+    """The target of the load: the running board, the id of the message board to write to, and the users' tokens."""
 
     layout: Layout
     board_id: str
@@ -172,7 +172,7 @@ class Worker:
         self.metrics = figures
         self.ledger = ledger
         self.stop = stop
-        # Do not wait for writes to appear.
+        # When this is set, the worker no longer waits for its writes to appear.
         self.hurry = hurry
         self.rng = random.Random(seed)
         self.interval_seconds = 1.0 / rate
@@ -196,7 +196,7 @@ class Worker:
             self.metrics.error("refused", str(refusal))
         except NoResponse as error:
             self.metrics.error("unanswered", str(error).split("?")[0])
-        except OSError:  # of the ledger, which tells it when it is closed
+        except OSError:  # The ledger has failed, and raises the error again when it is closed.
             self.stop.set()
             self.hurry.set()
 
@@ -214,10 +214,10 @@ class Worker:
 
     def _create(self) -> None:
         number = self.rng.randint(1, 10**9)
-        # Without a response there is no id to record: the article may exist, but nothing was promised.
-        made = self.board.create_article(self.board_id, f"글 {number} post", f"부하 시험 load {number}", self.writer_id)
-        article = Article(made["id"], int(made["version"]))
-        self._promised(Entry("create", article.article_id, version=article.version, writer_id=self.writer_id))
+        # Without a response there is no id to record. The article may exist, but the write was not acknowledged.
+        saved = self.board.create_article(self.board_id, f"글 {number} post", f"부하 시험 load {number}", self.writer_id)
+        article = Article(saved["id"], int(saved["version"]))
+        self._acknowledged(Entry("create", article.article_id, version=article.version, writer_id=self.writer_id))
         if len(self.articles) < ARTICLES_PER_THREAD_MAX:
             self.articles.append(article)
         self._sample(article, lambda view: int(view["version"]) >= article.version, lambda: self._newest(article))
@@ -226,9 +226,9 @@ class Worker:
         article = self.rng.choice(self.articles)
         changes = {"title": f"고친 글 {self.rng.randint(1, 10**9)} edited"}
         entry = Entry("update", article.article_id)
-        made = self._write(article, entry, lambda: self.board.update_article(article.article_id, changes, self.writer_id))
-        article.version = int(made["version"])
-        self._promised(Entry("update", article.article_id, version=article.version, writer_id=self.writer_id))
+        saved = self._write(article, entry, lambda: self.board.update_article(article.article_id, changes, self.writer_id))
+        article.version = int(saved["version"])
+        self._acknowledged(Entry("update", article.article_id, version=article.version, writer_id=self.writer_id))
         self._sample(article, lambda view: int(view["version"]) >= article.version)
 
     def _delete(self) -> None:
@@ -236,7 +236,7 @@ class Worker:
         self._write(
             article, Entry("delete", article.article_id), lambda: self.board.delete_article(article.article_id, self.writer_id)
         )
-        self._promised(Entry("delete", article.article_id))
+        self._acknowledged(Entry("delete", article.article_id))
 
     def _like(self) -> None:
         article = self.rng.choice(self.articles)
@@ -244,7 +244,7 @@ class Worker:
         entry = Entry("like", article.article_id, user_id=user_id)
         self._write(article, entry, lambda: self.board.like(article.article_id, user_id, liked=True))
         article.likes.add(user_id)
-        self._promised(entry)
+        self._acknowledged(entry)
         self._sample(article, lambda view: int(view["like_count"]) == len(article.likes))
 
     def _unlike(self) -> None:
@@ -255,15 +255,15 @@ class Worker:
         entry = Entry("unlike", article.article_id, user_id=user_id)
         self._write(article, entry, lambda: self.board.like(article.article_id, user_id, liked=False))
         article.likes.discard(user_id)
-        self._promised(entry)
+        self._acknowledged(entry)
 
     def _comment(self) -> None:
         article = self.rng.choice(self.articles)
-        made = self._write(
+        saved = self._write(
             article, None, lambda: self.board.create_comment(article.article_id, f"댓글 {self.rng.random():.6f}", self.writer_id)
         )
-        article.comments.append(made["id"])
-        self._promised(Entry("comment", article.article_id, comment_id=made["id"], writer_id=self.writer_id))
+        article.comments.append(saved["id"])
+        self._acknowledged(Entry("comment", article.article_id, comment_id=saved["id"], writer_id=self.writer_id))
         self._sample(article, lambda view: int(view["comment_count"]) == len(article.comments))
 
     def _uncomment(self) -> None:
@@ -273,7 +273,7 @@ class Worker:
         comment_id = article.comments.pop()
         entry = Entry("uncomment", article.article_id, comment_id=comment_id)
         self._write(article, entry, lambda: self.board.delete_comment(comment_id, self.writer_id))
-        self._promised(entry)
+        self._acknowledged(entry)
 
     def _write(self, article: Article, entry: Entry | None, send: Callable[[], Json | None]) -> Json:
         """Send a write; without a response that shows its effect, record it as uncertain."""
@@ -291,13 +291,13 @@ class Worker:
                     self.ledger.add(replace(entry, certain=False))
             raise
 
-    def _promised(self, entry: Entry) -> None:
+    def _acknowledged(self, entry: Entry) -> None:
         self.ledger.add(entry)
         with self.metrics.lock:
             self.metrics.writes += 1
 
     def _newest(self, article: Article) -> Json | None:
-        """Find a new article in the list of its board, where only its event adds it: a read by id would ask `article`."""
+        """Find a new article in its board's list, where only its event adds it. A read by id would ask the article service."""
         page = _projected(self.board.call("read-view", "GET", "articles", board_id=self.board_id, page_size=PAGE_SIZE))
         return next((item for item in page.get("items", []) if item["id"] == article.article_id), None)
 
@@ -306,7 +306,7 @@ class Worker:
         return _projected(response) if response is not None else None
 
     def _sample(self, article: Article, shown: Callable[[Json], bool], read: Callable[[], Json | None] | None = None) -> None:
-        """For a share of the writes: wait until the projection shows the write, and record the delay."""
+        """For a random sample of the writes, wait until the projection shows the write, and record the delay."""
         if not article.certain or self.rng.random() >= SAMPLE_SHARE:
             return
         began = time.monotonic()
@@ -327,7 +327,7 @@ class Worker:
 
 
 def _projected(response: requests.Response) -> Json:
-    """The body of a response from the projection; empty when it came from elsewhere."""
+    """Return the body of the response if it came from the projection, and otherwise an empty dict."""
     return dict(response.json()) if response.headers.get("X-Source") == "projection" else {}
 
 

@@ -65,7 +65,7 @@ def _move(layout: Layout, target: str, arguments: argparse.Namespace, terminal: 
         # Naming the source of an unfinished move takes that move back.
         (source,) = set(record.moving) - {target}
     else:
-        back, forward = (one or DIRECTORY for one in record.moving)
+        back, forward = (bucket or DIRECTORY for bucket in record.moving)
         raise CliError(f"a move is unfinished; finish it with move-uploads {forward}, or undo it with move-uploads {back}")
     record.moving = [source, target]
     record.keeps_originals |= arguments.keep

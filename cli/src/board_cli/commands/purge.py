@@ -30,7 +30,7 @@ WATCH_SECONDS = 5.0
 
 
 def run(arguments: argparse.Namespace) -> int:
-    # As Ctrl-C, so that the topics get their settings back.
+    # SIGTERM raises KeyboardInterrupt, so that the topics get their settings back.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     terminal = Terminal()
     try:

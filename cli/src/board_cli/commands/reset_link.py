@@ -1,4 +1,4 @@
-"""`./board reset-link NAME`: a link with which somebody chooses a new password, alone on standard output."""
+"""`./board reset-link NAME`: print a link with which a member chooses a new password."""
 
 import argparse
 

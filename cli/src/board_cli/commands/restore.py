@@ -1,6 +1,6 @@
-"""`./board restore FILE --data DIR`: make a data directory of a backup. Whatever can be refused is, before the first change.
+"""`./board restore FILE --data DIR`: create a data directory from a backup. All checks run before the first change.
 
-The directory gets no brokers and no projections. The first start makes a new cluster, and republishes the databases into it.
+The directory gets no broker data and no projections. The first start creates a new cluster, and republishes the databases.
 """
 
 import argparse
@@ -27,7 +27,7 @@ from board_cli.upkeep import uploads
 from board_cli.upkeep.backups import databases, destination, places
 from board_cli.upkeep.backups.archive import DATABASES, KEYS, UPLOADS, Archive, database_member
 
-# Bytes of a database, with its indexes, for one byte of its rows.
+# The estimated size of a database with its indexes, as a multiple of the size of its rows.
 GROWTH = 2
 COMPOSE_COMMAND = "docker compose run --rm -T restore - < FILE"
 FROM_INPUT = "restore - < FILE"
@@ -73,7 +73,7 @@ def _check_container(layout: Layout) -> None:
 
 
 def _compare_keys(layout: Layout, archive: Archive, terminal: Terminal) -> None:
-    """In Kubernetes the keys are a Secret, which only the operator can replace."""
+    """Warn if the backup's keys differ from the Kubernetes Secret, which only the operator can replace."""
     names = archive.sizes.keys() & {f"{KEYS}/{path.name}" for path in layout.private_key_files.values()}
     if any(b"".join(archive.chunks(name)) != places.path_of(layout, name).read_bytes() for name in names):
         terminal.say(
@@ -83,7 +83,7 @@ def _compare_keys(layout: Layout, archive: Archive, terminal: Terminal) -> None:
 
 
 def _open(path: Path | None, stack: ExitStack) -> IO[bytes]:
-    """The archive as a file that can be read twice: what comes through a pipe is kept in a temporary one."""
+    """Open the archive as a seekable file. Input from a pipe is copied to a temporary file."""
     piped = containers.piped_command(FROM_INPUT) if containers.is_inside() else FROM_INPUT
     if path is None and sys.stdin.isatty():
         raise CliError(f"standard input is a terminal; use: {piped}")
@@ -111,9 +111,8 @@ def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) 
             raise CliError(f"the backup has a database of {name}, and this board has none; install the release that wrote it")
     total = sum(archive.sizes.values())
     on_disk = {name: size for name, size in archive.sizes.items() if not (bucket and name.startswith(f"{UPLOADS}/"))}
-    destination.check_space(
-        layout, sum(on_disk.values()) + (GROWTH - 1) * sum(archive.sizes[database_member(one)] for one in archive.services)
-    )
+    row_bytes = sum(archive.sizes[database_member(name)] for name in archive.services)
+    destination.check_space(layout, sum(on_disk.values()) + (GROWTH - 1) * row_bytes)
     command = ("load_rows", "--replace") if layout.restore_marker.exists() else ("load_rows",)
     with ExitStack() as stack:
         loaders = [stack.enter_context(databases.started(layout, SERVICES[name], *command)) for name in archive.services]
@@ -133,7 +132,7 @@ def _restore(layout: Layout, archive: Archive, bucket: str, terminal: Terminal) 
 
 
 def _offer(loader: databases.Database, chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """Send the first line, to which the service agrees if it knows those migrations; returns the rest."""
+    """Send the dump's header, which the service accepts if it knows those migrations, and return the remaining chunks."""
     header, rest = b"", b""
     for chunk in chunks:
         more, end, rest = chunk.partition(b"\n")
@@ -159,7 +158,7 @@ def _load(layout: Layout, loader: databases.Database, chunks: Iterator[bytes], a
 
 
 def _write_files(layout: Layout, archive: Archive, names: Iterable[str], advance: Callable[[int], None]) -> None:
-    """Keys and uploads, for their owner alone."""
+    """Write the keys and uploads, readable only by their owner."""
     directories = set()
     for name in names:
         if name.startswith(f"{DATABASES}/") or (containers.helm_release() and name.startswith(f"{KEYS}/")):

@@ -34,7 +34,7 @@ POLL_SECONDS = 0.1
 SMALL_POSTS, SMALL_CROWD = 30, 20
 # A name that no other user can have.
 STAFF = "운영자"
-# The kind of records -> the service that imports them.
+# Maps each kind of record to the service that imports it.
 OWNERS = {"articles": "article", "comments": "comment", "views": "web"}
 
 
@@ -84,7 +84,7 @@ def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> 
         running.append((noun, process))
     for noun, process in running:
         try:
-            said, _ = process.communicate(timeout=IMPORT_TIMEOUT_SECONDS)
+            output, _ = process.communicate(timeout=IMPORT_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired as error:
             raise CliError(f"no {noun} were imported within {IMPORT_TIMEOUT_SECONDS:.0f} s") from error
         finally:
@@ -92,11 +92,11 @@ def import_records(layout: Layout, records: dict[str, list[dict[str, Any]]]) -> 
                 if process.returncode != 0:
                     other.kill()
         if process.returncode != 0:
-            raise CliError(f"{noun}: {(said.strip().splitlines() or ['it ended without output'])[-1]}")
+            raise CliError(f"{noun}: {(output.strip().splitlines() or ['it ended without output'])[-1]}")
 
 
 def _wait_shown(board: Board, history: History) -> bool:
-    """Whether all events are sent, and read-view shows the last article and the last thread, in time."""
+    """Wait until all events are sent and read-view shows the last article and the last thread. Return False on timeout."""
     counts = Counter(comment["article_id"] for comment in history.comments)
     last, last_thread = history.articles[-1], history.comments[-1]["article_id"]
     expected = [(last["id"], "like_count", len(last["likes"])), (last_thread, "comment_count", counts[last_thread])]
@@ -109,7 +109,7 @@ def _wait_shown(board: Board, history: History) -> bool:
 
 
 def _is_sent(board: Board) -> bool:
-    """Whether no event waits in an outbox, except those that Kafka refuses."""
+    """Return whether no event waits in an outbox, except those that Kafka refuses."""
     outboxes = (board.call(OWNERS[noun], "GET", "outbox").json() for noun in ("articles", "comments"))
     return all(outbox["unsent"] <= sum(refused["count"] for refused in outbox["refused"]) for outbox in outboxes)
 

@@ -1,4 +1,4 @@
-"""`./board signup [open|invitation|closed]`: say or choose who may sign up."""
+"""`./board signup [open|invitation|closed]`: show or set who may sign up."""
 
 import argparse
 

@@ -1,4 +1,4 @@
-"""`./board staff NAME`: make somebody who has signed up staff, who moderate and start drills from afar; `--revoke` undoes it."""
+"""`./board staff NAME`: give an account staff rights, to moderate and to start drills on the pages. `--revoke` undoes it."""
 
 import argparse
 

@@ -1,7 +1,6 @@
-"""`./board status`: every process, whether it answers, the lag of every group, what the last comparisons have seen, whether
-log and databases agree, and what the brokers' metrics show to be out of order.
+"""`./board status`: report on processes, consumer lag, consistency checks, the brokers' metrics and the purge.
 
-Exit status 0 only when all is well; a broker that is only slow is named, and is well.
+The exit status is 0 only if the board is healthy. A slow broker is reported, but still counts as healthy.
 """
 
 import argparse
@@ -25,14 +24,12 @@ from board_cli.terminal import Terminal, plain_table
 from board_cli.upkeep import republishing
 
 PROBE_TIMEOUT_SECONDS = 3.0
-# The component of a worker that compares its database with the log, and the health of one that has found a fault.
+# Each pair is a key in the `warnings` of a /readyz response, and the health text that is shown for that warning.
 LOG_WATCH, NEEDS_REPAIR = "log watch", "needs repair"
-# The warning of the web service that it refuses the requests that come through a proxy, and the health that says so.
 PROXY, REFUSES_VISITORS = "proxy", "refuses visitors"
 NOT_READY = "not ready"
-# The component of web's worker that warns while the mail server does not take waiting mail, and the health that says so.
 MAIL, MAIL_WAITS = "mail", "cannot send mail"
-# The components whose warnings are shown although the worker is well, and how such a health begins.
+# Warnings of these components are shown after the prefix NOTED, but the process still counts as healthy.
 OF_TASKS, NOTED = ("tasks", "errands"), "ok, but "
 
 
@@ -71,7 +68,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSpec]) -> bool:
-    """Whether all are well."""
+    """Print the table of processes, and return whether all are healthy."""
     table = plain_table("process", "pid", "port", "state", "restarts", "health")
     healthy, faults = state.phase == "ready", []
     for process in state.processes:
@@ -93,7 +90,7 @@ def _show_processes(terminal: Terminal, state: State, specs: dict[str, ProcessSp
 
 
 def _show_containers(terminal: Terminal, layout: Layout) -> bool:
-    """Whether the services answer, and their databases agree with the log. `docker compose ps` shows the other containers."""
+    """Print the services' health, and return whether all are ready and their databases agree with the log."""
     healths = {service.name: _readiness(f"{layout.url(service)}/readyz") for service in SERVICES.values()}
     for name, health in healths.items():
         terminal.say(f"{name}: {health}")
@@ -106,7 +103,7 @@ def _show_containers(terminal: Terminal, layout: Layout) -> bool:
 
 
 def _mail_problem(layout: Layout) -> str | None:
-    """Ask web's database, because this container has no address of its worker."""
+    """Return why mail cannot be sent, or None. This reads web's database, because the container cannot reach its worker."""
     try:
         problem = republishing.follow(layout, SERVICES["web"], ("mail_status",))["problem"]
     except CliError as error:
@@ -146,7 +143,7 @@ def _problems(response: requests.Response) -> str:
 
 
 def _comparison(url: str) -> str:
-    """What the last run of the job has seen that compares a projection."""
+    """Describe the last run of the job that compares a projection with the owning services."""
     try:
         response = probe(f"{url}/v1/comparison", PROBE_TIMEOUT_SECONDS)
         if response.status_code == requests.codes.not_found:

@@ -1,4 +1,4 @@
-"""`./board suspend NAME --reason TEXT [--days N]`: keep somebody out; `--lift` lets them in again."""
+"""`./board suspend NAME --reason TEXT [--days N]`: suspend an account, or end its suspension with `--lift`."""
 
 import argparse
 

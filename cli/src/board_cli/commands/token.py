@@ -1,4 +1,4 @@
-"""`./board token NAME`: a token, alone on standard output: `curl -H "Authorization: Bearer $(./board token mina)" …`."""
+"""`./board token NAME`: print an API token, as in `curl -H "Authorization: Bearer $(./board token mina)" …`."""
 
 import argparse
 

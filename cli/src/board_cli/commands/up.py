@@ -1,7 +1,7 @@
-"""`./board up`: the supervisor in the foreground, or in the background until it says ready.
+"""`./board up`: run the supervisor in the foreground, or with `--detach` start it in the background and wait until it is ready.
 
-BOARD_BOOTSTRAP_SERVERS=host:port names a broker that runs elsewhere (Apache Kafka, for instance); the board then starts
-none of its own. BOARD_KAFKA_CONFIG names the properties of all clients, which may have that address too.
+BOARD_BOOTSTRAP_SERVERS names an external cluster, such as Apache Kafka; the board then starts no brokers. BOARD_KAFKA_CONFIG
+names a properties file for all Kafka clients, which may contain that address too.
 """
 
 import argparse
@@ -45,12 +45,12 @@ def run(arguments: argparse.Namespace) -> int:
     changed = membership.stored(arguments.data)
     brokers = arguments.brokers if changed is None else changed.initial_count
     layout = Layout(arguments.data, arguments.port_base, servers, brokers, valkey_maxmemory(), public_url, config)
-    wish, is_new = choice.wished(arguments.secure), not os.path.exists(layout.data / CLUSTER_FILE)
-    is_secure = choice.decide(layout.public_key_file.parent, wish, is_new_and_public=is_new and bool(layout.public_url))
+    requested, is_new = choice.wished(arguments.secure), not os.path.exists(layout.data / CLUSTER_FILE)
+    is_secure = choice.decide(layout.public_key_file.parent, requested, is_new_and_public=is_new and bool(layout.public_url))
     layout = replace(layout, secure=is_secure)
     terminal = Terminal()
     if arguments.detach:
-        return _detach(layout, terminal, wish)
+        return _detach(layout, terminal, requested)
     if ignored := [name for name in ("DATABASE_URL", "VALKEY_URL") if os.environ.get(name)]:
         terminal.say(f"board: ignoring {' and '.join(ignored)}: only a service that you start yourself reads that")
     if warning := address.warning_if_forgotten(layout.data, public_url):
@@ -89,7 +89,7 @@ def external_broker() -> str:
 
 
 def _checked(name: str, value: str) -> str:
-    if value and not all(re.fullmatch(r"[^\s@]+:\d{1,5}", one) for one in value.split(",")):
+    if value and not all(re.fullmatch(r"[^\s@]+:\d{1,5}", address) for address in value.split(",")):
         shown = value.rpartition("@")[2]  # before it may be a password
         raise CliError(f"{name}={shown!r} is not allowed: host:port, several with commas between")
     return value
@@ -132,7 +132,7 @@ def _announce(terminal: Terminal, layout: Layout, *, offers_link: bool) -> None:
 
 
 def _offer_setup_link(terminal: Terminal, layout: Layout) -> None:
-    """On a public board without staff. The board runs on if that fails."""
+    """Print the link for the first staff account, if the board is public and has no staff. A failure is only a warning."""
     if not layout.public_url:
         return
     try:
@@ -145,7 +145,7 @@ def _offer_setup_link(terminal: Terminal, layout: Layout) -> None:
         terminal.say(f"    {link}")
 
 
-def _detach(layout: Layout, terminal: Terminal, wish: bool | None = None) -> int:
+def _detach(layout: Layout, terminal: Terminal, requested: bool | None = None) -> int:
     """Start the supervisor in a session of its own and show its output until it is ready or has ended."""
     check_data_directory(layout)
     check_brokers(layout)
@@ -156,7 +156,7 @@ def _detach(layout: Layout, terminal: Terminal, wish: bool | None = None) -> int
     # The supervisor writes into a log, so this process prints the secret link.
     command = [sys.executable, "-P", "-m", "board_cli", "up", "--without-link", "--data", str(layout.data)]
     command += ["--port-base", str(layout.port_base), "--brokers", str(layout.brokers)]
-    command += [] if wish is None else ["--secure" if wish else "--no-secure"]
+    command += [] if requested is None else ["--secure" if requested else "--no-secure"]
     log_path.write_bytes(b"")
     with log_path.open("ab") as log:  # a purge empties it
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
@@ -172,11 +172,11 @@ def _detach(layout: Layout, terminal: Terminal, wish: bool | None = None) -> int
 
 
 def _follow(process: "subprocess.Popen[bytes]", log_path: Path, terminal: Terminal) -> int:
-    """Show the supervisor's lines; 0 once one of them is "ready", its exit status when it has ended before."""
+    """Print the supervisor's log. Return 0 at the line "ready", or the exit status if it ends before that."""
     began, seconds = time.monotonic(), DETACH_TIMEOUT_SECONDS
     with log_path.open(encoding="utf-8", errors="replace") as log:
         while time.monotonic() < began + seconds:
-            ended = process.poll() is not None  # asked first: what it wrote before is then read below
+            ended = process.poll() is not None  # Checked before reading, so that its last lines are not missed.
             for line in log.read().splitlines():
                 terminal.say(line)
                 if line == "ready":

@@ -48,13 +48,13 @@ from board_cli.waiting import wait_until
 QUIET_SECONDS = 12.0
 POLL_SECONDS = 0.5
 DIFFERENCES_SHOWN_MAX = 50
-# Their ids are the arguments of one command.
+# User ids are passed as the arguments of one command, which limits their number.
 TOKENS_AT_ONCE = 5000
 
 
 @dataclass
 class Findings:
-    """The result of one pass. `complete`: read-view's projection reported that it was complete."""
+    """The result of one comparison pass. `complete` is whether read-view reported its projection as complete."""
 
     differences: Differences
     origins: SourceData
@@ -108,7 +108,7 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
     people = frozenset(filter(None, (entry.user_id or entry.writer_id for entry in ledger)))
     # Only the users themselves can request whether they like an article.
     board = Board.of(layout, tokens_of(layout, people))
-    # A deleted account has taken its posts, comments and likes along.
+    # The posts, comments and likes of a deleted account are deleted too.
     left = who_has_left(layout, people)
     promised = [entry for entry in ledger if (entry.user_id or entry.writer_id) not in left]
     differences = Differences()
@@ -132,21 +132,20 @@ def _compare(layout: Layout, terminal: Terminal, deadline: float) -> Findings:
 
 
 def _compare_notifications(layout: Layout, log: LogView, differences: Differences, progress: Progress) -> None:
-    """Only the members themselves can request theirs."""
+    """Compare each member's notifications with the log. This needs their tokens, because notifications are private."""
     people, tokens = people_in(log.causes), dict[str, str]()
     for first in range(0, len(people), TOKENS_AT_ONCE):
-        some = frozenset(people[first : first + TOKENS_AT_ONCE])
-        left = who_has_left(layout, some)
-        tokens |= {person: token for person, token in tokens_of(layout, some).items() if person not in left}
+        batch = frozenset(people[first : first + TOKENS_AT_ONCE])
+        left = who_has_left(layout, batch)
+        tokens |= {person: token for person, token in tokens_of(layout, batch).items() if person not in left}
     with closing(Board.of(layout, tokens)) as board:
-        # The worker says a moment later than its group that it has caught up, and until then the answers have no texts.
+        # The worker reports that it has caught up slightly later than its group does, and until then responses lack their texts.
         if reader := next(iter(tokens), None):
             read = partial(board.call, "notification", "GET", "notifications", by=reader)
             wait_until(lambda: not read().json()["delayed"], QUIET_SECONDS, POLL_SECONDS)
-        asked = progress.track(tokens, description="comparing the notifications")
-        compare_notifications(
-            log.causes, asked, lambda one: board.pages("notification", "notifications/all", by=one), differences
-        )
+        members = progress.track(tokens, description="comparing the notifications")
+        fetch = partial(board.pages, "notification", "notifications/all")
+        compare_notifications(log.causes, members, lambda user_id: fetch(by=user_id), differences)
 
 
 def _print(terminal: Terminal, findings: Findings) -> None:

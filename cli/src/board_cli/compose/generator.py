@@ -1,6 +1,6 @@
-"""The services' part of docker-compose.yml, generated from their manifests (`board_cli.services`).
+"""Generates the services' part of docker-compose.yml from their manifests (`board_cli.services`).
 
-Everything outside the two marks in that file is written by hand: brokers, databases, and the services' shared settings.
+The rest of that file, outside the markers BEGIN and END, is written by hand: brokers, databases and shared settings.
 """
 
 from collections.abc import Iterable, Iterator
@@ -15,8 +15,8 @@ SCALE_FILE = ROOT / "docker-compose.scale.yml"
 BEGIN = "  # Below: written by `./board compose` from the table [tool.board] of each service's pyproject.toml.\n"
 END = "  # Above: written by `./board compose`.\n"
 
-# `board_cli.compose.security`. The first stays, asleep, to renew the certificates every day. Brokers read their users only when
-# they start, so they are restarted when it is replaced. The user of their image is root.
+# These containers run `board_cli.compose.security`. `secrets` keeps running to renew the certificates every day. Brokers read
+# their users only at startup, so they are restarted when it is replaced. Their image runs as root.
 SECURING = """
   secrets:
     <<: *ours
@@ -238,7 +238,7 @@ def _address(service: Service) -> str:
 
 
 def renewed(text: str, services: Iterable[Service]) -> str:
-    """The file's text with the part generated for these services."""
+    """Return the file's text with its generated part replaced."""
     head, _, rest = text.partition(BEGIN)
     _, _, tail = rest.partition(END)
     assert tail, f"{FILE} has lost its marks: {BEGIN.strip()} … {END.strip()}"
@@ -258,7 +258,7 @@ def _blocks(services: list[Service]) -> Iterator[str]:
     for service in services:
         yield from _service(service, keys)
     started = ", ".join(f"{service.name}{kind}: *started" for service in services for kind in ("", "-worker"))
-    logs = ", ".join(f"broker-{one}:{BROKERS_DIRECTORY}/broker-{one}:ro" for one in range(1, BROKERS + 1))
+    logs = ", ".join(f"broker-{node}:{BROKERS_DIRECTORY}/broker-{node}:ro" for node in range(1, BROKERS + 1))
     commands = (COMMANDS + RESTORING + PURGING).replace("IMAGE", services[0].name).replace("MARK", MARK)
     commands = commands.replace("STARTED", started).replace("LOGS", logs)
     yield commands.replace("MOUNTS", ", ".join(f"{_password(owner)}:ro" for owner in owners))
@@ -267,17 +267,17 @@ def _blocks(services: list[Service]) -> Iterator[str]:
 
 
 def _secrets(service: Service) -> str:
-    """The volume with a service's passwords for Kafka and Valkey."""
+    """Return the name of the volume with a service's passwords for Kafka and Valkey."""
     return f"{service.name}-client"
 
 
 def _password(service: Service) -> str:
-    """The mount of the volume with the password of a service's database role."""
+    """Return the mount of the volume with the password of a service's database role."""
     return f"{service.name}-password:{PASSWORDS}/{service.name}"
 
 
 def _service(service: Service, keys: list[str]) -> Iterator[str]:
-    """The containers of a service: one-time commands, web process, worker, and periodic jobs."""
+    """Yield the containers of a service: one-time commands, web process, worker, and periodic jobs."""
     name = service.name
     once = dict.fromkeys(keys, "completed") | {"topics": "completed", "valkey": "healthy"}
     own: dict[str, str] = {}
@@ -296,7 +296,7 @@ def _service(service: Service, keys: list[str]) -> Iterator[str]:
 
 
 def _container(service: Service, kind: str, needs: dict[str, str], *, first: bool = False) -> str:
-    """`first`: the container that defines the image's build and the environment of all."""
+    """Return the YAML of one container. The `first` of a service defines the image's build and the shared environment."""
     name = service.name
     lines = [f"  {name}:" if kind == "web" else f"  {name}-{kind}:", f"    <<: *{kind}"]
     if first:

@@ -18,12 +18,12 @@ from board_cli.securing import choice
 from board_cli.services import SERVICES
 
 KEYS = Path("/keys/private")
-# Of the services' and the brokers' images.
+# The user id in the images of the services and the brokers.
 USER_ID = 1000
-# Those of docker-compose.yml. The first keeps its name on a secured board: the image apache/kafka wants other files for a
-# listener whose name ends in SSL.
+# The listener names of docker-compose.yml. The first keeps its name on a secured board, because the image apache/kafka expects
+# other files for a listener whose name ends in SSL.
 LISTENERS = ("PLAINTEXT", "EXTERNAL", "CONTROLLER")
-HOSTS = (*(f"broker-{one}" for one in range(1, BROKERS + 1)), HOST, "localhost")
+HOSTS = (*(f"broker-{node}" for node in range(1, BROKERS + 1)), HOST, "localhost")
 
 
 def start(places: Secrets, keys: Path, brokers: Path) -> None:
@@ -64,12 +64,12 @@ def _secure(places: Secrets) -> None:
 
 
 def _environment_file(places: Secrets) -> Path:
-    """A broker's container reads it with its shell."""
+    """Return the path of the shell script that a broker's container sources."""
     return places.brokers / "environment"
 
 
 def _hand_over(places: Secrets, keys: Path) -> None:
-    """Valkey's image has a user of its own, and its file only a digest."""
+    """Let the containers' users read their files. Valkey runs as another user, and its file has only a password digest."""
     places.valkey_file.parent.chmod(0o755)
     places.valkey_file.chmod(0o644)
     if os.geteuid() == 0:

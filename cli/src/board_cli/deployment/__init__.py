@@ -1,1 +1,1 @@
-"""What one board consists of and where it is: processes, ports, addresses, and the files of its data directory."""
+"""Describes one board: its processes, ports and addresses, and the files in its data directory."""

@@ -1,6 +1,4 @@
-"""The address under which people reach a board: as BOARD_PUBLIC_URL gives it, as the board stores it, and as a running
-board says it.
-"""
+"""The board's public URL: read from BOARD_PUBLIC_URL, stored in the data directory, or fetched from a running board."""
 
 import json
 import os
@@ -21,7 +19,7 @@ FILE = Path("keys", "public-url.json")
 
 
 def public_url() -> str:
-    """The variable as the services will read it; empty when it is not set. Raises CliError if they would refuse it."""
+    """Return the variable as the services normalise it, or an empty string if it is unset. Raises CliError if it is invalid."""
     if not os.environ.get(VARIABLE, "").strip():
         return ""
     command = [sys.executable, "-P", "-m", "servicekit.runtime.public_url"]
@@ -32,12 +30,12 @@ def public_url() -> str:
 
 
 def chosen(data: Path, port_base: int) -> str:
-    """The address for this start: the variable if it is set, even to nothing, or else the stored one. Raises CliError."""
+    """Return the URL for this start: the variable if it is set, even if empty, or else the stored one. Raises CliError."""
     return public_url() if VARIABLE in os.environ else stored(data, port_base)
 
 
 def stored(data: Path, port_base: int) -> str:
-    """The address of the last start. A copy beside its original does not take the original's address. Raises CliError."""
+    """Return the URL of the last start. A copy of a board does not inherit its original's URL. Raises CliError."""
     try:
         content = json.loads((data / FILE).read_bytes())
         return "" if first_location.is_elsewhere(content, data, port_base) else str(content["url"])
@@ -62,7 +60,7 @@ def store(data: Path, port_base: int, url: str) -> None:
 
 
 def warning_if_forgotten(data: Path, url: str) -> str:
-    """What to tell the operator when a board that was public starts with no address; otherwise empty."""
+    """Return a warning if a board that was public starts without a URL, and otherwise an empty string."""
     if url or not os.path.exists(data / FILE):
         return ""
     reason = f"{VARIABLE} is empty" if VARIABLE in os.environ else "it has another directory and other ports, as a trial copy has"
@@ -73,7 +71,7 @@ def warning_if_forgotten(data: Path, url: str) -> str:
 
 
 def announcement(url: str) -> list[str]:
-    """What the operator of a public board is told at its start."""
+    """Return the lines that a public board prints at its start."""
     lines = [f"public at {url}, through your proxy"]
     lines += [f"the board remembers this address; to forget it, start with {VARIABLE}= (empty)"]
     if url.startswith("http://"):
@@ -82,9 +80,9 @@ def announcement(url: str) -> list[str]:
 
 
 def variables_of(web_url: str) -> dict[str, str]:
-    """The variables with which a command prints the links of the web service at `web_url`; none when that does not answer."""
+    """Return the variables that make a command print the same links as the web service, or none if that does not respond."""
     try:
         site = probe(f"{web_url}/v1/site", TIMEOUT_SECONDS).json()
         return {VARIABLE: site["url"]} if site["is_public"] else {VARIABLE: "", "BOARD_LOCAL_URL": site["url"]}
-    except (OSError, KeyError):  # requests' exceptions are some
+    except (OSError, KeyError):  # The exceptions of requests derive from OSError.
         return {}

@@ -1,7 +1,6 @@
-"""Brokers of the board that run Apache Kafka: their ids, the installation, and the start command.
+"""Finds an installation of Apache Kafka, builds its start command, and records which of the board's brokers run it.
 
-A migrated broker keeps its directory, its ports and its settings (docs/migration.md), also when the board restarts. Owns the file
-that records this. The migration itself is in `drills`.
+A migrated broker keeps its directory, ports and settings, also across restarts (docs/migration.md). `drills.migration` moves it.
 """
 
 import json
@@ -30,14 +29,14 @@ JAVA_SECONDS = 30
 
 @dataclass(frozen=True)
 class ApacheKafka:
-    """An installation, and the brokers that use it."""
+    """An installation of Apache Kafka, and the ids of the brokers that use it."""
 
     java: str
     home: str
     brokers: tuple[int, ...] = ()
 
     def command(self, settings: Mapping[str, str], log_directory: Path, java_options: Sequence[str] = ()) -> tuple[str, ...]:
-        """The command of Kafka's own start script; all settings are overrides of an empty file."""
+        """Return the command that Kafka's own start script would run. All settings are overrides of an empty file."""
         logging = Path(self.home) / "config" / "log4j2.yaml"
         options = [f"-Dkafka.logs.dir={log_directory / 'apache-kafka'}", *java_options]
         if logging.exists():
@@ -61,10 +60,7 @@ class ApacheKafka:
 
 
 def chosen(data: Path) -> ApacheKafka | None:
-    """Return the installation for this data directory, or None if no broker ever ran Apache Kafka.
-
-    Raises CliError if the file that names it is damaged.
-    """
+    """Return the recorded installation, or None if no broker ever ran Apache Kafka. Raises CliError if the file is damaged."""
     try:
         found = json.loads((data / FILE).read_text("utf-8"))
         return ApacheKafka(found["java"], found["home"], tuple(found["brokers"]))
@@ -75,12 +71,9 @@ def chosen(data: Path) -> ApacheKafka | None:
 
 
 def installed() -> ApacheKafka:
-    """Return the installation in KAFKA_HOME, or that of the start script in PATH.
-
-    Raises CliError if Apache Kafka or Java is missing or too old.
-    """
+    """Return the installation in KAFKA_HOME or PATH. Raises CliError if Apache Kafka or Java is missing or too old."""
     found = [shutil.which("java", path=f"{os.environ.get('JAVA_HOME')}/bin"), shutil.which("java")]
-    java = next((one for one in found if one is not None and _java_version(one) >= OLDEST_JAVA), None)
+    java = next((path for path in found if path is not None and _java_version(path) >= OLDEST_JAVA), None)
     if java is None:
         raise CliError(
             f"Apache Kafka needs Java {OLDEST_JAVA} or newer, and there is none in "
@@ -99,7 +92,7 @@ def installed() -> ApacheKafka:
 
 
 def _java_version(java: str) -> int:
-    """The major version of Java; 0 when unknown."""
+    """Return the major version of Java, or 0 if it is unknown."""
     try:
         done = subprocess.run([java, "-version"], capture_output=True, text=True, timeout=JAVA_SECONDS, check=False)
     except (OSError, subprocess.TimeoutExpired):

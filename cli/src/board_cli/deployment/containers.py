@@ -1,6 +1,6 @@
-"""The board of docker-compose.yml or of the Helm chart, as the commands see it from their own container.
+"""Lets the commands run inside a container of docker-compose.yml or of the Helm chart.
 
-That container has the services' variables, keys and database passwords, so the commands run `manage.py` there as elsewhere.
+That container has the services' variables, keys and database passwords, so the commands can run `manage.py` there.
 """
 
 import os
@@ -17,13 +17,13 @@ from board_cli.services import SERVICES, Service
 MARK = "BOARD_IN_COMPOSE"
 # The variable that the Helm chart sets there, to the name of the release.
 KUBERNETES_MARK = "BOARD_IN_KUBERNETES"
-# Has a directory for each service with a database.
+# This directory has a subdirectory for each service with a database.
 PASSWORDS = "/passwords"
-# Has the secrets of the container's service or of the operator; in the container `secrets`, a directory for each holder.
+# The secrets of the container's service or of the operator. In the container `secrets` it has a subdirectory for each of them.
 SECRETS = "/secrets"
-# Has the data directory of each broker, for reading.
+# The brokers' data directories are mounted here, read-only.
 BROKERS_DIRECTORY = "/brokers"
-# The others need the supervisor or a checkout.
+# The commands that work in a container. The others need the supervisor or a checkout.
 COMMANDS = (
     *("seed", "groups", "status", "verify", "republish", "load", "jobs", "backup", "restore", "purge", "move-uploads"),
     *("token", "staff", "suspend", "signup", "invite", "setup-link", "reset-link", "delete-account"),
@@ -32,7 +32,7 @@ COMMANDS = (
 
 @dataclass(frozen=True)
 class ComposeLayout(Layout):
-    """Addresses and settings come from the container's variables."""
+    """A layout whose addresses and settings come from the container's environment."""
 
     def url(self, service: Service) -> str:
         return os.environ[f"{service.variable}_URL"]
@@ -59,12 +59,12 @@ def is_inside() -> bool:
 
 
 def helm_release() -> str:
-    """The name of the Helm release that this process belongs to; empty outside Kubernetes."""
+    """Return the name of the Helm release that this process belongs to, or an empty string outside Kubernetes."""
     return os.environ.get(KUBERNETES_MARK, "")
 
 
 def piped_command(arguments: str) -> str:
-    """The command line with which an operator runs a command that reads or writes an archive, such as `backup - > FILE`."""
+    """Return how an operator runs a command that pipes an archive, such as `backup - > FILE`."""
     if release := helm_release():
         return f"kubectl exec -i deploy/{release}-commands -- board {arguments}"
     # Under Compose, `restore` has a container of its own, which may write the keys.
@@ -72,7 +72,7 @@ def piped_command(arguments: str) -> str:
 
 
 def database_env(service: Service) -> dict[str, str]:
-    """How a service's containers reach its database. libpq finds the password in PGPASSFILE."""
+    """Return the variables with which a service reaches its database. libpq finds the password in PGPASSFILE."""
     name = service.name
     found = {"DATABASE_URL": f"postgresql://{name}@postgres:5432/{name}", "PGPASSFILE": f"{PASSWORDS}/{name}/pgpass"}
     return found if service.database else {}

@@ -1,6 +1,6 @@
-"""Where a data directory was first used, so that a copy which runs next to its original knows that it is one.
+"""Records where a data directory was first used, to detect a copy that runs next to its original.
 
-Such a copy has another path and other ports. The file is written once. The brokers' directories look after themselves.
+Such a copy has both another path and other ports. The file is written once. Brokers check their own directories.
 """
 
 import json
@@ -12,12 +12,12 @@ FILE = Path("keys", "origin.json")
 
 
 def note(data: Path, port_base: int) -> None:
-    """Write the file, unless it exists."""
+    """Record the present location, unless one is recorded already."""
     _write(data, str(data.resolve()), port_base)
 
 
 def note_unknown(data: Path) -> None:
-    """For a restored board whose original had no such file: wherever that runs, this one is a copy."""
+    """Record a placeholder for a restored board whose backup had no location, so that it always counts as a copy."""
     _write(data, "the board of the backup", 0)
 
 
@@ -28,17 +28,17 @@ def _write(data: Path, directory: str, port_base: int) -> None:
 
 
 def place(data: Path, port_base: int) -> dict[str, Any]:
-    """Where a board runs, in the form that `is_elsewhere` compares."""
+    """Return the location in the form that `is_elsewhere` compares."""
     return {"directory": str(data.resolve()), "port_base": port_base}
 
 
 def is_elsewhere(stored: dict[str, Any], data: Path, port_base: int) -> bool:
-    """Whether both the path and the ports differ from a stored place. Raises KeyError."""
+    """Return whether both the path and the ports differ from a stored place. Raises KeyError."""
     return all(stored[name] != value for name, value in place(data, port_base).items())
 
 
 def copied_from(data: Path, port_base: int) -> str | None:
-    """The directory of the original; None for an original, and for one that only has another path or only other ports."""
+    """Return the original's directory if both the path and the ports differ from the recorded ones, and otherwise None."""
     try:
         first = json.loads((data / FILE).read_text())
         is_copy = is_elsewhere(first, data, port_base)

@@ -9,7 +9,7 @@ import os
 
 NAMES = frozenset(
     {
-        # Where programs, files and words are.
+        # Paths and locale.
         *("PATH", "HOME", "TMPDIR", "TEMP", "TMP", "PYTHONUSERBASE"),
         *("LANG", "LANGUAGE", "TZ", "PYTHONUTF8"),
         # Where the shared libraries of this Python are, when it was built or installed outside of the system's places.
@@ -22,5 +22,5 @@ PREFIXES = ("BOARD_", "LC_", "OTEL_")
 
 
 def inherited() -> dict[str, str]:
-    """The variables of this process that its children get."""
+    """Return the variables of this process that its children get."""
     return {name: value for name, value in os.environ.items() if name in NAMES or name.startswith(PREFIXES)}

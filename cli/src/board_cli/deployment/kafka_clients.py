@@ -1,7 +1,7 @@
-"""The settings of every Kafka client that a command makes.
+"""Builds the settings of the commands' Kafka clients from the board's client properties file.
 
-A command names its board once, with `use`; from then on the address of a broker is enough. A client's own settings override
-those of the file, because a drill measures with exact ones.
+A command registers its board once with `use`, and afterwards a broker's address is enough to find the file. Settings that the
+caller passes override the file's, because a drill measures with exact ones.
 """
 
 from collections.abc import Mapping
@@ -14,9 +14,9 @@ from tinykraft_wire.client.security import ClientSecurity
 from board_cli.deployment.layout import KAFKA_CONFIG, Layout
 from board_cli.errors import CliError
 
-# Consumers that are in no group name this one, as those of the services do: the client wants one, and needs DESCRIBE on it.
+# The group id of consumers that join no group, as in the services. librdkafka requires one, and needs DESCRIBE on it.
 READER_GROUP = "board-reader"
-# host:port -> the path of the file, which is read when a client needs it.
+# Maps host:port to the path of the properties file, which is read when a client needs it.
 _paths: dict[str, str] = {}
 _files: dict[str, ClientFile] = {}
 
@@ -26,7 +26,7 @@ def use(layout: Layout) -> None:
 
 
 def use_file(bootstrap_servers: str, path: str) -> None:
-    """`path` is empty for brokers that need no file."""
+    """Register the properties file for these brokers. `path` is empty if they need none."""
     _paths.update(dict.fromkeys(bootstrap_servers.split(","), path))
     _files.pop(path, None)
 
@@ -44,10 +44,7 @@ def read(path: str) -> ClientFile:
 
 
 def file_of(bootstrap_servers: str) -> ClientFile:
-    """Return the client properties that `use` has registered for these brokers. The result is cached.
-
-    Raises CliError if the client properties file cannot be read or is invalid.
-    """
+    """Return the registered client properties, from a cache. Raises CliError if their file is unreadable or invalid."""
     path = _paths.get(bootstrap_servers.partition(",")[0], "")
     if path not in _files:
         _files[path] = read(path) if path else ClientFile()
@@ -55,25 +52,21 @@ def file_of(bootstrap_servers: str) -> ClientFile:
 
 
 def for_producer(bootstrap_servers: str, own: Mapping[str, Any] | None = None) -> dict[str, Any]:
-    """Return the settings of a producer or an admin client, with `own` on top.
+    """Return the settings of a producer or an admin client, overridden by `own`. Raises CliError as `file_of` does.
 
-    Commands report problems themselves, so the client logs none. Raises CliError if the client properties file cannot be read or
-    is invalid.
+    The client logs nothing, because commands report problems themselves.
     """
     return {**file_of(bootstrap_servers).for_producer(), "bootstrap.servers": bootstrap_servers, "log_level": 0, **(own or {})}
 
 
 def for_consumer(bootstrap_servers: str, own: Mapping[str, Any]) -> dict[str, Any]:
-    """As `for_producer`. Nothing is committed automatically, and a broker that hangs is soon given up."""
+    """Like `for_producer`, for a consumer without auto-commit that soon fails over from a hanging broker."""
     ours = {"bootstrap.servers": bootstrap_servers, "log_level": 0, "group.id": READER_GROUP, "enable.auto.commit": False}
     return with_failover({**file_of(bootstrap_servers).for_consumer(), **ours, **own})
 
 
 def security(bootstrap_servers: str) -> ClientSecurity:
-    """Return the TLS and login settings in the form that `tinykraft_cluster` takes.
-
-    Raises CliError if the client properties are invalid, or cannot be used by that client.
-    """
+    """Return the TLS and SASL settings for `tinykraft_cluster`. Raises CliError if they are invalid or unsupported there."""
     try:
         return file_of(bootstrap_servers).security
     except ClientFileError as error:
@@ -81,9 +74,6 @@ def security(bootstrap_servers: str) -> ClientSecurity:
 
 
 def options(layout: Layout) -> tuple[str, ...]:
-    """For the commands of `tinykraft`."""
-    return (
-        "--bootstrap-server",
-        layout.bootstrap_servers,
-        *(("--command-config", path) if (path := layout.client_file()) else ()),
-    )
+    """Return the command line options with which `tinykraft` reaches the board's cluster."""
+    path = layout.client_file()
+    return ("--bootstrap-server", layout.bootstrap_servers, *(("--command-config", path) if path else ()))

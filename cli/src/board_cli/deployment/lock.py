@@ -35,11 +35,11 @@ class Lock:
 
     @property
     def descriptor(self) -> int:
-        """Of the open file. A child that inherits it holds the lock as well."""
+        """The file descriptor. A child that inherits it holds the lock as well."""
         return self._handle.fileno()
 
     def hand_over(self, pid: int) -> None:
-        """From now on, the child that has inherited the descriptor is the holder."""
+        """Make the child that has inherited the descriptor the only holder."""
         self._handle.seek(0)
         self._handle.write(f"{pid:<{PID_WIDTH}}")
         self._handle.close()
@@ -59,7 +59,7 @@ def take(path: Path) -> Lock:
         handle.write(f"{os.getpid():<{PID_WIDTH}}")
         handle.flush()
         fcntl.flock(handle, fcntl.LOCK_EX)
-        for _ in range(ATTEMPTS):  # a holder that is just ending, or one who only looks, is gone in a moment
+        for _ in range(ATTEMPTS):  # An exiting holder, or a caller of `holder`, keeps the file locked only briefly.
             try:
                 os.link(own_path, path)
             except FileExistsError:
@@ -73,12 +73,12 @@ def take(path: Path) -> Lock:
 
 
 def inherited(path: Path, descriptor: int) -> Lock:
-    """The lock that the parent of this process has handed over."""
+    """Return the lock that the parent of this process has handed over."""
     return Lock(path, os.fdopen(descriptor, "r+"))
 
 
 def holder(path: Path) -> int | None:
-    """The process id of the holder; None when the lock is free."""
+    """Return the process id of the holder, or None if the lock is free."""
     try:
         with path.open() as handle:
             try:

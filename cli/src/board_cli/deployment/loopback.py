@@ -1,4 +1,4 @@
-"""HTTP to the board's own processes: on this machine, without proxies or silent retries."""
+"""HTTP sessions for requests to the board's own processes on this machine, without proxies or automatic retries."""
 
 from typing import TYPE_CHECKING
 
@@ -10,7 +10,7 @@ CONNECTIONS = 4
 
 def new_session() -> "requests.Session":
     """A session for the commands' HTTP requests; each thread has its own."""
-    import requests.adapters  # noqa: PLC0415 - the supervisor imports this module, and does without these 8 MB
+    import requests.adapters  # noqa: PLC0415 - the supervisor imports this module, and saves these 8 MB
 
     session = requests.Session()
     # http_proxy, ~/.netrc and the like are for other machines.
@@ -21,6 +21,6 @@ def new_session() -> "requests.Session":
 
 
 def probe(url: str, timeout_seconds: float) -> "requests.Response":
-    """One GET on a new connection. requests.RequestException when there is no response."""
+    """Send one GET on a new connection. Raises requests.RequestException if there is no response."""
     with new_session() as session:
         return session.get(url, timeout=timeout_seconds)

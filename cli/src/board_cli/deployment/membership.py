@@ -46,7 +46,7 @@ class Membership:
 
     @property
     def unfinished(self) -> str:
-        """A sentence about the command that has not finished; empty if there is none."""
+        """A message about the command that has not finished, or an empty string."""
         if self.removing is not None:
             return f"the removal of broker {self.removing} has not finished; {PROGRAM} brokers remove {self.removing} resumes it"
         if self.adding is not None:
@@ -67,7 +67,7 @@ class Membership:
 
 
 def stored(data: Path) -> Membership | None:
-    """Return what the file says, or None without a file. Raises CliError if it is damaged."""
+    """Return the stored membership, or None without a file. Raises CliError if it is damaged."""
     path = data / FILE
     if not os.path.exists(path):
         return None

@@ -1,7 +1,7 @@
-"""The libraries that the fork server imports for the services: what several of their processes would import each.
+"""The modules that the fork servers import once, so that the forked processes share their memory.
 
-A module belongs here only if importing it reads no Django setting, starts no thread, and opens nothing; a test holds that. So
-the views of the REST framework are missing. The board's own code is not here: a process that is started again has your edits.
+A module belongs here only if importing it reads no Django setting, starts no thread, and opens nothing; a test checks that. This
+rules out the REST framework's views. The services' own code is left out, so that a restarted process has your edits.
 """
 
 MODULES = (
@@ -40,7 +40,7 @@ MODULES = (
     "urllib3",
     "waitress",
 )
-# For the fork server of the brokers. A broker loads a handler with its first request, and each of the board's gets these.
+# For the brokers' fork server. A broker imports a handler at its first request, and each of the board's brokers needs these.
 _HANDLERS = (
     *("api_versions", "consumer_group_heartbeat", "describe_cluster", "describe_configs", "describe_topic_partitions", "fetch"),
     *("find_coordinator", "init_producer_id", "list_offsets", "metadata", "offset_commit", "produce", "share_fetch"),

@@ -1,6 +1,6 @@
-"""When the next purge is due, and how the last one went: two small files, so that a restart changes neither.
+"""Stores when the next purge is due and how the last one went, in two small files that survive restarts.
 
-The schedule is written when the board starts; the history only by the purge that holds the lock.
+The schedule is written when the board starts. Only the purge that holds the lock writes the history.
 """
 
 import json
@@ -18,7 +18,7 @@ from board_cli.installation import PROGRAM
 
 VARIABLE = "BOARD_PURGE_SECONDS"
 SECONDS_DEFAULT, SECONDS_MAX = 24 * 3600, 366 * 24 * 3600
-# A board that has just started has other things to do.
+# The minimum delay after a start, when the board is busy.
 START_SECONDS = 60
 # Doubled with each failure: an attempt may add the whole state to the log.
 RETRY_SECONDS, RETRY_SECONDS_MAX = 600, 6 * 3600
@@ -37,7 +37,7 @@ class Schedule:
 
 @dataclass(frozen=True)
 class History:
-    """Times are seconds since the epoch, and 0 for never."""
+    """The outcome of the latest purges. Times are seconds since the epoch, and 0 means never."""
 
     # Everything that was deleted before this time is erased.
     erased_until: float = 0.0
@@ -75,7 +75,7 @@ class Record:
         return lock.holder(self.lock_file) is not None
 
     def due_at(self) -> float | None:
-        """None when the job is turned off."""
+        """Return when the next purge is due, in seconds since the epoch, or None if the job is turned off."""
         schedule, history = self.schedule(), self.history()
         if not schedule.seconds:
             return None
@@ -95,7 +95,7 @@ class Record:
         return due_at is not None and due_at <= time.time() and not self.is_running()
 
     def finding(self) -> tuple[str, bool]:
-        """For `status`: a line, and whether it is a fault. Empty for a board that has noted nothing."""
+        """Return a line for `status`, and whether it reports a fault. The line is empty if nothing is recorded."""
         is_running, history, due_at = self.is_running(), self.history(), self.due_at()
         if is_running:
             # The running attempt counts as one of the failures.
@@ -130,7 +130,7 @@ def write_json(path: Path, value: Any) -> None:
 
 
 def _read(kind: type[T], path: Path) -> T:
-    """The defaults when the file is missing or damaged."""
+    """Read the file, or return the defaults if it is missing or damaged."""
     try:
         return kind(**json.loads(path.read_text("utf-8")))
     except (OSError, ValueError, TypeError):

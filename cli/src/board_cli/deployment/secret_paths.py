@@ -1,4 +1,4 @@
-"""Where the secrets of a board are, and the brokers' settings that name them. Under Docker Compose each directory is a volume."""
+"""The paths of a secured board's secrets, and the broker settings that name them. Under Compose each directory is a volume."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -7,7 +7,7 @@ from pathlib import Path
 DIRECTORY = "secrets"
 # The super users: the brokers among each other, and the commands of the operator.
 NODE, ADMIN = "board-node", "board-admin"
-# In the directory of each client.
+# These files are in the directory of each client.
 CLIENT_FILE, VALKEY_PASSWORD_FILE = "client.properties", "valkey-password"
 PROTOCOL = "SASL_SSL"
 MECHANISM = "PLAIN"
@@ -15,7 +15,7 @@ MECHANISM = "PLAIN"
 
 @dataclass(frozen=True)
 class Secrets:
-    """One directory for each holder."""
+    """The paths below `root`. The CA, the brokers, Valkey and each client have a directory of their own."""
 
     root: Path
 
@@ -46,7 +46,7 @@ class Secrets:
 
     @property
     def jaas_option(self) -> str:
-        """For a JVM, and for KAFKA_OPTS."""
+        """The JVM option, also for KAFKA_OPTS, that names the JAAS file."""
         return f"-Djava.security.auth.login.config={self.jaas_file}"
 
     def of(self, user: str) -> Path:
@@ -54,7 +54,7 @@ class Secrets:
         return self.root / "admin" if user == ADMIN else self.root / "services" / user
 
     def broker_settings(self, listeners: Iterable[str]) -> dict[str, str]:
-        """None of them is a secret. SCRAM is for the operator's own users."""
+        """Return the brokers' TLS, SASL and ACL settings, none of which is secret. SCRAM is for the operator's own users."""
         return {
             "listener.security.protocol.map": ",".join(f"{name}:{PROTOCOL}" for name in listeners),
             "sasl.enabled.mechanisms": f"{MECHANISM},SCRAM-SHA-512",

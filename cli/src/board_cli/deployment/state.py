@@ -34,13 +34,13 @@ class State:
 
     pid: int
     port_base: int
-    # host:port of a broker that is not the board's own; empty when it is.
+    # The host:port of an external cluster, or empty if the board runs its own brokers.
     external_broker: str = ""
     brokers: int = BROKERS
     phase: str = "starting"  # starting | ready | stopping
     processes: list[ProcessState] = field(default_factory=list)
     public_url: str = ""
-    # The process of which the services are copies (`board_cli.processes.fork_server`); None while there is none.
+    # The process from which the services are forked (`board_cli.processes.fork_server`), or None while there is none.
     fork_server_pid: int | None = None
     # As in `Layout`.
     kafka_config: str = ""

@@ -1,4 +1,4 @@
-"""Where a data directory has its uploads, so that a command in another shell finds them too.
+"""Records whether a board's uploads are in its data directory or in an S3 bucket, so that every command finds them.
 
 A board that has never used a bucket has no record. The record holds no credentials, and is in no backup.
 """
@@ -19,7 +19,7 @@ SERVER_VARIABLES = ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_DEFAULT_REGI
 
 @dataclass
 class Record:
-    """In all fields a location is the URL of a bucket, or empty for the directory `uploads`."""
+    """The content of the file. A location is the URL of a bucket, or empty for the directory `uploads`."""
 
     bucket: str = ""
     # The source and the destination of a move that has not finished.

@@ -1,1 +1,1 @@
-"""Breaking the running board on purpose, one lesson each: what to expect, what is done, what can be seen, what it meant."""
+"""Drills: experiments on a running board, most of which break it on purpose, measure the effect, and restore it."""

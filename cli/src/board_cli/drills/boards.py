@@ -1,4 +1,4 @@
-"""Which drills a board can run. Most lessons only write and read; the others break brokers, and need three of the board's own."""
+"""Decides which drills (failure experiments) a board can run. Those that break brokers need three of the board's own."""
 
 from board_lessons import tools
 from board_lessons.drills import DRILLS
@@ -16,7 +16,6 @@ ON_ANY_BOARD = frozenset(
 
 
 def offered(layout: Layout) -> list[str]:
-    """The names of the drills that this board can run."""
     has_own_cluster = not layout.external_broker and len(layout.broker_ids) >= BROKERS
     return [name for name in DRILLS if has_own_cluster or name in ON_ANY_BOARD]
 

@@ -1,4 +1,8 @@
-"""Drills that kill, suspend or restart brokers while people post."""
+"""Drills (failure experiments) that kill, suspend or restart brokers while simulated users post.
+
+Each drill answers a multiple-choice question of `board_lessons.drills`. The constants before a drill are the indexes of its
+answers, and the small function after it chooses one from the measurements, or returns None if none fits.
+"""
 
 import time
 
@@ -10,20 +14,20 @@ from board_cli.drills import playground, texts
 from board_cli.drills.direct import PARTITION, DirectWriting, has_enough_replicas
 from board_cli.drills.drill import SHORT_SECONDS, TOPIC, Drill, Outcome
 from board_cli.drills.posting import Posting
-from board_cli.drills.view import has_left
+from board_cli.drills.view import has_left_isr
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
 GROUP = "read-view"
-# A killed leader stays away until another one has taken over, or this long.
+# A killed leader stays down until another broker has taken over, or for this long.
 AWAY_SECONDS = 15.0
-# A session expires nine seconds after the last heartbeat, which may be two seconds old. Posts that wait for it have been stopped.
+# A broker's session expires 9 s after its last heartbeat, which may be 2 s old. A delay this long means that posts waited for it.
 STOPPED_SECONDS = 7.0
 # A partition that the controller has left without a leader gets none by waiting; this is long enough to see writes stop.
 LEADERLESS_SECONDS = STOPPED_SECONDS + 2
-# When a broker hangs, its session expires first, and a busy controller may need some time.
+# The timeout for a failover. The session of a hanging broker must expire first, and a busy controller may need more time.
 SESSION_SECONDS = 40.0
-# From then on people notice that a post is not shown.
+# Users notice a delay of this length.
 NOTICED_SECONDS = 3.0
 NO_MAJORITY_SECONDS = 8.0
 BUSY_WRITERS, BUSY_SECONDS = 8, 8.0
@@ -51,8 +55,8 @@ def _kill_leader(drill: Drill, topic: str, writing: Posting | DirectWriting) -> 
 
 
 def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -> tuple[bool, dict[str, int]]:
-    """Kill the leader of a partition; whether another broker leads it and takes records while the first is away, and who led."""
-    # Without something acknowledged before the death, nothing could be lost by it.
+    """Kill the partition's leader. Return whether another broker took over and accepted records, and the leaders' ids."""
+    # A loss can be detected only if something was acknowledged before the kill.
     if not writing.wait_for_next(SESSION_SECONDS):
         raise CliError(f"nothing arrived within {SESSION_SECONDS:.0f} s, before anything was broken; see {PROGRAM} status")
     victim, place = drill.leader(topic), (topic, PARTITION)
@@ -63,10 +67,10 @@ def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -
             is_leaderless = place in snapshot.partitions and snapshot.partitions[place].leader is None
             return _is_led_by_others(snapshot, victim, topic) or (is_leaderless and time.monotonic() - began > LEADERLESS_SECONDS)
 
-        snapshot = drill.view.becomes(is_decided, AWAY_SECONDS)
+        snapshot = drill.view.poll_until(is_decided, AWAY_SECONDS)
         if snapshot is None or not _is_led_by_others(snapshot, victim, topic):
             seconds = AWAY_SECONDS if snapshot is None else LEADERLESS_SECONDS
-            drill.tell(texts.NO_SUCCESSOR, partition=f"{topic}-{PARTITION}", seconds=seconds)
+            drill.report(texts.NO_SUCCESSOR, partition=f"{topic}-{PARTITION}", seconds=seconds)
             return False, {"old_leader": victim}
         successor = snapshot.partitions[place].leader
         assert successor is not None
@@ -75,9 +79,9 @@ def _is_taken_over(drill: Drill, topic: str, writing: Posting | DirectWriting) -
         def has_grown(snapshot: Cluster) -> bool:
             return place in snapshot.partitions and (snapshot.partitions[place].log_end or 0) > end
 
-        grows = drill.view.becomes(has_grown, SESSION_SECONDS) is not None
+        grows = drill.view.poll_until(has_grown, SESSION_SECONDS) is not None
         if grows:
-            drill.tell(texts.SUCCESSOR_WRITES, partition=f"{topic}-{PARTITION}")
+            drill.report(texts.SUCCESSOR_WRITES, partition=f"{topic}-{PARTITION}")
         return grows, {"old_leader": victim, "new_leader": successor}
 
 
@@ -88,7 +92,7 @@ def after_death(*, lost: bool, silence_seconds: float) -> int:
 
 
 def _is_led_by_others(snapshot: Cluster, broker_id: int, topic: str) -> bool:
-    leaders = {one.leader for one in snapshot.partitions.values() if one.topic == topic}
+    leaders = {partition.leader for partition in snapshot.partitions.values() if partition.topic == topic}
     return bool(leaders) and not {None, broker_id} & leaders
 
 
@@ -99,7 +103,7 @@ def follower_falls_behind(drill: Drill) -> Outcome:
     with drill.posting() as posting:
         follower = drill.follower()
         with drill.suspended(follower):
-            left = drill.view.becomes(lambda snapshot: has_left(snapshot, follower), SESSION_SECONDS) is not None
+            left = drill.view.poll_until(lambda snapshot: has_left_isr(snapshot, follower), SESSION_SECONDS) is not None
             flows = left and posting.wait_for_next(SHORT_SECONDS)
         facts = drill.settle(posting)
     answer = while_follower_hangs(refused=posting.refused, silence_seconds=posting.silence_seconds, flows=flows)
@@ -107,7 +111,7 @@ def follower_falls_behind(drill: Drill) -> Outcome:
 
 
 def while_follower_hangs(*, refused: int, silence_seconds: float, flows: bool) -> int | None:
-    """`flows`: whether events were delivered again while it was still hanging. None: only when it was back."""
+    """`flows` is whether events were delivered again while the follower was still suspended."""
     if refused:
         return UNTIL_IT_IS_BACK
     if silence_seconds < NOTICED_SECONDS:
@@ -121,42 +125,43 @@ POSTS_REFUSED, EVENTS_WAIT, POSTS_LOST = range(3)
 def no_majority(drill: Drill) -> Outcome:
     minimum_decides, by_minimum = _try_minimum(drill)
     drill.in_sync()
-    drill.tell(texts.TWO_HANG)
+    drill.report(texts.TWO_HANG)
     first, second, *_ = drill.layout.membership.controllers
     with drill.posting() as posting:
         with drill.suspended(first, second):
             # Posts from before may still arrive.
             began = time.monotonic()
-            drill.view.becomes(lambda snapshot: False, NO_MAJORITY_SECONDS)
+            drill.view.poll_until(lambda snapshot: False, NO_MAJORITY_SECONDS)
             shown, waited = posting.newest_shown > began, posting.waiting
-            drill.tell(texts.EVENTS_WAIT, count=waited)
+            drill.report(texts.EVENTS_WAIT, count=waited)
         facts = drill.settle(posting)
     answer = without_majority(refused=posting.refused, lost=facts["lost"] != 0, shown=shown, waited=waited)
     return Outcome(answer, answer == EVENTS_WAIT and minimum_decides, {**by_minimum, "waited": waited, **facts})
 
 
 def _try_minimum(drill: Drill) -> tuple[bool, dict[str, str]]:
-    """Whether an ISR of two is enough for min.insync.replicas=2, and not for 3; and the answers to both writes, that for 3 first.
+    """Write with one broker down. Return whether min.insync.replicas=2 accepted the write and 3 rejected it, and both results.
 
-    Two brokers that hang cannot show this. Without a majority of the controllers no ISR shrinks, and acks=all waits whatever
-    the minimum is.
+    Suspending two brokers cannot show this: without a majority of the controllers no ISR shrinks, so acks=all just waits.
     """
     servers = drill.layout.bootstrap_servers
     topics = {2: playground.ensure(servers, drill.replicas), 3: playground.ensure_strict(servers)}
     away = drill.follower(topics[3])
-    drill.tell(texts.ONE_IS_AWAY)
+    drill.report(texts.ONE_IS_AWAY)
     with drill.killed(away):
-        snapshot = drill.view.watch(lambda snapshot: has_left(snapshot, away), SESSION_SECONDS, f"broker {away} has left the ISR")
-        others = ",".join(f"{one.host}:{one.port}" for one in snapshot.brokers.values() if one.node_id != away)
+        snapshot = drill.view.watch(
+            lambda snapshot: has_left_isr(snapshot, away), SESSION_SECONDS, f"broker {away} has left the ISR"
+        )
+        others = ",".join(f"{broker.host}:{broker.port}" for broker in snapshot.brokers.values() if broker.node_id != away)
         taken = {minimum: has_enough_replicas(others, topic) for minimum, topic in topics.items()}
         facts = {f"minimum_{minimum}": "OK" if taken[minimum] else "NOT_ENOUGH_REPLICAS" for minimum in (3, 2)}
         for name, value in facts.items():
-            drill.tell(Text(say(name, value, "ko"), say(name, value, "en")))
+            drill.report(Text(say(name, value, "ko"), say(name, value, "en")))
     return taken[2] and not taken[3], facts
 
 
 def without_majority(*, refused: int, lost: bool, shown: bool, waited: int) -> int | None:
-    """`shown`: whether a post from that time was. None: they arrived all the same."""
+    """`shown` is whether a post that was written during the outage became visible before its end."""
     if refused or lost:
         return POSTS_REFUSED if refused else POSTS_LOST
     return EVENTS_WAIT if waited and not shown else None
@@ -168,23 +173,21 @@ CLUSTER_STOPS, OTHERS_ELECT, ALL_RESTART = range(3)
 def controller_dies(drill: Drill) -> Outcome:
     before = drill.view.watch(lambda snapshot: snapshot.quorum is not None, SHORT_SECONDS, "a controller is active").quorum
     assert before is not None
-    others = [drill.layout.broker_name(one) for one in drill.layout.broker_ids if one != before.leader]
+    others = [drill.layout.broker_name(node) for node in drill.layout.broker_ids if node != before.leader]
     pids = [drill.pid_of(name) for name in others]
 
     def is_elected(snapshot: Cluster) -> bool:
-        return (
-            snapshot.quorum is not None
-            and snapshot.quorum.epoch > before.epoch
-            and snapshot.quorum.leader in drill.layout.broker_ids
-        )
+        quorum = snapshot.quorum
+        return quorum is not None and quorum.epoch > before.epoch and quorum.leader in drill.layout.broker_ids
+
+    def has_been_removed(snapshot: Cluster) -> bool:
+        return has_left_isr(snapshot, before.leader)
 
     with drill.posting() as posting:
         with drill.killed(before.leader):
-            snapshot = drill.view.becomes(is_elected, SHORT_SECONDS)
+            snapshot = drill.view.poll_until(is_elected, SHORT_SECONDS)
             # To change the state of the cluster, the two that are left must agree on a record.
-            agree = (
-                snapshot is not None and drill.view.becomes(lambda now: has_left(now, before.leader), SESSION_SECONDS) is not None
-            )
+            agree = snapshot is not None and drill.view.poll_until(has_been_removed, SESSION_SECONDS) is not None
         facts = drill.settle(posting)
     answer = after_controller(elected=snapshot is not None, restarted=[drill.pid_of(name) for name in others] != pids)
     after = snapshot.quorum if snapshot is not None else None
@@ -208,30 +211,31 @@ def coordinator_dies(drill: Drill) -> Outcome:
 
     with drill.posting() as posting:
         # On a new board the group has no offsets before these posts.
-        known = drill.view.watch(lambda snapshot: _offsets(snapshot) > 0, SHORT_SECONDS, f"the offsets of {GROUP} can be read")
-        victim, before = known.groups[GROUP].coordinator, _offsets(known)
+        known = drill.view.watch(
+            lambda snapshot: _sum_of_offsets(snapshot) > 0, SHORT_SECONDS, f"the offsets of {GROUP} can be read"
+        )
+        victim, before = known.groups[GROUP].coordinator, _sum_of_offsets(known)
         with drill.killed(victim):
-            snapshot = drill.view.becomes(is_taken_over, SHORT_SECONDS)
+            snapshot = drill.view.poll_until(is_taken_over, SHORT_SECONDS)
             flows = snapshot is not None and posting.wait_for_next(SHORT_SECONDS)
         facts = drill.settle(posting)
-    after = _offsets(snapshot) if snapshot is not None else 0
+    after = _sum_of_offsets(snapshot) if snapshot is not None else 0
     answer = after_coordinator(before=before, after=after, flows=flows)
     if snapshot is not None:
-        drill.tell(texts.COORDINATOR_CHANGED, group=GROUP, before=victim, after=snapshot.groups[GROUP].coordinator)
+        drill.report(texts.COORDINATOR_CHANGED, group=GROUP, before=victim, after=snapshot.groups[GROUP].coordinator)
         facts |= {"before": victim, "after": snapshot.groups[GROUP].coordinator}
     return Outcome(answer, answer == TAKEN_OVER, facts)
 
 
 def after_coordinator(*, before: int, after: int, flows: bool) -> int:
-    """From the sums of the committed offsets; `flows`: whether the group read on without the broker."""
+    """`before` and `after` are sums of committed offsets. `flows` is whether the group kept consuming without the broker."""
     if not flows:
         return GROUP_STOPS
     return FROM_THE_BEGINNING if after < before else TAKEN_OVER
 
 
-def _offsets(snapshot: Cluster) -> int:
-    """The sum of the group's committed offsets."""
-    return sum(one.committed or 0 for one in snapshot.groups[GROUP].positions) if GROUP in snapshot.groups else 0
+def _sum_of_offsets(snapshot: Cluster) -> int:
+    return sum(position.committed or 0 for position in snapshot.groups[GROUP].positions) if GROUP in snapshot.groups else 0
 
 
 SILENT_EACH_TIME, HARDLY_NOTICED, SOME_REFUSED = range(3)
@@ -259,10 +263,10 @@ def busy_and_broken(drill: Drill) -> Outcome:
     with drill.posting(BUSY_WRITERS, interval_seconds=0.0) as posting:
         began = time.monotonic()
         has_successor, _leaders = _is_taken_over(drill, TOPIC, posting)
-        drill.view.becomes(lambda snapshot: time.monotonic() - began > BUSY_SECONDS, BUSY_SECONDS)
+        drill.view.poll_until(lambda snapshot: time.monotonic() - began > BUSY_SECONDS, BUSY_SECONDS)
         posting.stop()
         rate = posting.taken / (time.monotonic() - began)
-        drill.tell(texts.RATE, rate=rate)
+        drill.report(texts.RATE, rate=rate)
         facts = drill.settle(posting)
     holds = has_successor and not posting.refused and not facts["lost"]
     return Outcome(speed(rate), holds, facts | {"posts_per_second": round(rate, 1)})

@@ -1,4 +1,8 @@
-"""Drills that stop and kill a consumer of the board."""
+"""Drills (failure experiments) that stop or kill the consumer of the service `popular`, and observe where it resumes.
+
+Each drill answers a multiple-choice question of `board_lessons.drills`. The constants before a drill are the indexes of its
+answers, and a small function after it chooses one from the measurements, or returns None if none fits.
+"""
 
 import signal
 import statistics
@@ -19,7 +23,7 @@ from board_cli.waiting import attempts, wait_until
 GROUP, OTHER_GROUP = "popular", "read-view"
 WORKER = f"{GROUP} worker"
 POSTS = 5
-# How many posts are written for each partition, until each has one.
+# At most this many posts per partition are written in order to reach every partition.
 TRIES_MAX = 50
 POLL_SECONDS = 0.1
 # A group is slower when a typical post takes this much longer than the slowest one before.
@@ -33,21 +37,21 @@ def popular_stops(drill: Drill) -> Outcome:
     with drill.tail(TOPIC) as tail, drill.held(WORKER):
         log = drill.log_of(WORKER)
         posts, refused = _post(people)
-        drill.tell(texts.POSTS_TAKEN, taken=len(posts), refused=refused)
+        drill.report(texts.POSTS_TAKEN, taken=len(posts), refused=refused)
         written = tail.of(posts, len(posts))
         lag = drill.view.known_lag(GROUP)
-        drill.tell(texts.GROUP_LAG, group=GROUP, lag=lag)
+        drill.report(texts.GROUP_LAG, group=GROUP, lag=lag)
     if len(written) < len(posts):
         raise CliError(f"{len(posts) - len(written)} posts did not reach {TOPIC}; look at the log of the article worker")
-    began = _wait_for_offsets(log, {one.place for one in written})
-    read = _wait_until_read(drill, [one for one in written if began[one.place] <= one.offset])
-    drill.tell(texts.GROUP_HAS_READ_POSTS, group=GROUP, count=read)
+    began = _wait_for_offsets(log, {record.place for record in written})
+    read = _wait_until_read(drill, [record for record in written if began[record.place] <= record.offset])
+    drill.report(texts.GROUP_HAS_READ_POSTS, group=GROUP, count=read)
     answer = after_stop(taken=len(posts), refused=refused, read=read)
     return Outcome(answer, answer == READ_LATER, {"taken": len(posts), "refused": refused, "lag": lag, "read_later": read})
 
 
 def _post(people: People) -> tuple[set[str], int]:
-    """The ids of new posts, and how many others were refused."""
+    """Write POSTS posts. Return the ids of the accepted ones, and the number of failures."""
     posts: set[str] = set()
     refused = 0
     for _ in range(POSTS):
@@ -65,7 +69,7 @@ def after_stop(*, taken: int, refused: int, read: int) -> int:
 
 
 def _wait_until_read(drill: Drill, records: Sequence[Record]) -> int:
-    """How many of the records the group has committed in time."""
+    """Wait until the group has committed these records, and return how many it has before the timeout."""
     left = list(records)
     for _ in attempts(BACK_SECONDS, POLL_SECONDS):
         if not (left := [record for record in left if GROUP not in drill.view.readers_of(record.place, record.offset)]):
@@ -74,7 +78,7 @@ def _wait_until_read(drill: Drill, records: Sequence[Record]) -> int:
 
 
 def _wait_for_offsets(log: ProcessLog, places: Collection[Place]) -> Mapping[Place, int]:
-    """Where the group began to read these partitions again. A killed member keeps them until its session expires."""
+    """Return the offsets at which the group resumed these partitions. A killed member keeps them until its session expires."""
     if not wait_until(lambda: set(places) <= log.first_offsets().keys(), BACK_SECONDS, POLL_SECONDS):
         raise CliError(f"{GROUP} did not get its partitions back within {BACK_SECONDS:.0f} s; see {PROGRAM} groups")
     return log.first_offsets()
@@ -84,9 +88,9 @@ BEGINNING, WHERE_IT_WAS, END = range(3)
 
 
 def popular_is_killed(drill: Drill) -> Outcome:
-    """Each partition gets a post that popular reads, and one while it is dead: its position is neither beginning nor end.
+    """Write to each partition before and after killing the consumer, so that its offset is neither the start nor the end.
 
-    popular continues from a copy of the position in its own store, so another consumer shows that the group has kept it.
+    popular resumes from a position in its own store, so a second consumer shows that the group has kept the offset too.
     """
     people, ends = drill.people(), drill.view.ends(TOPIC)
     places = sorted(ends)
@@ -99,21 +103,21 @@ def popular_is_killed(drill: Drill) -> Outcome:
             missed = _post_into(people, tail, places)
             committed, ends = {place: drill.view.committed(GROUP, place) for place in places}, drill.view.ends(TOPIC)
             for place in places:
-                drill.tell(texts.GROUP_STANDS, group=GROUP, partition=place[1], committed=committed[place], end=ends[place])
+                drill.report(texts.GROUP_STANDS, group=GROUP, partition=place[1], committed=committed[place], end=ends[place])
             newcomer = _where_a_newcomer_begins(drill, places)
     began = _wait_for_offsets(log, places)
     for place in places:
-        drill.tell(texts.GROUP_CONTINUES, group=GROUP, partition=place[1], offset=began[place])
-    answers = {after_kill(committed=committed[one], missed=missed[one].offset, began=began[one]) for one in places}
+        drill.report(texts.GROUP_CONTINUES, group=GROUP, partition=place[1], offset=began[place])
+    answers = {after_kill(committed=committed[place], missed=missed[place].offset, began=began[place]) for place in places}
     answer = answers.pop() if len(answers) == 1 else None
-    is_kept = all(read[one].offset < newcomer.get(one, -1) <= missed[one].offset for one in places)
+    is_kept = all(read[place].offset < newcomer.get(place, -1) <= missed[place].offset for place in places)
     offsets = {"committed": committed, "end": ends, "continued_at": began, "newcomer_at": newcomer}
-    facts = {name: "/".join(str(found.get(one, "–")) for one in places) for name, found in offsets.items()}
+    facts = {name: "/".join(str(found.get(place, "–")) for place in places) for name, found in offsets.items()}
     return Outcome(answer, answer == WHERE_IT_WAS and is_kept, facts)
 
 
 def _post_into(people: People, tail: Tail, places: Collection[Place]) -> dict[Place, Record]:
-    """The record of the first new post in each of the partitions."""
+    """Post until every partition has a new record, and return the first record of each."""
     first: dict[Place, Record] = {}
     for _ in range(TRIES_MAX * len(places)):
         found = tail.of({people.post()}, 1)
@@ -126,17 +130,17 @@ def _post_into(people: People, tail: Tail, places: Collection[Place]) -> dict[Pl
 
 
 def _where_a_newcomer_begins(drill: Drill, places: Collection[Place]) -> dict[Place, int]:
-    """The first offset that a consumer reads which has nothing but the name of the group."""
+    """Return the first offsets that a new consumer reads if it knows only the group's name."""
     with Tail(drill.layout.bootstrap_servers, dict.fromkeys(places, OFFSET_STORED), GROUP) as tail:
         tail.read_to_the_end(SHORT_SECONDS)
-    first = {one.place: one.offset for one in reversed(tail.records)}
+    first = {record.place: record.offset for record in reversed(tail.records)}
     for (_, partition), offset in sorted(first.items()):
-        drill.tell(texts.NEWCOMER_BEGINS, partition=partition, offset=offset)
+        drill.report(texts.NEWCOMER_BEGINS, partition=partition, offset=offset)
     return first
 
 
 def after_kill(*, committed: int, missed: int, began: int) -> int | None:
-    """`missed`: the offset of the first record that was written while nobody read. A position may be ahead of its commit."""
+    """`missed` is the offset of the first record written during the outage. A position may be ahead of its commit."""
     if began == 0:
         return BEGINNING
     if began < committed:
@@ -155,13 +159,13 @@ def one_group_stops(drill: Drill) -> Outcome:
         meanwhile = _seconds_until_shown(people)
         lags = {group: drill.view.known_lag(group) for group in (GROUP, OTHER_GROUP)}
         for group, lag in lags.items():
-            drill.tell(texts.GROUP_LAG, group=group, lag=lag)
+            drill.report(texts.GROUP_LAG, group=group, lag=lag)
     if None in before:
         raise CliError(f"{OTHER_GROUP} did not show a post within {SHORT_SECONDS:.0f} s, before anything was stopped")
     answer = effect(before, meanwhile)
-    shown = [one for one in meanwhile if one is not None]
+    shown = [seconds for seconds in meanwhile if seconds is not None]
     if shown:
-        drill.tell(texts.SHOWN_MEANWHILE, group=OTHER_GROUP, count=len(shown), seconds=statistics.median(shown))
+        drill.report(texts.SHOWN_MEANWHILE, group=OTHER_GROUP, count=len(shown), seconds=statistics.median(shown))
     # What one group has read must still be there for the other.
     holds = answer == CONTINUES and lags[GROUP] >= POSTS
     return Outcome(answer, holds, {"posts": POSTS, "shown": len(shown), "lag": lags[GROUP]})
@@ -172,8 +176,8 @@ def _seconds_until_shown(people: People) -> list[float | None]:
 
 
 def effect(before: Sequence[float | None], meanwhile: Sequence[float | None]) -> int:
-    """From the seconds until each post was shown; None: it was not."""
+    """Compare the seconds until each post became visible. None stands for a post that never did."""
     if None in meanwhile:
         return STOPS_TOO
-    usual, now = max(one or 0.0 for one in before), statistics.median(one or 0.0 for one in meanwhile)
+    usual, now = max(delay or 0.0 for delay in before), statistics.median(delay or 0.0 for delay in meanwhile)
     return GETS_SLOWER if now > usual * SLOWER_FACTOR + SLOWER_SECONDS else CONTINUES

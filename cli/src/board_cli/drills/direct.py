@@ -1,4 +1,4 @@
-"""Records that are written to the playground by producers of the drills, not by the board."""
+"""Kafka producers with which drills (failure experiments) write directly to their own topics, bypassing the board's services."""
 
 import threading
 import time
@@ -29,7 +29,7 @@ class Writer:
         self._producer = Producer(kafka_clients.for_producer(bootstrap_servers, settings))
 
     def write(self, value: bytes, timeout_seconds: float = TIMEOUT_SECONDS) -> float | None:
-        """Seconds until the record is acknowledged; None when it is not in time."""
+        """Write one record. Return the seconds until its acknowledgement, or None if it fails or times out."""
         answers: list[KafkaError | None] = []
 
         def on_delivery(error: KafkaError | None, message: Message) -> None:
@@ -42,7 +42,7 @@ class Writer:
         return time.monotonic() - began if answers == [None] else None
 
     def known_brokers(self) -> list[int]:
-        """The ids of the brokers whose addresses the producer has."""
+        """Return the ids of the brokers in the producer's metadata."""
         return sorted(self._producer.list_topics(timeout=TIMEOUT_SECONDS).brokers)
 
 
@@ -52,7 +52,7 @@ def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
     Other errors, such as those of a former leader, say nothing about the replicas. Raises CliError if only such errors arrive
     before the timeout.
     """
-    # A producer that retries hides the answer behind a time-out.
+    # With retries, the error would be hidden behind a timeout.
     settings = {"acks": "all", "retries": 0, "request.timeout.ms": ATTEMPT_MS}
     producer = Producer(kafka_clients.for_producer(bootstrap_servers, settings))
     answers: list[KafkaError | None] = []
@@ -66,12 +66,12 @@ def has_enough_replicas(bootstrap_servers: str, topic: str) -> bool:
 
 
 class DirectWriting:
-    """Numbered records in one partition while a drill runs: a context manager with the measurements of `Posting`."""
+    """A context manager that writes numbered records to one partition in a thread, and measures as `Posting` does."""
 
     SUMMARY = texts.RECORDS_MEANWHILE
 
     def __init__(self, bootstrap_servers: str, topic: str, start: int) -> None:
-        """`start`: the present end of the partition."""
+        """`start` is the partition's current end offset."""
         self.taken = self.refused = 0
         # The longest time until a record was acknowledged.
         self.silence_seconds = 0.0
@@ -89,7 +89,7 @@ class DirectWriting:
         self._thread.join()
 
     def wait_for_next(self, timeout_seconds: float) -> bool:
-        """Whether another record is acknowledged in time."""
+        """Wait for another acknowledgement. Return False on timeout."""
         self._acknowledged.clear()
         return self._acknowledged.wait(timeout_seconds)
 
@@ -100,7 +100,7 @@ class DirectWriting:
         with Tail(self._bootstrap_servers, {(self._topic, PARTITION): self._start}) as tail:
             if not tail.read_to_the_end(timeout_seconds):
                 raise CliError(f"{self._topic}-{PARTITION} cannot be read within {timeout_seconds:.0f} s; see {PROGRAM} status")
-        return len(self._accepted - {one.value for one in tail.records})
+        return len(self._accepted - {record.value for record in tail.records})
 
     def _write(self) -> None:
         writer, number = Writer(self._bootstrap_servers, self._topic), 0

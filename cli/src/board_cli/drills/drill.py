@@ -1,6 +1,6 @@
-"""What every drill needs: the board's processes, the view of the cluster, and words for the terminal and the report.
+"""The toolkit that each drill (failure experiment) gets: it kills, suspends and restores processes, and reports each step.
 
-Owns breaking and restoring processes. Each change is in the journal before it is made, so that it is restored after any death.
+Each change is written to a journal before it is made, so that the supervisor can undo it if the drill dies.
 """
 
 import os
@@ -39,9 +39,10 @@ Facts = dict[str, int | float | str]
 
 @dataclass(frozen=True)
 class Outcome:
-    """What a drill has measured.
+    """The result of a drill.
 
-    `answer` is the index of the right answer, None when none is right. `holds`: whether the sentence of the lesson does.
+    `answer` is the index of the right answer to its question, or None if none fits. `holds` is whether the result confirms the
+    lesson's statement. `facts` are the measurements, by their names in `board_lessons.facts`.
     """
 
     answer: int | None
@@ -57,32 +58,33 @@ class Drill:
         layout: Layout,
         terminal: Terminal,
         language: str,
-        turn: DrillLock,
+        lock: DrillLock,
         replicas: int = BROKERS,
         *,
         topic: str = TOPIC,
         is_watched: bool = False,
     ) -> None:
-        """`topic`: the one whose leaders are reported. `is_watched`: it was started on a page, next to the map."""
+        """Leader changes are reported only for `topic`. `is_watched` means that a user follows the drill on a web page."""
         self.layout = layout
-        # Of the topic that is broken: 1 or 3.
+        # The replication factor of the topic under test: 1 or 3.
         self.replicas = replicas
-        self.view = ClusterView(layout.bootstrap_servers, self.tell, SINGLE if replicas == 1 else topic)
+        self.view = ClusterView(layout.bootstrap_servers, self.report, SINGLE if replicas == 1 else topic)
         self._is_watched = is_watched
         self._terminal, self._language = terminal, language
-        self._journal, self._report = turn.journal, turn.report
+        self._journal, self._report_file = lock.journal, lock.report
         self._people: People | None = None
         self._began = time.monotonic()
 
-    def tell(self, text: Text, **values: object) -> None:
+    def report(self, text: Text, **values: object) -> None:
+        """Print one step with its time, and add it to the report that the web pages read."""
         self._terminal.say(f"{time.monotonic() - self._began:6.1f} s  {text.of(self._language, **values)}")
-        self._report.step(text, **values)
+        self._report_file.step(text, **values)
 
     def linger(self) -> None:
-        """Leave the cluster as it is for a moment: a failover is over before a person has found it on the map."""
+        """Pause if a user is watching, because a failover is over before anybody can find it on the cluster map."""
         if self._is_watched:
-            self.tell(texts.LOOK, seconds=LINGER_SECONDS)
-            self.view.becomes(lambda snapshot: False, LINGER_SECONDS)
+            self.report(texts.LOOK, seconds=LINGER_SECONDS)
+            self.view.poll_until(lambda snapshot: False, LINGER_SECONDS)
 
     # People and records.
 
@@ -91,18 +93,18 @@ class Drill:
         return self._people
 
     def delete_posts(self) -> int:
-        """What this drill and earlier ones have written on their board; how many were deleted."""
+        """Delete the posts of this drill and of earlier ones, and return their number."""
         if self._people is None or not self._people.have_posts():
             return 0
-        self.tell(texts.DELETE_POSTS)
+        self.report(texts.DELETE_POSTS)
         return self._people.delete_posts()
 
     def posting(self, writers: int = 1, interval_seconds: float = INTERVAL_SECONDS) -> Posting:
-        """People who post all the time."""
+        """Return a context manager during which simulated users post continuously."""
         return Posting(self.people(writers), interval_seconds)
 
     def tail(self, *topics: str) -> Tail:
-        """What is written to these topics from now on."""
+        """Return a reader of the records that these topics get from now on."""
         return self.tail_from(self.view.ends(*topics))
 
     def tail_from(self, starts: Mapping[Place, int]) -> Tail:
@@ -111,7 +113,7 @@ class Drill:
     # Processes.
 
     def log_of(self, name: str) -> ProcessLog:
-        """What this process writes to its log from now on."""
+        """Return a reader of the lines that this process logs from now on."""
         return ProcessLog(self.layout.log_directory / f"{name.replace(' ', '-')}.log")
 
     def process(self, name: str) -> ProcessState:
@@ -129,29 +131,29 @@ class Drill:
         return pid
 
     def end(self, name: str, number: signal.Signals) -> None:
-        """SIGKILL or SIGTERM; the supervisor starts the process again."""
+        """Send SIGKILL or SIGTERM to a process. The supervisor restarts it."""
         pid = self.pid_of(name)
-        self.tell(texts.KILL if number == signal.SIGKILL else texts.TERMINATE, name=name, pid=pid)
+        self.report(texts.KILL if number == signal.SIGKILL else texts.TERMINATE, name=name, pid=pid)
         os.kill(pid, number)
 
     @contextmanager
     def suspended(self, *broker_ids: int) -> Iterator[None]:
-        """Brokers that hang: they keep their connections, and do nothing (SIGSTOP)."""
-        names = [self.layout.broker_name(one) for one in broker_ids]
+        """Stop the brokers with SIGSTOP during the block, so that they hang with their connections open."""
+        names = [self.layout.broker_name(broker_id) for broker_id in broker_ids]
         pids = {name: self.pid_of(name) for name in names}
         try:
             for name, pid in pids.items():
-                self.tell(texts.SUSPEND, name=name, pid=pid)
+                self.report(texts.SUSPEND, name=name, pid=pid)
                 self._journal.suspend(pid)
             yield
         finally:
             self._journal.resume()
             for name in names:
-                self.tell(texts.RESUME, name=name)
+                self.report(texts.RESUME, name=name)
 
     @contextmanager
     def held(self, name: str, number: signal.Signals = signal.SIGTERM) -> Iterator[None]:
-        """A process that is ended, and that the supervisor starts again only afterwards."""
+        """End a process, and keep the supervisor from restarting it until the block ends."""
         self._journal.hold(name)
         try:
             self.end(name, number)
@@ -160,11 +162,11 @@ class Drill:
             self.linger()
         finally:
             self._journal.release(name)
-            self.tell(texts.START, name=name)
+            self.report(texts.START, name=name)
         self.wait_ready(name)
 
     def killed(self, broker_id: int) -> AbstractContextManager[None]:
-        """A broker that ends without a word (SIGKILL), and stays away meanwhile."""
+        """Kill a broker with SIGKILL, and keep it down during the block."""
         return self.held(self.layout.broker_name(broker_id), signal.SIGKILL)
 
     def wait_ready(self, name: str) -> None:
@@ -178,20 +180,18 @@ class Drill:
 
     def in_sync(self) -> None:
         """Wait until every broker is alive, and every replica in the ISR."""
-        whole = self._is_whole
-        self.view.watch(
-            lambda snapshot: whole(snapshot) and self.view.all_say(whole), BACK_SECONDS, "every replica is in the ISR"
-        )
+        whole, what = self._is_whole, "every replica is in the ISR"
+        self.view.watch(lambda snapshot: whole(snapshot) and self.view.all_brokers_agree(whole), BACK_SECONDS, what)
 
     def leader(self, topic: str = TOPIC, partition: int = 0) -> int:
         """Return the id of the broker that leads the partition. Raises CliError if it has no leader."""
         return self._roles(topic, partition)[0]
 
     def follower(self, topic: str = TOPIC, partition: int = 0) -> int:
-        """Another replica, and not the active controller: when that hangs, nobody expires sessions for a while."""
+        """Return a follower other than the active controller, because a hanging controller expires no sessions for a while."""
         leader, controller, replicas = self._roles(topic, partition)
         # A partition with one replica has no follower, and any other broker stands in for it.
-        return next(one for one in (*sorted(replicas), *self.layout.broker_ids) if one not in (leader, controller))
+        return next(node for node in (*sorted(replicas), *self.layout.broker_ids) if node not in (leader, controller))
 
     def _roles(self, topic: str, partition: int) -> tuple[int, int, tuple[int, ...]]:
         """Return leader, controller and replicas from one snapshot. This waits, because a busy broker may not respond in time."""
@@ -200,9 +200,8 @@ class Drill:
             place = snapshot.partitions.get((topic, partition))
             return None if place is None else place.leader, snapshot.controller
 
-        snapshot = self.view.watch(
-            lambda snapshot: None not in found(snapshot), SHORT_SECONDS, f"{topic}-{partition} has a leader"
-        )
+        what = f"{topic}-{partition} has a leader"
+        snapshot = self.view.watch(lambda snapshot: None not in found(snapshot), SHORT_SECONDS, what)
         leader, controller = found(snapshot)
         assert leader is not None and controller is not None
         return leader, controller, snapshot.partitions[topic, partition].replicas
@@ -211,13 +210,13 @@ class Drill:
         """Wait until everything that was accepted has arrived, and return the measurements."""
         self.in_sync()
         lost = writing.lost(BACK_SECONDS)
-        self.tell(writing.SUMMARY, taken=writing.taken, refused=writing.refused, lost=lost)
+        self.report(writing.SUMMARY, taken=writing.taken, refused=writing.refused, lost=lost)
         silence = round(writing.silence_seconds, 2)
-        self.tell(FACTS["silence_seconds"], value=silence)
+        self.report(FACTS["silence_seconds"], value=silence)
         return {"taken": writing.taken, "refused": writing.refused, "lost": lost, "silence_seconds": silence}
 
     def restart(self, broker_id: int, timeout_seconds: float = BACK_SECONDS) -> None:
-        """End a broker in order; the supervisor starts it again. Raises CliError if it does not come back."""
+        """Stop a broker gracefully, and wait until the supervisor has restarted it and it is in sync. Raises CliError."""
         name = self.layout.broker_name(broker_id)
         pid = self.pid_of(name)
 

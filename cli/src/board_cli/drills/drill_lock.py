@@ -1,9 +1,8 @@
-"""One drill at a time: a drill runs exactly while it holds the lock in the data directory.
+"""The lock that lets only one drill (failure experiment) run at a time, and the cleanup after a drill that has died.
 
-The lock comes with the journal of the drill's changes and the report of its run. When a drill has died, its lock is free and its
-journal still exists: the supervisor restores everything (`restore_dead`), within a tenth of a second once it has seen the lock.
-It ends a drill that is suspended, which would keep the lock and leave the board broken.
-`./board brokers` holds the same lock while it adds or removes a broker.
+The holder also owns the journal of changes and the report. A free lock with a remaining journal means that a drill has died, and
+the supervisor then undoes its changes (`restore_dead`). The supervisor also ends a suspended drill, which would keep the lock and
+leave the board broken. `./board brokers` holds the same lock while it adds or removes a broker.
 """
 
 import contextlib
@@ -26,7 +25,7 @@ DIED = "the drill was killed; what it had changed was restored"
 
 
 class Busy(CliError):
-    """Another drill runs."""
+    """Another drill, or a change of the brokers, holds the lock."""
 
     def __init__(self, run: Run | None) -> None:
         self.run = run
@@ -62,7 +61,7 @@ def take_bare(layout: Layout) -> lock.Lock:
     """Take the drill lock without beginning a run. Raises what `take` does."""
     if Record(layout.data).is_running():
         raise CliError("a purge is running, and needs the cluster to itself: wait until it has ended")
-    if lock.holder(layout.drill_lock_file) is None:  # asked first: to take a lock that is held needs half a second
+    if lock.holder(layout.drill_lock_file) is None:  # Checked first, because failing to take a held lock needs half a second.
         try:
             held = lock.take(layout.drill_lock_file)
             journal.restore(layout.drill_journal)
@@ -77,24 +76,24 @@ def take_bare(layout: Layout) -> lock.Lock:
 
 
 def inherited(layout: Layout, descriptor: int) -> DrillLock:
-    """The drill lock that the supervisor has taken for this process (`board_cli.supervisor.control`)."""
+    """Return the drill lock that the supervisor has taken for this process (`board_cli.supervisor.control`)."""
     return _with_files(layout, lock.inherited(layout.drill_lock_file, descriptor))
 
 
 def latest(layout: Layout) -> Run | None:
-    """The latest run. One without an end whose lock is free has died."""
-    is_free = lock.holder(layout.drill_lock_file) is None  # asked first: it may end meanwhile
+    """Return the latest run. An unfinished run whose lock is free has died, and is returned as failed."""
+    is_free = lock.holder(layout.drill_lock_file) is None  # Checked before reading, because the drill may finish in between.
     run = report.read(layout.drill_report)
     return replace(run, state="failed", problem=DIED) if run is not None and run.state == "running" and is_free else run
 
 
 def restore_dead(layout: Layout) -> bool:
-    """Restore what a dead drill has left; returns whether there was something. After False, ask again."""
+    """Undo the changes of a dead drill, and return whether there were any. False may also mean that it must be retried."""
     if not layout.drill_journal.exists() or lock.holder(layout.drill_lock_file) is not None:
         return False
     try:
         held = lock.take(layout.drill_lock_file)
-    except (lock.Held, OSError):  # the next drill, which restores it; a full disk
+    except (lock.Held, OSError):  # The next drill has the lock and restores the changes itself, or the disk is full.
         return False
     journal.restore(layout.drill_journal)
     held.release()
@@ -102,15 +101,15 @@ def restore_dead(layout: Layout) -> bool:
 
 
 def is_suspended(layout: Layout) -> bool:
-    """Whether a drill holds the drill lock, and a signal has stopped it."""
+    """Return whether a drill holds the drill lock, and a signal has stopped it."""
     pid = lock.holder(layout.drill_lock_file)
     return pid is not None and journal.is_suspended(pid)
 
 
 def end(layout: Layout) -> None:
-    """End the drill that runs, if any, and not the next one; kill it when it does not end in time."""
+    """End the drill that holds the lock now, if any. It is killed if it does not exit in time."""
     pid = lock.holder(layout.drill_lock_file)
-    for numbers in ((signal.SIGTERM, signal.SIGCONT), (signal.SIGKILL,)):  # it may be suspended itself
+    for numbers in ((signal.SIGTERM, signal.SIGCONT), (signal.SIGKILL,)):  # SIGCONT lets a suspended drill handle SIGTERM.
         if not pid or lock.holder(layout.drill_lock_file) != pid:
             return
         with contextlib.suppress(ProcessLookupError):

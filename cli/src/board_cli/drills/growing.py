@@ -1,4 +1,4 @@
-"""The drill that adds a broker while people post, rebalances the board's topics, and removes the broker again."""
+"""The drill (experiment) that adds a broker while simulated users post, rebalances the topics, and removes the broker again."""
 
 from tinykraft_cluster.values import Cluster
 
@@ -12,7 +12,7 @@ from board_cli.services import TOPICS
 
 # How long the new broker is given to get replicas by itself.
 EMPTY_SECONDS = 3.0
-REBALANCE = ("rebalance", *(f"--topic={one}" for one in TOPICS))
+REBALANCE = ("rebalance", *(f"--topic={topic}" for topic in TOPICS))
 
 AT_ONCE, AFTER_REASSIGNMENT, NEVER = range(3)
 
@@ -21,19 +21,19 @@ def new_broker(drill: Drill) -> Outcome:
     cluster = RunningCluster(drill.layout)
     broker_id = brokers.free_id(drill.layout)
     with drill.posting() as posting:
-        drill.tell(texts.ADD_BROKER, broker=broker_id)
+        drill.report(texts.ADD_BROKER, broker=broker_id)
         # It is marked for removal from the start, so the supervisor removes it however this drill ends.
         brokers.start(cluster, broker_id, removing=broker_id, is_of_drill=True)
         drill.view.skip_changes()
         if not posting.wait_for_next(SHORT_SECONDS):
             raise CliError(f"no post arrived within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
-        drill.view.becomes(lambda snapshot: _share(snapshot, broker_id)[0] > 0, EMPTY_SECONDS)
-        before, _ = _tell_share(drill, broker_id)
-        drill.tell(texts.REBALANCE)
+        drill.view.poll_until(lambda snapshot: _share(snapshot, broker_id)[0] > 0, EMPTY_SECONDS)
+        before, _ = _report_share(drill, broker_id)
+        drill.report(texts.REBALANCE)
         cluster.move_replicas(*REBALANCE)
         drill.view.skip_changes()
-        after, leaders = _tell_share(drill, broker_id)
-        drill.tell(texts.REMOVE_BROKER, broker=broker_id)
+        after, leaders = _report_share(drill, broker_id)
+        drill.report(texts.REMOVE_BROKER, broker=broker_id)
         brokers.remove(cluster, broker_id)
         drill.view.skip_changes()
         facts = drill.settle(posting)
@@ -43,22 +43,24 @@ def new_broker(drill: Drill) -> Outcome:
 
 
 def gets_replicas(*, before: int, after: int) -> int:
-    """From the numbers of the new broker's replicas before and after the rebalance."""
+    """Choose the answer from the new broker's number of replicas before and after the rebalance."""
     if before:
         return AT_ONCE
     return AFTER_REASSIGNMENT if after else NEVER
 
 
-def _tell_share(drill: Drill, broker_id: int) -> tuple[int, int]:
+def _report_share(drill: Drill, broker_id: int) -> tuple[int, int]:
     drill.in_sync()
     snapshot = drill.view.watch(lambda snapshot: snapshot.in_sync, SHORT_SECONDS, "every replica is in the ISR")
     replicas, leaders = _share(snapshot, broker_id)
-    drill.tell(texts.BROKER_SHARE, broker=broker_id, replicas=replicas, leaders=leaders)
+    drill.report(texts.BROKER_SHARE, broker=broker_id, replicas=replicas, leaders=leaders)
     drill.linger()
     return replicas, leaders
 
 
 def _share(snapshot: Cluster, broker_id: int) -> tuple[int, int]:
     """Count the partitions of the board's topics that have a replica on this broker, and those that it leads."""
-    partitions = [one for one in snapshot.partitions.values() if one.topic in TOPICS]
-    return sum(broker_id in one.replicas for one in partitions), sum(broker_id == one.leader for one in partitions)
+    partitions = [partition for partition in snapshot.partitions.values() if partition.topic in TOPICS]
+    return sum(broker_id in partition.replicas for partition in partitions), sum(
+        broker_id == partition.leader for partition in partitions
+    )

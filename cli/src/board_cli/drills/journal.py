@@ -1,7 +1,7 @@
-"""What a drill has changed and not yet restored: a file that is written before each change, and that outlives the drill.
+"""A write-ahead journal of the processes that a drill (failure experiment) has suspended or keeps stopped.
 
-A drill restores everything itself. When it has died, the supervisor or the next drill does (`drill_lock`). Only holders of
-the drill lock write the file. Without changes there is no file. A copy names another board's processes, and is ignored.
+A drill undoes its own changes. If it dies, the supervisor or the next drill undoes them from this file (`drill_lock`). Without
+changes there is no file. A journal in a copied data directory names another board's processes, and is ignored.
 """
 
 import contextlib
@@ -13,7 +13,7 @@ from pathlib import Path
 from board_cli.errors import CliError
 from board_cli.files import write_atomically
 
-# Fields of /proc/PID/stat, counted from behind the name of the program.
+# Indexes of fields in /proc/PID/stat, counted after the program's name.
 STATE, START_TIME = 0, 19
 
 
@@ -34,14 +34,14 @@ class Journal:
         os.kill(pid, signal.SIGSTOP)
 
     def resume(self) -> None:
-        """All suspended processes continue, also when the file cannot be written."""
+        """Send SIGCONT to all suspended processes, even if the file cannot be written."""
         for pid, started in self._suspended.items():
             _resume(pid, started)
         self._suspended.clear()
         self._save()
 
     def hold(self, name: str) -> None:
-        """Have the supervisor leave this process alone when it ends, until `release`."""
+        """Keep the supervisor from restarting this process, until `release`."""
         self._held.append(name)
         self._save()
 
@@ -73,12 +73,12 @@ def restore(path: Path) -> None:
 
 
 def start_time(pid: int) -> str:
-    """When a process was started, in ticks since the machine was; empty when it has ended, and where /proc is missing."""
+    """Return the start time of a process in ticks since boot, or an empty string if it has ended or /proc is missing."""
     return _stat(pid, START_TIME)
 
 
 def is_suspended(pid: int) -> bool:
-    """Whether a signal has stopped the process; False where /proc is missing."""
+    """Return whether a signal has stopped the process; False where /proc is missing."""
     return _stat(pid, STATE) == "T"
 
 
@@ -97,13 +97,13 @@ def _resume(pid: int, started: str) -> None:
 
 
 def _place(path: Path) -> list[int]:
-    """Device and inode of the file's directory: they stay when that is renamed, and no copy has them."""
+    """Return the device and inode of the file's directory, which survive a rename but differ in a copy."""
     found = path.parent.stat()
     return [found.st_dev, found.st_ino]
 
 
 def _read(path: Path) -> tuple[dict[str, str], list[str]]:
-    """Suspended and held processes; none when a power cut has damaged the file, which has ended them as well."""
+    """Return the suspended and the held processes. If a power cut has damaged the file, it has ended them too."""
     try:
         found = json.loads(path.read_text())
         if "place" in found and found["place"] != _place(path):

@@ -1,7 +1,7 @@
-"""The drill that adds a consumer to a group which has one for each partition, under both protocols at once.
+"""The drill (experiment) that adds a fourth consumer to a group on three partitions, under both group protocols at once.
 
-Two groups read the same records, which arrive all the time. A member's pause is its longest time between two of them, from the
-start of the fourth consumer until both groups are stable and read again. So it is never less than the time between two writes.
+Two groups read a steady stream of records. A member's pause is its longest gap between two records, from the start of the fourth
+consumer until both groups are stable and read again. So it is never less than the time between two writes.
 """
 
 import threading
@@ -38,11 +38,11 @@ CLASSIC_SETTINGS = {
     "partition.assignment.strategy": "range",
 }
 TICK, TICK_MS = b"tick", 20
-HELPS, IDLES, REFUSED = range(3)
+HELPS, IDLES, REFUSED = range(3)  # Indexes of the answers in `board_lessons.drills`.
 
 
 class Member:
-    """A consumer of the group of its protocol, in a thread of its own; a context manager."""
+    """A context manager that runs one consumer in a thread. Each protocol has its own group."""
 
     def __init__(self, bootstrap_servers: str, topic: str, name: str, protocol: str = CLASSIC) -> None:
         self.name = name
@@ -53,7 +53,7 @@ class Member:
         # The group is full, or the brokers have its protocol turned off.
         self.is_refused = False
         own = {"group.id": GROUPS[protocol], "group.protocol": protocol, "client.id": name}
-        # It commits what it gives up, and so continues there.
+        # With auto-commit, the next owner of a revoked partition continues where this member stopped.
         settings = kafka_clients.for_consumer(
             bootstrap_servers, own | {"auto.offset.reset": "latest", "enable.auto.commit": True}
         )
@@ -89,7 +89,7 @@ class Member:
         self._consumer.close()
 
 
-# Protocol -> the members of its group; protocol -> consumer -> the number of its partitions.
+# Both are keyed by protocol: the members of its group, and the number of partitions of each member by name.
 Teams = dict[str, list[Member]]
 Shares = dict[str, dict[str, int]]
 
@@ -113,18 +113,18 @@ def four_consumers(drill: Drill) -> Outcome:
             before = grow(PARTITIONS)
             teams = {protocol: teams[protocol] for protocol in before}
             if CONSUMER not in teams:
-                drill.tell(texts.ONLY_CLASSIC)
-            drill.tell(texts.FOURTH_JOINS, milliseconds=TICK_MS)
+                drill.report(texts.ONLY_CLASSIC)
+            drill.report(texts.FOURTH_JOINS, milliseconds=TICK_MS)
             began = time.monotonic()
             shares = grow(PARTITIONS + 1)
             pauses = _pauses(drill, teams, shares, began)
         written = _write(servers, topic)
         read = [_wait_until_read(members, written) for members in teams.values()]
-    each = " + ".join(str(len(one)) for one in read[-1])
-    drill.tell(texts.RECORDS_READ, written=len(written), read=each)
-    answers = {use_of_last(list(shares[one].values()), refused=members[-1].is_refused) for one, members in teams.items()}
+    each = " + ".join(str(len(values)) for values in read[-1])
+    drill.report(texts.RECORDS_READ, written=len(written), read=each)
+    answers = {use_of_last(list(shares[name].values()), refused=team[-1].is_refused) for name, team in teams.items()}
     answer = answers.pop() if len(answers) == 1 else None
-    twice, unread = map(sum, zip(*(compare(written, one) for one in read), strict=True))
+    twice, unread = map(sum, zip(*(compare(written, values) for values in read), strict=True))
     facts: Facts = {
         "consumers": min(map(len, shares.values())),
         "records": len(written),
@@ -133,45 +133,46 @@ def four_consumers(drill: Drill) -> Outcome:
         "unread": unread,
         **pauses,
     }
-    is_divided = all(sum(one.values()) == PARTITIONS for one in shares.values())
+    is_divided = all(sum(counts.values()) == PARTITIONS for counts in shares.values())
     return Outcome(answer, answer == IDLES and is_divided and not twice and not unread, facts)
 
 
 def compare(written: Collection[bytes], read: Sequence[Sequence[bytes]]) -> tuple[int, int]:
-    """How many records were read again, and how many by no consumer."""
+    """Return how many records were read twice, and how many were not read."""
     distinct = len(set().union(*read))
     return sum(map(len, read)) - distinct, len(written) - distinct
 
 
 def use_of_last(shares: Sequence[int], *, refused: bool) -> int:
-    """From the number of partitions of each consumer."""
+    """Choose the answer from the number of partitions of each consumer."""
     if refused:
         return REFUSED
     return IDLES if 0 in shares else HELPS
 
 
 def longest_pause(read_at: Sequence[float], began: float) -> float:
-    """Between two records of which the second was read after `began`."""
+    """Return the longest gap between two reads, of those that end after `began`."""
     return max((second - first for first, second in pairwise(read_at) if second > began), default=0.0)
 
 
 def _pauses(drill: Drill, teams: Teams, shares: Shares, began: float) -> Facts:
-    """Of the members that were there before. One that has no partition any more did not pause: it has ended its work."""
+    """Measure the revocations and pauses of the earlier members. One that has lost its partition does not count as paused."""
     facts: Facts = {}
     for protocol, members in teams.items():
         earlier = members[:PARTITIONS]
-        revoked = sum(at > began for one in earlier for at in one.revoked_at)
-        seconds = max((longest_pause(one.read_at[:], began) for one in earlier if shares[protocol].get(one.name)), default=0.0)
-        drill.tell(texts.PAUSED, protocol=protocol, revoked=revoked, milliseconds=round(seconds * 1000))
+        revoked = sum(at > began for member in earlier for at in member.revoked_at)
+        owners = [member for member in earlier if shares[protocol].get(member.name)]
+        seconds = max((longest_pause(owner.read_at[:], began) for owner in owners), default=0.0)
+        drill.report(texts.PAUSED, protocol=protocol, revoked=revoked, milliseconds=round(seconds * 1000))
         facts |= {f"{protocol}_revoked": revoked, f"{protocol}_pause_ms": round(seconds * 1000)}
     return facts
 
 
 def _wait_for_shares(drill: Drill, teams: Teams) -> Shares:
-    """Once all partitions are divided among those that were not refused, and read; without a group that has refused all."""
+    """Wait until all partitions are assigned and being read. A group that has rejected all its members is left out."""
 
     def admitted() -> dict[str, int]:
-        counts = {protocol: sum(not one.is_refused for one in members) for protocol, members in teams.items()}
+        counts = {protocol: sum(not member.is_refused for member in members) for protocol, members in teams.items()}
         return {protocol: count for protocol, count in counts.items() if count or protocol == CLASSIC}
 
     def is_divided(snapshot: Cluster) -> bool:
@@ -183,8 +184,8 @@ def _wait_for_shares(drill: Drill, teams: Teams) -> Shares:
     shares, settled = {protocol: _shares(snapshot, protocol) for protocol in admitted()}, time.monotonic()
     for protocol, found in shares.items():
         listed = ", ".join(f"{name}: {count}" for name, count in sorted(found.items()))
-        drill.tell(texts.SHARES, shares=f"{listed} (group.protocol={protocol})")
-    owners = [one for protocol, found in shares.items() for one in teams[protocol] if found.get(one.name)]
+        drill.report(texts.SHARES, shares=f"{listed} (group.protocol={protocol})")
+    owners = [member for protocol, found in shares.items() for member in teams[protocol] if found.get(member.name)]
     if not wait_until(
         lambda: all(owner.read_at and owner.read_at[-1] > settled for owner in owners), SHORT_SECONDS, POLL_SECONDS
     ):
@@ -193,14 +194,15 @@ def _wait_for_shares(drill: Drill, teams: Teams) -> Shares:
 
 
 def _shares(snapshot: Cluster, protocol: str) -> dict[str, int]:
-    """Consumer -> number of its partitions; nothing during a rebalance."""
+    """Return the number of partitions of each consumer, or nothing during a rebalance."""
     group = snapshot.groups.get(GROUPS[protocol])
-    return {one.client_id: len(one.assignment) for one in group.members} if group is not None and group.state == "Stable" else {}
+    members = group.members if group is not None and group.state == "Stable" else ()
+    return {member.client_id: len(member.assignment) for member in members}
 
 
 @contextmanager
 def _ticking(bootstrap_servers: str, topic: str) -> Iterator[None]:
-    """Meanwhile each partition gets a record every TICK_MS."""
+    """Write a record to each partition every TICK_MS during the block."""
     producer, stop = Producer(kafka_clients.for_producer(bootstrap_servers, {"linger.ms": 0})), threading.Event()
 
     def tick() -> None:
@@ -220,7 +222,7 @@ def _ticking(bootstrap_servers: str, topic: str) -> Iterator[None]:
 
 
 def _write(bootstrap_servers: str, topic: str) -> set[bytes]:
-    """New records in all partitions."""
+    """Write RECORDS unique records across all partitions, and return their values."""
     producer = Producer(kafka_clients.for_producer(bootstrap_servers))
     written = {uuid.uuid4().bytes for _ in range(RECORDS)}
     for number, value in enumerate(written):
@@ -231,9 +233,9 @@ def _write(bootstrap_servers: str, topic: str) -> set[bytes]:
 
 
 def _wait_until_read(members: Sequence[Member], written: Collection[bytes]) -> list[list[bytes]]:
-    """Which of the records each consumer has read, once all of them are read or time is short."""
+    """Wait until all records are read or the timeout passes, and return which of them each member has read."""
     wait_until(lambda: set(written) <= {value for member in members for value in member.values}, SHORT_SECONDS, POLL_SECONDS)
-    return [[value for value in one.values if value in written] for one in members]
+    return [[value for value in member.values if value in written] for member in members]
 
 
 def _delete_group(bootstrap_servers: str, group: str) -> None:

@@ -1,4 +1,4 @@
-"""Drills that turn the brokers into Apache Kafka, and back, while people post."""
+"""Drills (experiments) that migrate the board's brokers to Apache Kafka and back, one by one, while simulated users post."""
 
 import os
 import re
@@ -31,7 +31,7 @@ def move_to_kafka(drill: Drill) -> Outcome:
     kafka = apache_kafka.installed()
 
     def move_next(left: Sequence[int]) -> None:
-        brokers = tuple(one for one in drill.layout.broker_ids if one not in left[1:])
+        brokers = tuple(node for node in drill.layout.broker_ids if node not in left[1:])
         _move(drill, left[0], replace(kafka, brokers=brokers), texts.TO_KAFKA)
 
     return _move_all(drill, move_next)
@@ -48,7 +48,7 @@ def move_back(drill: Drill) -> Outcome:
     return _move_all(drill, move_next, "--back")
 
 
-BOARD_STOPS, FILES_ARE_COPIED, SAME_FILES = range(3)
+BOARD_STOPS, FILES_ARE_COPIED, SAME_FILES = range(3)  # Indexes of the answers in `board_lessons.drills`.
 
 
 def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options: str) -> Outcome:
@@ -71,29 +71,29 @@ def _move_all(drill: Drill, move_next: Callable[[Sequence[int]], None], *options
 
 
 def _segments(drill: Drill) -> list[Path]:
-    """The files in which the brokers have the records of a topic."""
-    directories = [drill.layout.data / drill.layout.broker_name(one) for one in drill.layout.broker_ids]
+    """Return the segment files of the article topic on all brokers."""
+    directories = [drill.layout.data / drill.layout.broker_name(node) for node in drill.layout.broker_ids]
     return [path for directory in directories for path in directory.glob(f"{TOPIC}-*/*.log")]
 
 
 def _is_same(path: Path, file: BinaryIO) -> bool:
-    """Whether the file that was opened there is still that of the path. Its inode is not reused while it is open."""
+    """Return whether the path still leads to this open file. An inode is not reused while it is open."""
     return path.exists() and os.path.samestat(path.stat(), os.fstat(file.fileno()))
 
 
 def after_move(*, stopped: bool, copied: bool) -> int:
-    """`stopped`: posts were refused, or one was not shown for as long as a broker was away."""
+    """`stopped` means that posts were refused, or that one stayed invisible for as long as a broker was down."""
     if stopped:
         return BOARD_STOPS
     return FILES_ARE_COPIED if copied else SAME_FILES
 
 
 def _move(drill: Drill, broker_id: int, kafka: ApacheKafka, text: Text) -> None:
-    """Restart a broker as what `kafka` says; when it does not come back, it is what it was at its next start."""
+    """Restart a broker with the program that `kafka` assigns to it. If that fails, restore the previous assignment."""
     data = drill.layout.data
     before = apache_kafka.chosen(data) or replace(kafka, brokers=())
     kafka.save(data)
-    drill.tell(text, name=drill.layout.broker_name(broker_id))
+    drill.report(text, name=drill.layout.broker_name(broker_id))
     try:
         drill.restart(broker_id, MOVE_SECONDS)
     except BaseException:
@@ -111,5 +111,5 @@ def check(drill: Drill, *options: str) -> list[int]:
             raise CliError(f"the brokers did not answer within {BACK_SECONDS:.0f} s; see {PROGRAM} status") from error
         order = ORDER.search(done.stdout)
         if done.returncode == 0:
-            return [int(one) for one in order[1].split(",")] if order is not None else []
+            return [int(node) for node in order[1].split(",")] if order is not None else []
     raise CliError(f"the brokers cannot be moved now:\n{done.stdout}{done.stderr}")

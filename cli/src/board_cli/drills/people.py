@@ -1,4 +1,4 @@
-"""People of the drills' own, and what they do on the board `drills`, through the REST API."""
+"""The simulated users of the drills (failure experiments), who post on the message board `drills` through the REST API."""
 
 import time
 from contextlib import suppress
@@ -17,39 +17,35 @@ DELETE_SECONDS = 30.0
 
 
 class People:
-    """The users that a drill posts as. They share one connection.
-
-    Each request raises Refused if its response has an error status, and NoResponse if there is none.
-    """
+    """The users that a drill posts as. They share one HTTP session, whose requests raise Refused or NoResponse."""
 
     def __init__(self, layout: Layout, count: int = 1) -> None:
         self._layout = layout
-        # All of them, so that posts can be deleted that an earlier drill has left.
+        # All users log in, so that the posts of an earlier drill can be deleted too.
         self._tokens = log_in(layout, *NAMES, sample=True)
         self.ids = tuple(self._tokens)[:count]
         self.board_id = ensure_board(layout, *BOARD)
         self.board = self.open()
 
     def open(self) -> Board:
-        """Another connection, for another thread."""
+        """Return a new client, for use in another thread."""
         return Board.of(self._layout, self._tokens)
 
     def post(self) -> str:
-        """Write an article; its id."""
+        """Write an article, and return its id."""
         return self.post_with_request_id()[0]
 
     def post_with_request_id(self) -> tuple[str, str]:
-        """The second id is in the log of every service that took part in the request."""
+        """Write an article. Return its id, and the correlation id that every service involved in the request logs."""
         body = {"board_id": self.board_id, "title": TITLE, "content": ""}
         response = self.board.call("article", "POST", "articles", body, by=self.ids[0])
         return str(response.json()["id"]), response.headers["X-Correlation-Id"]
 
     def have_posts(self) -> bool:
-        """Whether there is something to delete."""
-        return any(one["writer_id"] in self._tokens for one in self.board.pages("article", "articles", board_id=self.board_id))
+        return any(post["writer_id"] in self._tokens for post in self.board.pages("article", "articles", board_id=self.board_id))
 
     def delete_posts(self) -> int:
-        """All that the drills have ever written, or as many as there is time for; how many."""
+        """Delete the posts of all drills for at most DELETE_SECONDS, and return how many were deleted."""
         deadline, deleted = time.monotonic() + DELETE_SECONDS, 0
         for article in self.board.pages("article", "articles", board_id=self.board_id):
             if time.monotonic() > deadline:
@@ -61,10 +57,7 @@ class People:
         return deleted
 
     def seconds_until_shown(self, article_id: str, timeout_seconds: float) -> float | None:
-        """How long it takes until read-view lists the article; None when it does not in time.
-
-        An article by its id would be fetched from the owning service.
-        """
+        """Return how long read-view takes to list the article, or None on timeout. A read by id would bypass the projection."""
         began = time.monotonic()
         for _ in attempts(timeout_seconds, POLL_SECONDS):
             passed = time.monotonic() - began

@@ -1,7 +1,6 @@
-"""Topics for what would hurt the board: `playground`, `playground-single` with one replica, `playground-strict` that needs three,
-`playground-orders` for transactions, and those of a Celery queue.
+"""Creates the `playground` topics, on which drills (failure experiments) try what would harm the board's own topics.
 
-They are created by the first drill that needs them, and keep their records for a day; the queue's, as long as its transport does.
+The first drill that needs a topic creates it. Records are kept for a day, except in the topics of the Celery queue.
 """
 
 from board_lessons.drill import ORDERS, PLAYGROUND, SINGLE, STRICT, TASKS_QUEUE
@@ -18,26 +17,20 @@ from board_cli.startup.prepare import PARTITIONS
 from board_cli.waiting import attempts
 
 NAME = PLAYGROUND
-TOPICS = (NAME, SINGLE, STRICT, ORDERS, *(one.name for one in QueueTopics.of(Options((), NAME), TASKS_QUEUE).always))
+TOPICS = (NAME, SINGLE, STRICT, ORDERS, *(topic.name for topic in QueueTopics.of(Options((), NAME), TASKS_QUEUE).always))
 RETENTION_MS = 24 * 3600 * 1000
 TIMEOUT_SECONDS = 20.0
 POLL_SECONDS = 0.1
 
 
 def ensure(bootstrap_servers: str, replicas: int) -> str:
-    """Return the name of the topic with one replica, or with as many as the board's topics.
-
-    Raises CliError if it cannot be created.
-    """
+    """Create the topic with one replica, or else with the default number, and return its name. Raises CliError."""
     name, factor = (SINGLE, 1) if replicas == 1 else (NAME, -1)
     return _create(bootstrap_servers, name, PARTITIONS, factor, {})
 
 
 def ensure_strict(bootstrap_servers: str) -> str:
-    """Return the name of the topic that falls below its min.insync.replicas as soon as one broker is away.
-
-    Raises CliError if it cannot be created.
-    """
+    """Create the topic whose min.insync.replicas needs all three brokers, and return its name. Raises CliError."""
     return _create(bootstrap_servers, STRICT, 1, BROKERS, {"min.insync.replicas": str(BROKERS)})
 
 

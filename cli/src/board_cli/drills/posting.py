@@ -1,4 +1,4 @@
-"""People who post while a drill runs, and whether each of their posts arrives on the read side."""
+"""Simulated users who post continuously during a drill (failure experiment), and the delay until each post is visible."""
 
 import threading
 import time
@@ -12,32 +12,31 @@ INTERVAL_SECONDS = 0.2
 
 
 class Posting:
-    """A context manager: each writer is a thread, and one more looks for what they have written.
+    """A context manager that runs a thread for each writer, and one that polls read-view for their posts.
 
-    Posts are looked for in the list of a board that has the drills' posts alone: an article by its id would be fetched from its
-    owning service.
+    It polls the board's list, because a read by id would fall back to the article service and hide a stalled projection.
     """
 
     SUMMARY = texts.POSTS_MEANWHILE
 
     def __init__(self, people: People, interval_seconds: float = INTERVAL_SECONDS) -> None:
-        """Everybody posts, with this pause between two posts of one writer."""
-        # Accepted, and refused or not answered.
+        """Each user pauses for `interval_seconds` between two posts."""
+        # The numbers of accepted posts, and of those that got an error or no response.
         self.taken = self.refused = 0
-        # On the read side.
+        # The number of posts that read-view lists.
         self.shown = 0
-        # The longest time from a post to its view, for those that are shown.
+        # The longest delay between writing a post and seeing it.
         self.silence_seconds = 0.0
         # When the newest post that is shown was written, by time.monotonic().
         self.newest_shown = 0.0
         self._people, self._interval_seconds = people, interval_seconds
-        # Id -> when it was written; what has not been shown yet.
+        # Maps the id of each post that is not visible yet to the time at which it was written.
         self._waiting: dict[str, float] = {}
         # When each post that is shown was written, and how long it waited.
         self._waits: list[tuple[float, float]] = []
         self._lock = threading.Lock()
         self._stop, self._all_written = threading.Event(), threading.Event()
-        self._writers = [threading.Thread(target=self._write, args=(one,), daemon=True) for one in people.ids]
+        self._writers = [threading.Thread(target=self._write, args=(user,), daemon=True) for user in people.ids]
         self._checker = threading.Thread(target=self._check_until_stopped, daemon=True)
 
     def __enter__(self) -> "Posting":
@@ -52,7 +51,7 @@ class Posting:
 
     @property
     def waiting(self) -> int:
-        """Posts that were taken and are not shown yet."""
+        """The number of accepted posts that are not visible yet."""
         return len(self._waiting)
 
     def longest_wait(self, began: float, ended: float) -> float:
@@ -72,7 +71,7 @@ class Posting:
         return len(self._waiting)
 
     def wait_for_next(self, timeout_seconds: float) -> bool:
-        """Whether another post is shown in time."""
+        """Wait until another post becomes visible. Return False on timeout."""
         shown = self.shown
         return wait_until(lambda: self.shown != shown, timeout_seconds, INTERVAL_SECONDS)
 
@@ -98,7 +97,7 @@ class Posting:
         board.close()
 
     def _check(self, board: Board) -> None:
-        """Take what is shown by now from what is waited for. Ids grow with time, and the list has the newest first."""
+        """Remove the posts that are visible by now from `_waiting`. Ids grow with time, and the list has the newest first."""
         with self._lock:
             waiting = dict(self._waiting)
         if not waiting:

@@ -1,4 +1,4 @@
-"""The log of one of the board's processes, from a moment on."""
+"""Reads the new lines in the log file of one of the board's processes, for drills that check what it has done."""
 
 import json
 import re
@@ -12,7 +12,7 @@ PARTITION = re.compile(r"([\w.-]+)-(\d+) from (\d+)")
 
 
 class ProcessLog:
-    """Begins where the log ends when this object is made."""
+    """The part of a log file that is written after this object is created."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -24,7 +24,7 @@ class ProcessLog:
             return log.read().decode(errors="replace")
 
     def first_offsets(self) -> dict[Place, int]:
-        """Where the consumer in this process began to read each partition."""
+        """Return the offset at which the process's consumer began to read each partition."""
         found: dict[Place, int] = {}
         for line in self.new_text().splitlines():
             message = _message(line)
@@ -35,7 +35,7 @@ class ProcessLog:
 
 
 def _message(line: str) -> str:
-    """Of a line of JSON; empty for others, such as a trace."""
+    """Return the message of a JSON log line, or an empty string for other lines, such as those of a traceback."""
     try:
         return str(json.loads(line)["message"])
     except (ValueError, KeyError, TypeError):

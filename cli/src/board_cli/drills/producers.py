@@ -1,4 +1,8 @@
-"""Drills that write to the playground with producers of their own: who leads, who has a copy, who is waited for."""
+"""Drills (experiments) with Kafka producers: bootstrapping from one address, replication to three brokers, and `acks`.
+
+Each drill answers a multiple-choice question of `board_lessons.drills`. The constants before a drill are the indexes of its
+answers, and a small function after it chooses one from the measurements, or returns None if none fits.
+"""
 
 import uuid
 from collections.abc import Mapping
@@ -14,7 +18,7 @@ from board_cli.deployment.layout import HOST
 from board_cli.drills import playground, texts
 from board_cli.drills.direct import Writer
 from board_cli.drills.drill import POLL_SECONDS, SHORT_SECONDS, Drill, Outcome
-from board_cli.drills.view import has_left
+from board_cli.drills.view import has_left_isr
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 from board_cli.waiting import attempts
@@ -22,7 +26,7 @@ from board_cli.waiting import attempts
 # A follower that hangs leaves the ISR when its session expires, after about nine seconds.
 SESSION_SECONDS = 40.0
 AT_ONCE_SECONDS = 3.0
-# Only drills write to the playground.
+# A new record is within this distance of a segment's end, because only drills write to these topics.
 END_BYTES = 64 << 10
 
 CANNOT_WRITE, NEEDS_ALL_ADDRESSES, CAN_WRITE = range(3)
@@ -31,38 +35,39 @@ CANNOT_WRITE, NEEDS_ALL_ADDRESSES, CAN_WRITE = range(3)
 def one_address(drill: Drill) -> Outcome:
     topic = playground.ensure(drill.layout.bootstrap_servers, drill.replicas)
     partition = _led_by(drill, topic, _last_preferred_leader(drill, topic))
-    first = next(one for one in drill.layout.broker_ids if one != partition.leader)
+    first = next(node for node in drill.layout.broker_ids if node != partition.leader)
     address = f"{HOST}:{drill.layout.broker_port(first)}"
-    drill.tell(texts.ONE_ADDRESS, address=address, partition=f"{topic}-{partition.index}", leader=partition.leader)
+    drill.report(texts.ONE_ADDRESS, address=address, partition=f"{topic}-{partition.index}", leader=partition.leader)
     writer = Writer(address, topic, partition.index)
     brokers = writer.known_brokers()
-    drill.tell(texts.ADDRESSES_LEARNED, brokers=", ".join(map(str, brokers)))
+    drill.report(texts.ADDRESSES_LEARNED, brokers=", ".join(map(str, brokers)))
     with_one = writer.write(b"one address")
     with_all = with_one if with_one is not None else Writer(drill.layout.bootstrap_servers, topic, partition.index).write(b"all")
     if with_one is not None:
-        drill.tell(texts.WRITTEN, leader=partition.leader, milliseconds=round(with_one * 1000))
+        drill.report(texts.WRITTEN, leader=partition.leader, milliseconds=round(with_one * 1000))
     answer = reach(with_one, with_all)
     return Outcome(answer, answer == CAN_WRITE, {"leader": partition.leader or 0, "addresses_learned": len(brokers)})
 
 
 def reach(with_one: float | None, with_all: float | None) -> int:
-    """From the seconds of a write with one address, and with all of them."""
+    """Choose the answer from the durations of a write with one bootstrap address and with all. None is a failed write."""
     if with_one is not None:
         return CAN_WRITE
     return CANNOT_WRITE if with_all is None else NEEDS_ALL_ADDRESSES
 
 
 def _last_preferred_leader(drill: Drill, topic: str) -> int:
-    """This is broker 3, as in the question, unless brokers were added or removed."""
+    """Return the highest id among the preferred leaders: 3, as in the drill's question, unless the brokers have changed."""
     snapshot = drill.view.watch(lambda snapshot: (topic, 0) in snapshot.partitions, SHORT_SECONDS, f"{topic} exists")
-    return max(one.replicas[0] for one in snapshot.partitions.values() if one.topic == topic)
+    return max(partition.replicas[0] for partition in snapshot.partitions.values() if partition.topic == topic)
 
 
 def _led_by(drill: Drill, topic: str, wanted: int) -> Partition:
-    """A partition that `wanted` leads, as the question says, while other brokers lead others."""
+    """Return a partition that broker `wanted` leads, once other brokers lead others, as the drill's question assumes."""
 
     def by_leader(snapshot: Cluster) -> dict[int, Partition]:
-        return {one.leader: one for one in snapshot.partitions.values() if one.topic == topic and one.leader is not None}
+        partitions = [partition for partition in snapshot.partitions.values() if partition.topic == topic]
+        return {partition.leader: partition for partition in partitions if partition.leader is not None}
 
     admin = AdminClient(kafka_clients.for_producer(drill.layout.bootstrap_servers))
     partitions = [TopicPartition(*place) for place in drill.view.ends(topic)]
@@ -87,14 +92,14 @@ def three_copies(drill: Drill) -> Outcome:
     text = f"record {uuid.uuid4()}"
     if Writer(drill.layout.bootstrap_servers, topic, 0).write(text.encode()) is None:
         raise CliError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
-    drill.tell(texts.RECORD_WRITTEN, value=text, topic=topic)
-    directories = {one: drill.layout.data / drill.layout.broker_name(one) / f"{topic}-0" for one in drill.layout.broker_ids}
+    drill.report(texts.RECORD_WRITTEN, value=text, topic=topic)
+    directories = {node: drill.layout.data / drill.layout.broker_name(node) / f"{topic}-0" for node in drill.layout.broker_ids}
     for _ in attempts(AT_ONCE_SECONDS, POLL_SECONDS):
         having = {broker: path for broker, directory in directories.items() if (path := _file_with(text.encode(), directory))}
         if len(having) == len(directories):
             break
     for broker, path in having.items():
-        drill.tell(texts.COPY_FOUND, broker=broker, path=path.relative_to(drill.layout.data))
+        drill.report(texts.COPY_FOUND, broker=broker, path=path.relative_to(drill.layout.data))
     answer = copies(len(having))
     return Outcome(answer, answer == ON_THREE, {"copies": len(having), "brokers": ", ".join(map(str, having))})
 
@@ -106,7 +111,7 @@ def copies(count: int) -> int:
 
 
 def _file_with(text: bytes, directory: Path) -> Path | None:
-    """The newest segment, when this text is near its end."""
+    """Return the newest segment if the text is near its end, and otherwise None."""
     for path in sorted(directory.glob("*.log"))[-1:]:
         with path.open("rb") as segment:
             segment.seek(max(0, path.stat().st_size - END_BYTES))
@@ -119,7 +124,7 @@ ACKS = ("0", "1", "all")
 
 
 def acks(drill: Drill) -> Outcome:
-    """A record with each setting at the same time, while a broker hangs that does not lead the partition."""
+    """Write with each `acks` setting at the same time, while a follower is suspended."""
     servers = drill.layout.bootstrap_servers
     topic = playground.ensure(servers, drill.replicas)
     writers = {name: Writer(servers, topic, 0, name) for name in ACKS}
@@ -128,22 +133,22 @@ def acks(drill: Drill) -> Outcome:
     hanging = drill.follower(topic)
     took: dict[str, float | None] = {}
     left = False
-    drill.view.tell_changes()
-    # The pool waits for its writers at its end, and they for the broker.
+    drill.view.report_changes()
+    # The order matters: the pool waits for its writers on exit, so the broker must be resumed first.
     with ThreadPoolExecutor(len(writers)) as pool, drill.suspended(hanging):
-        drill.tell(texts.THREE_WRITES, partition=f"{topic}-0")
+        drill.report(texts.THREE_WRITES, partition=f"{topic}-0")
         running = {pool.submit(writer.write, name.encode(), SESSION_SECONDS): name for name, writer in writers.items()}
         for done in as_completed(running):
             name = running[done]
             took[name] = seconds = done.result()
             if seconds is None:
-                drill.tell(texts.NOT_ACKNOWLEDGED, acks=name, seconds=SESSION_SECONDS)
+                drill.report(texts.NOT_ACKNOWLEDGED, acks=name, seconds=SESSION_SECONDS)
             elif name == "0":
-                drill.tell(texts.NOT_WAITED)
+                drill.report(texts.NOT_WAITED)
             else:
-                if seconds > AT_ONCE_SECONDS:  # what it waited for comes first
-                    left = drill.view.becomes(lambda snapshot: has_left(snapshot, hanging), SHORT_SECONDS) is not None
-                drill.tell(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
+                if seconds > AT_ONCE_SECONDS:  # Report the ISR change before the acknowledgement that waited for it.
+                    left = drill.view.poll_until(lambda snapshot: has_left_isr(snapshot, hanging), SHORT_SECONDS) is not None
+                drill.report(texts.ACKNOWLEDGED, acks=name, seconds=seconds)
     facts = {f"acks_{name}_seconds": round(seconds, 3) for name, seconds in took.items() if seconds is not None}
     answer = answered_at_once(took)
     # A write that is never answered, or while the follower is still in the ISR, has waited for something else.
@@ -151,6 +156,6 @@ def acks(drill: Drill) -> Outcome:
 
 
 def answered_at_once(took: Mapping[str, float | None]) -> int | None:
-    """From the seconds until each setting's answer; None when no answer of the question says it."""
+    """Choose the answer from the seconds until the acknowledgement for each `acks` setting."""
     quick = tuple(name for name in ACKS if (seconds := took[name]) is not None and seconds < AT_ONCE_SECONDS)
     return {ACKS: ALL_AT_ONCE, ACKS[:2]: WITHOUT_FOLLOWERS, ACKS[:1]: NOBODY_ASKED}.get(quick)

@@ -1,6 +1,7 @@
-"""Drills that write posts, comments and likes, and look for their records in the topics.
+"""Drills (experiments) that write posts, comments and likes, and find their records, which are keyed by the post's id.
 
-The key of every record about a post, a comment or a like is the id of the post.
+Each drill answers a multiple-choice question of `board_lessons.drills`. The constants before a drill are the indexes of its
+answers, and a small function after it chooses one from the measurements.
 """
 
 import os
@@ -22,7 +23,7 @@ COMMENT_TOPIC = "comment-topic"
 READER = "popular"
 POSTS = 6
 LIKERS = 5
-# Whether six posts are in one partition by chance is seen after this many rounds; the same for two posts in one.
+# Posts may land in one partition by chance, so a drill tries up to this many rounds.
 ROUNDS_MAX = 20
 # Another record that the same request causes would arrive within this time.
 SETTLE_SECONDS = 1.0
@@ -31,17 +32,17 @@ CALLED, READ_DATABASE, READ_EVENT = range(3)
 
 
 def one_post(drill: Drill) -> Outcome:
-    """Follow a post to its readers, and look for other ways in which one of them may have learned of it."""
+    """Follow a post to its consumers, and check that `popular` learned of it neither by HTTP nor from the database."""
     people, log = drill.people(), drill.log_of(READER)
     with drill.tail(TOPIC) as tail:
         began, began_at = time.monotonic(), time.time()
         article_id, request_id = people.post_with_request_id()
-        drill.tell(texts.POST_TAKEN, milliseconds=_milliseconds(began))
+        drill.report(texts.POST_TAKEN, milliseconds=_milliseconds(began))
         found = tail.of({article_id}, 1)
     took: dict[str, int] = {}
     if found:
         took["log"] = max(0, round((found[0].written - began_at) * 1000))
-        drill.tell(texts.POST_IN_THE_LOG, record=found[0], milliseconds=took["log"])
+        drill.report(texts.POST_IN_THE_LOG, record=found[0], milliseconds=took["log"])
         took |= _wait_for_readers(drill, found[0], began)
     # A service that is called writes the id of the request to its log.
     called = request_id in log.new_text()
@@ -59,20 +60,20 @@ def way_of_learning(*, called: bool, reads_database: bool, has_read_event: bool)
 
 
 def _wait_for_readers(drill: Drill, record: Record, began: float) -> dict[str, int]:
-    """Group -> milliseconds until it has committed an offset behind the record; without groups that are too slow."""
+    """Return the milliseconds until each group has committed the record. Groups that time out are left out."""
     took: dict[str, int] = {}
     for _ in attempts(SHORT_SECONDS, poll_seconds=0):
         for group in drill.view.readers_of(record.place, record.offset):
             if group not in took:
                 took[group] = _milliseconds(began)
-                drill.tell(texts.GROUP_HAS_READ, group=group, milliseconds=took[group])
+                drill.report(texts.GROUP_HAS_READ, group=group, milliseconds=took[group])
         if len(took) >= len(GROUPS):
             break
     return took
 
 
 def has_open(pid: int, directory: Path) -> bool:
-    """Whether the process has a file of this directory open."""
+    """Return whether the process has a file of this directory open."""
     for link in Path(f"/proc/{pid}/fd").glob("*"):
         try:
             if Path(os.readlink(link)).is_relative_to(directory):
@@ -94,18 +95,18 @@ def one_comment(drill: Drill) -> Outcome:
     with drill.tail(TOPIC, COMMENT_TOPIC) as tail:
         article_id = people.post()
         tail.of({article_id}, 1)
-        drill.tell(texts.POST_TO_COMMENT_ON)
+        drill.report(texts.POST_TO_COMMENT_ON)
         drill.linger()
         people.board.create_comment(article_id, TITLE, people.ids[0])
-        drill.tell(texts.COMMENT_TAKEN)
+        drill.report(texts.COMMENT_TAKEN)
         tail.of({article_id}, 2)
         tail.read(SETTLE_SECONDS)
     found = tail.of({article_id})[1:]
     for record in found:
-        drill.tell(texts.RECORD, record=record, type=record.event["type"])
+        drill.report(texts.RECORD, record=record, type=record.event["type"])
     drill.linger()
-    answer = grown({one.topic for one in found})
-    counts = Counter(one.topic for one in found)
+    answer = grown({record.topic for record in found})
+    counts = Counter(record.topic for record in found)
     return Outcome(answer, answer == COMMENT_TOPIC_GROWS, {topic: counts[topic] for topic in (TOPIC, COMMENT_TOPIC)})
 
 
@@ -127,20 +128,20 @@ def six_posts(drill: Drill) -> Outcome:
         for _ in range(ROUNDS_MAX):
             posts |= {people.post() for _ in range(POSTS)}
             records = tail.of(posts, len(posts))
-            if len({one.partition for one in records}) > 1:
+            if len({record.partition for record in records}) > 1:
                 break
         tail.read(SETTLE_SECONDS)
     records = tail.of(posts)
-    counts = Counter(one.partition for one in records)
+    counts = Counter(record.partition for record in records)
     for partition, count in sorted(counts.items()):
-        drill.tell(texts.POSTS_IN_PARTITION, partition=partition, count=count)
+        drill.report(texts.POSTS_IN_PARTITION, partition=partition, count=count)
     drill.linger()
     answer = placement(posts, records)
     return Outcome(answer, answer == SPREAD, {"posts": len(posts), "records": len(records), "partitions": len(counts)})
 
 
 def placement(posts: Collection[str], records: Sequence[Record]) -> int:
-    places = {key: {one.partition for one in records if one.key == key} for key in posts}
+    places = {key: {record.partition for record in records if record.key == key} for key in posts}
     if not all(places.values()):
         raise CliError(f"not all posts reached {TOPIC}; look at the log of the article worker")
     if any(len(partitions) > 1 for partitions in places.values()):
@@ -153,7 +154,7 @@ Like = tuple[str, int]
 
 
 def likes_in_turn(drill: Drill) -> Outcome:
-    """Likes are numbered by the article service, for each post separately."""
+    """Like two posts alternately, and compare the order of the writes with the order in which a consumer reads them."""
     people = drill.people(LIKERS)
     with drill.tail(TOPIC) as tail:
         posts = _in_different_partitions(tail, people.post)
@@ -161,12 +162,12 @@ def likes_in_turn(drill: Drill) -> Outcome:
         for liker in people.ids:
             for article_id in posts:
                 people.board.like(article_id, liker, liked=True)
-        drill.tell(texts.LIKES_TAKEN, count=LIKERS * len(posts))
+        drill.report(texts.LIKES_TAKEN, count=LIKERS * len(posts))
         tail.of(posts, len(posts) * (1 + LIKERS))
     written = [(article_id, number) for number in range(1, LIKERS + 1) for article_id in posts]
-    # Another consumer, which finds all of them in the log.
+    # A second consumer starts when all likes are in the log.
     with drill.tail_from(starts) as again:
-        read = [(one.key, int(one.event["data"]["like_count"])) for one in again.of(posts, len(written))]
+        read = [(record.key, int(record.event["data"]["like_count"])) for record in again.of(posts, len(written))]
     names = dict(zip(posts, "AB", strict=True))
     answer = order_of(written, read)
     orders = {"order_written": written, "order": read}
@@ -176,7 +177,7 @@ def likes_in_turn(drill: Drill) -> Outcome:
 
 
 def _in_different_partitions(tail: Tail, post: Callable[[], str]) -> tuple[str, str]:
-    """Two new posts."""
+    """Write posts until two are in different partitions, and return their ids."""
     first = tail.of({post()}, 1)
     for _ in range(ROUNDS_MAX):
         other = tail.of({post()}, 1)
@@ -190,7 +191,7 @@ def order_of(written: Sequence[Like], read: Sequence[Like]) -> int:
         raise CliError(f"{len(written)} likes were written, and {len(read)} read")
     if written == read:
         return ALL_IN_ORDER
-    per_post = all([one for one in read if one[0] == key] == [one for one in written if one[0] == key] for key, _ in written)
+    per_post = all([like for like in read if like[0] == key] == [like for like in written if like[0] == key] for key, _ in read)
     return IN_ORDER_PER_POST if per_post else NO_ORDER
 
 
@@ -207,7 +208,7 @@ def deleted_post(drill: Drill) -> Outcome:
         people.board.delete_article(article_id, people.ids[0])
         written = tail.of({article_id}, 3)
     for record in written:
-        drill.tell(texts.RECORD, record=record, type=record.event["type"])
+        drill.report(texts.RECORD, record=record, type=record.event["type"])
     if len(before) < 2 or len(written) < 3:
         raise CliError(f"not every change of the post reached {TOPIC}; look at the log of the article worker")
     created, changed, deleted = written
@@ -215,15 +216,14 @@ def deleted_post(drill: Drill) -> Outcome:
         now = again.of({article_id}, 3)
     answer = after_deletion(created, changed, now)
     if answer == RECORD_STAYS:
-        drill.tell(texts.STILL_THERE, record=created)
-    return Outcome(
-        answer, answer == RECORD_STAYS, {"created_at": created.offset, "changed_at": changed.offset, "deleted_at": deleted.offset}
-    )
+        drill.report(texts.STILL_THERE, record=created)
+    facts = {"created_at": created.offset, "changed_at": changed.offset, "deleted_at": deleted.offset}
+    return Outcome(answer, answer == RECORD_STAYS, facts)
 
 
 def after_deletion(created: Record, changed: Record, now: Sequence[Record]) -> int:
-    """`now`: what the partition has from the offset of the first record on."""
-    at_offset = next((one.value for one in now if one.offset == created.offset), None)
+    """`now` has the post's records as they are read after the deletion."""
+    at_offset = next((record.value for record in now if record.offset == created.offset), None)
     if at_offset == created.value:
         return RECORD_STAYS
     return RECORDS_MOVE_UP if at_offset == changed.value else OFFSET_IS_FREE

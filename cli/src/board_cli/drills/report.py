@@ -1,6 +1,6 @@
-"""The report of the latest run of a drill: a line of JSON for its beginning, each step, and its end.
+"""The report of the latest drill (failure experiment): a file with a line of JSON for its start, each step, and its end.
 
-Written while it runs, from the shell and from the page alike; the next run replaces it. `drill_lock.latest` reads it.
+The web pages read it while the drill runs, through `drill_lock.latest`. The next run replaces it.
 """
 
 import contextlib
@@ -27,20 +27,20 @@ class Run:
 
     id: str
     name: str
-    # The account that started it on the page; empty: it was started in a shell.
+    # The account that started it on a web page, or empty if it was started in a shell.
     by: str
     replicas: int
     began: str
     state: str = "running"  # running | finished | failed
     # Seconds since the beginning, and the text in each language.
     steps: list[dict[str, Any]] = field(default_factory=list)
-    # The fields of the script's Outcome.
+    # The fields of the drill's `Outcome`.
     outcome: dict[str, Any] | None = None
     problem: str | None = None
 
 
 class Report:
-    """Writes the lines after the first one."""
+    """Appends the steps and the result to a report that `begin` has created."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -60,7 +60,7 @@ class Report:
         self._add({"state": "failed", "problem": problem[:PROBLEM_CHARACTERS_MAX]})
 
     def _add(self, line: dict[str, Any]) -> None:
-        """Without a word when the disk is full: the drill has processes to restore."""
+        """Append a line. Errors are ignored, because a full disk must not keep the drill from restoring processes."""
         with contextlib.suppress(OSError), self._path.open("a", encoding="utf-8") as file:
             file.write(json.dumps(line) + "\n")
 
@@ -72,7 +72,7 @@ def begin(path: Path, name: str, *, by: str, replicas: int) -> None:
 
 
 def read(path: Path) -> Run | None:
-    """The latest run; None before the first one, and when a power cut has damaged the file."""
+    """Return the latest run, or None if there is none or the file is damaged."""
     try:
         head, *lines = [json.loads(line) for line in path.read_text("utf-8").split("\n")[:-1]]
         run = Run(**head)

@@ -1,4 +1,4 @@
-"""All drills by name, and running one."""
+"""Maps the name of each drill (failure experiment) to its function, and runs one with health checks before and after."""
 
 import contextlib
 from collections.abc import Callable
@@ -53,8 +53,8 @@ def measure(name: str, drill: Drill) -> Outcome:
     drill.in_sync()
     with contextlib.suppress(Refused, NoResponse):  # the next drill that posts deletes what is left
         if deleted := drill.delete_posts():
-            # Their events move the map as well, which would seem to contradict the other facts.
+            # The deletions add records, which would otherwise seem to contradict the drill's results.
             outcome = replace(outcome, facts={**outcome.facts, "deleted_posts": deleted})
     drill.view.watch_lag(BACK_SECONDS)
-    drill.tell(texts.BACK)
+    drill.report(texts.BACK)
     return outcome

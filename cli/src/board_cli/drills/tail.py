@@ -1,4 +1,4 @@
-"""The records of some topics from chosen offsets on, read by an ordinary consumer that joins no group and commits nothing."""
+"""A consumer with which drills (failure experiments) read topics from chosen offsets. It joins no group and commits nothing."""
 
 import json
 import time
@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 
 from board_cli.deployment import kafka_clients
 
-Place = tuple[str, int]
+Place = tuple[str, int]  # A topic and a partition number.
 POLL_SECONDS = 0.1
 VIEWED = "article.viewed"
 TIMEOUT_SECONDS = 20.0
@@ -18,7 +18,7 @@ TIMEOUT_SECONDS = 20.0
 
 @dataclass(frozen=True)
 class Record:
-    """`written` is the producer's time, in seconds since 1970."""
+    """A consumed record. `written` is the producer's timestamp, in seconds since the epoch."""
 
     topic: str
     partition: int
@@ -41,15 +41,12 @@ class Record:
 
 
 class Tail:
-    """A context manager that reads topics, and collects their records in the order of arrival.
-
-    Reading raises KafkaException if a broker reports an error.
-    """
+    """A context manager that collects records in the order of arrival. Reading raises KafkaException on a broker's error."""
 
     def __init__(
         self, bootstrap_servers: str, starts: Mapping[Place, int], group: str = "board-drill", isolation: str = "read_committed"
     ) -> None:
-        """A start of OFFSET_STORED is the offset that `group` has committed."""
+        """`starts` has the first offset of each partition. OFFSET_STORED stands for the offset that `group` has committed."""
         self.records: list[Record] = []
         settings = {
             # Required by the client. Nothing is committed, so no group appears.
@@ -57,7 +54,7 @@ class Tail:
             "enable.partition.eof": True,
             "auto.offset.reset": "error",
             "isolation.level": isolation,
-            # The end of a partition is told when a Fetch has waited there in vain.
+            # The client reports a partition's end only after an empty Fetch, so that wait is kept short.
             "fetch.wait.max.ms": 100,
         }
         self._consumer = Consumer(kafka_clients.for_consumer(bootstrap_servers, settings))
@@ -75,17 +72,17 @@ class Tail:
         self._poll_until(lambda: False, seconds)
 
     def read_to_the_end(self, timeout_seconds: float) -> bool:
-        """Whether every partition was read to its end in time."""
+        """Read every partition to its end. Return False on timeout."""
         return self._poll_until(lambda: not self._unread, timeout_seconds)
 
     def of(self, keys: Collection[str], count: int = 0, timeout_seconds: float = TIMEOUT_SECONDS) -> list[Record]:
-        """The records with these keys as soon as there are `count`; fewer when the others do not come in time.
+        """Read until `count` records have these keys or the timeout passes, and return them.
 
-        Without views: anybody may open a post of a drill.
+        View events are left out, because any visitor may open a drill's post.
         """
 
         def found() -> list[Record]:
-            return [one for one in self.records if one.key in keys and one.event["type"] != VIEWED]
+            return [record for record in self.records if record.key in keys and record.event["type"] != VIEWED]
 
         self._poll_until(lambda: len(found()) >= count, timeout_seconds)
         return found()

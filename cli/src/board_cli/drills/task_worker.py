@@ -1,6 +1,6 @@
-"""The Celery worker of the drill about tasks. As a program it runs one task at a time, and prints each step of it.
+"""The Celery worker that the drill in `tasks.py` starts and kills. It runs one task at a time, and prints each step.
 
-It ends by itself when its input does: it does not outlive the drill.
+It exits when its standard input closes, so it never outlives the drill.
 """
 
 import os
@@ -11,7 +11,7 @@ import time
 import warnings
 from typing import Any
 
-import tinykraft_celery  # noqa: F401 - it tells Celery of the scheme tinykraft://
+import tinykraft_celery  # noqa: F401 - it registers the scheme tinykraft:// with Celery
 from board_lessons.drill import TASKS_QUEUE
 from celery import Celery  # type: ignore[import-untyped]
 from celery.exceptions import SecurityWarning  # type: ignore[import-untyped]
@@ -28,7 +28,7 @@ def _app(url: str, client_file: str) -> Celery:
     app.conf.update(
         broker_transport_options={"priorities": False, "bindings": False, "client_file": client_file or None},
         task_default_queue=TASKS_QUEUE,
-        # Without this a task is acknowledged before it runs, and ends with its worker.
+        # Otherwise a task is acknowledged before it runs, and is lost when its worker dies.
         task_acks_late=True,
         worker_prefetch_multiplier=1,
         worker_enable_remote_control=False,
@@ -60,7 +60,7 @@ def _end_with_input() -> None:
 
 
 def main(url: str, client_file: str = "") -> None:
-    # Celery warns root of pickled tasks, and this worker takes only JSON.
+    # Celery warns about pickled tasks when it runs as root, but this worker accepts only JSON.
     warnings.simplefilter("ignore", SecurityWarning)
     threading.Thread(target=_end_with_input, daemon=True).start()
     alone = ("--pool=solo", "--without-heartbeat", "--without-gossip", "--without-mingle")

@@ -1,6 +1,6 @@
-"""The drill in which a Celery worker is killed in the middle of a task, and another one gets the task.
+"""The drill (failure experiment) that kills a Celery worker in the middle of a task, and watches another one take over.
 
-The workers and their queue are the drill's own, so that no mail or export of a member is sent twice for a lesson.
+It has its own workers and queue, so that no member's mail or export is sent twice.
 """
 
 import queue
@@ -27,12 +27,12 @@ from board_cli.waiting import attempts
 
 WORKERS = ("worker-1", "worker-2")
 KILLED_IN_STEP = 3
-LOST, CONTINUED, BEGUN_AGAIN = range(3)
+LOST, CONTINUED, BEGUN_AGAIN = range(3)  # Indexes of the answers in `board_lessons.drills`.
 
 
 @dataclass(frozen=True)
 class Step:
-    """What a worker has printed when it began a step, and when."""
+    """A step of the task, as a worker has printed it. `at` is from time.monotonic()."""
 
     worker: str
     number: int
@@ -46,7 +46,7 @@ def task_is_interrupted(drill: Drill) -> Outcome:
         with closing(Brokers(Options.parse(url, {"priorities": False, "client_file": path or None}))) as brokers:
             tasks = Queue(brokers, TASKS_QUEUE)
             tasks.create()
-            # What a drill has left that was killed itself.
+            # Remove the tasks that a killed drill may have left.
             tasks.purge()
             return _interrupt(drill, url, path, tasks)
     except TransportError as error:
@@ -60,18 +60,18 @@ def _interrupt(drill: Drill, url: str, path: str, tasks: Queue) -> Outcome:
     token, earlier = uuid.uuid4().hex, _members(drill.view.snapshot())
     command = (sys.executable, "-P", "-m", task_worker.__name__, url, path)
     with ExitStack() as stack:
-        drill.tell(texts.WORKERS_START, queue=TASKS)
+        drill.report(texts.WORKERS_START, queue=TASKS)
         workers = {name: stack.enter_context(_worker(command, name, token, steps)) for name in WORKERS}
         drill.view.watch(
             lambda snapshot: len(_members(snapshot) - earlier) >= len(WORKERS), BACK_SECONDS, "both workers have joined"
         )
         task_worker.send(url, path, token)
-        drill.tell(texts.TASK_SENT, steps=task_worker.STEPS)
+        drill.report(texts.TASK_SENT, steps=task_worker.STEPS)
         seen = _follow(drill, steps, KILLED_IN_STEP)
         if not seen:
             raise CliError(f"no worker began the task within {SHORT_SECONDS:.0f} s")
         victim = seen[0].worker
-        drill.tell(texts.KILL, name=victim, pid=workers[victim].pid)
+        drill.report(texts.KILL, name=victim, pid=workers[victim].pid)
         killed_at = time.monotonic()
         workers[victim].kill()
         seen += _follow(drill, steps, task_worker.STEPS)
@@ -80,7 +80,7 @@ def _interrupt(drill: Drill, url: str, path: str, tasks: Queue) -> Outcome:
 
 def judge(seen: Sequence[Step], victim: str, killed_at: float, *, last: int, left: int) -> Outcome:
     """`last` is the number of the task's last step, `left` how many tasks the queue has in the end."""
-    before, after = [one for one in seen if one.worker == victim], [one for one in seen if one.worker != victim]
+    before, after = [step for step in seen if step.worker == victim], [step for step in seen if step.worker != victim]
     facts: Facts = {"steps_before": _listed(before), "steps_after": _listed(after)}
     if not after:
         return Outcome(None if left else LOST, holds=False, facts=facts | {"tasks_left": left})
@@ -91,7 +91,7 @@ def judge(seen: Sequence[Step], victim: str, killed_at: float, *, last: int, lef
 
 @contextmanager
 def _worker(command: Sequence[str], name: str, token: str, steps: "queue.SimpleQueue[Step]") -> Iterator["subprocess.Popen[str]"]:
-    """Its steps of the task with this token go to `steps`. In the end it is stopped in order, and so leaves its group."""
+    """Run a worker during the block, and put the steps of the task with this token into `steps`. It is stopped gracefully."""
 
     def listen() -> None:
         for line in process.stdout or ():
@@ -112,23 +112,23 @@ def _worker(command: Sequence[str], name: str, token: str, steps: "queue.SimpleQ
 
 
 def _members(snapshot: Cluster) -> set[str]:
-    """Those that have the queue's partition. One that an earlier run has killed is there until its session ends."""
+    """Return the ids of the members with an assignment. One that an earlier run has killed stays until its session expires."""
     group = snapshot.share_groups.get(TASKS)
-    return set() if group is None else {one.member_id for one in group.members if one.assignment}
+    return set() if group is None else {member.member_id for member in group.members if member.assignment}
 
 
 def _follow(drill: Drill, steps: "queue.SimpleQueue[Step]", until: int) -> list[Step]:
-    """The steps up to this number; fewer when the next one does not come in time."""
+    """Report and return the steps up to the number `until`, or fewer if the next one does not come in time."""
     seen: list[Step] = []
     with suppress(queue.Empty):
         while not seen or seen[-1].number < until:
             seen.append(step := steps.get(timeout=SHORT_SECONDS))
-            drill.tell(texts.TASK_STEP, name=step.worker, step=step.number, deliveries=step.deliveries)
+            drill.report(texts.TASK_STEP, name=step.worker, step=step.number, deliveries=step.deliveries)
     return seen
 
 
 def _left(tasks: Queue) -> int:
-    """The acknowledgement follows the last step."""
+    """Return how many tasks remain in the queue. This waits, because the acknowledgement comes after the last step."""
     for _ in attempts(SHORT_SECONDS, POLL_SECONDS):
         counts = tasks.counts()
         if not (left := counts.waiting + counts.held):
@@ -137,4 +137,4 @@ def _left(tasks: Queue) -> int:
 
 
 def _listed(steps: Sequence[Step]) -> str:
-    return " ".join(str(one.number) for one in steps) or "–"
+    return " ".join(str(step.number) for step in steps) or "–"

@@ -1,4 +1,4 @@
-"""What the drills say while they run, in Korean and English. Questions and explanations are in `board_lessons.drills`."""
+"""The progress messages of the drills, in Korean and English. Questions and explanations are in `board_lessons.drills`."""
 
 from board_lessons.text import Text
 

@@ -1,6 +1,6 @@
-"""The drill in which a worker dies in the middle of a transaction, and two readers say what they saw.
+"""The drill (failure experiment) that kills a producer in an open transaction, and compares both isolation levels.
 
-It leaves no transaction open, however it ends. When the drill itself is killed, the next run or the time-out aborts it.
+It aborts the transaction if it fails. If the drill itself is killed, the next run or the transaction's timeout aborts it.
 """
 
 import subprocess
@@ -19,14 +19,14 @@ from board_cli.drills.tail import Place, Tail
 from board_cli.errors import CliError
 from board_cli.installation import PROGRAM
 
-# The record without a transaction.
+# The value of the record that is written without a transaction.
 PLAIN = "x"
-ALL_SIX, EACH_ONCE, NONE = range(3)
+ALL_SIX, EACH_ONCE, NONE = range(3)  # Indexes of the answers in `board_lessons.drills`.
 
 
 @dataclass(frozen=True)
 class Seen:
-    """The partition at a moment, and what a reader with each isolation level gets from the first order on."""
+    """The partition's last stable offset and end offset, and the values that each isolation level reads."""
 
     stable: int
     end: int
@@ -42,20 +42,20 @@ def worker_dies(drill: Drill) -> Outcome:
         first = _write_and_die(drill, topic)
         if Writer(servers, topic).write(PLAIN.encode()) is None:
             raise CliError(f"{topic} did not take a record within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
-        drill.tell(texts.PLAIN_WRITTEN, value=PLAIN)
+        drill.report(texts.PLAIN_WRITTEN, value=PLAIN)
         while_open = _see(drill, place, first, end=first + len(worker.ORDERS) + 1)
-        drill.tell(texts.WORKER_REPLACED)
+        drill.report(texts.WORKER_REPLACED)
         successor = worker.take_over(servers)
         _see(drill, place, first, end=while_open.end + 1)
         again = worker.write_orders(successor, topic)
         successor.commit_transaction(worker.TIMEOUT_SECONDS)
-    drill.tell(texts.ORDERS_COMMITTED, orders=orders)
+    drill.report(texts.ORDERS_COMMITTED, orders=orders)
     return judge(first, while_open, _see(drill, place, first, end=again + len(worker.ORDERS) + 1))
 
 
 def judge(first: int, while_open: Seen, in_the_end: Seen) -> Outcome:
     """`first` is the offset of the dead worker's first order."""
-    orders = tuple(one for one in in_the_end.committed if one != PLAIN)
+    orders = tuple(value for value in in_the_end.committed if value != PLAIN)
     answer = {worker.ORDERS * 2: ALL_SIX, worker.ORDERS: EACH_ONCE, (): NONE}.get(orders)
     was_held = while_open.stable == first and not while_open.committed
     facts: Facts = {
@@ -75,30 +75,30 @@ def _nothing_left_open(bootstrap_servers: str) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        # What went wrong first is what the person has to read.
+        # A failure of this cleanup must not hide the original error.
         with suppress(KafkaException):
             worker.take_over(bootstrap_servers)
         raise
 
 
 def _write_and_die(drill: Drill, topic: str) -> int:
-    """The offset of the worker's first order."""
+    """Start a worker, kill it once it has written its orders, and return the offset of the first."""
     command = (sys.executable, "-P", "-m", worker.__name__, drill.layout.bootstrap_servers, topic, drill.layout.client_file())
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:
             assert process.stdout is not None
-            said = process.stdout.readline().strip()
-            if not said.isdigit():
-                raise CliError(f"the worker could not write in a transaction: {said or 'it has ended'}; see {PROGRAM} status")
-            drill.tell(texts.ORDERS_WRITTEN, orders=" ".join(worker.ORDERS))
-            drill.tell(texts.KILL, name=worker.TRANSACTIONAL_ID, pid=process.pid)
+            line = process.stdout.readline().strip()
+            if not line.isdigit():
+                raise CliError(f"the worker could not write in a transaction: {line or 'it has ended'}; see {PROGRAM} status")
+            drill.report(texts.ORDERS_WRITTEN, orders=" ".join(worker.ORDERS))
+            drill.report(texts.KILL, name=worker.TRANSACTIONAL_ID, pid=process.pid)
         finally:
             process.kill()
-    return int(said)
+    return int(line)
 
 
 def _see(drill: Drill, place: Place, first: int, *, end: int) -> Seen:
-    """As soon as the log has reached this end: markers are written after the producer has its answer."""
+    """Wait until the log has reached `end`, and read it. The wait is needed because markers follow the producer's response."""
 
     def has_reached(snapshot: Cluster) -> bool:
         found = snapshot.partitions.get(place)
@@ -106,19 +106,19 @@ def _see(drill: Drill, place: Place, first: int, *, end: int) -> Seen:
 
     found = drill.view.watch(has_reached, SHORT_SECONDS, f"{place[0]} has reached offset {end}").partitions[place]
     assert found.last_stable is not None and found.log_end is not None
-    drill.tell(texts.STABLE, stable=found.last_stable, end=found.log_end)
+    drill.report(texts.STABLE, stable=found.last_stable, end=found.log_end)
     uncommitted, committed = (_read(drill, place, first, isolation) for isolation in ("read_uncommitted", "read_committed"))
     drill.linger()
     return Seen(found.last_stable, found.log_end, uncommitted, committed)
 
 
 def _read(drill: Drill, place: Place, first: int, isolation: str) -> tuple[str, ...]:
-    """For a reader with read_committed the partition ends at the last stable offset."""
+    """Read the values from offset `first` on. With read_committed, the partition ends at the last stable offset."""
     with Tail(drill.layout.bootstrap_servers, {place: first}, isolation=isolation) as tail:
         if not tail.read_to_the_end(SHORT_SECONDS):
             raise CliError(f"{place[0]} cannot be read within {SHORT_SECONDS:.0f} s; see {PROGRAM} status")
-    values = tuple(one.value.decode(errors="replace") for one in tail.records)
-    drill.tell(texts.READER_SAW, isolation=isolation, values=_listed(values))
+    values = tuple(record.value.decode(errors="replace") for record in tail.records)
+    drill.report(texts.READER_SAW, isolation=isolation, values=_listed(values))
     return values
 
 

@@ -1,6 +1,6 @@
-"""What can be seen of the cluster while it is broken: brokers, leaders, ISRs and lag, in short sentences.
+"""Polls the cluster during a drill (failure experiment), waits for states, and reports changes of brokers, leaders and ISRs.
 
-`tinykraft_cluster` takes snapshots and compares them; here the changes become words. A cluster that is silent is reported too.
+`tinykraft_cluster` takes the snapshots and compares them. This module turns the differences into messages.
 """
 
 import asyncio
@@ -31,48 +31,49 @@ from board_cli.waiting import attempts
 POLL_SECONDS = 0.1
 SHOWN = frozenset({*TOPICS, *playground.TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC})
 KNOWN_SECONDS = 20.0
-Place = tuple[str, int]
+Place = tuple[str, int]  # A topic and a partition number.
 T = TypeVar("T")
 
 
 class ClusterView:
     """Polls the board's topics, and reports what has changed."""
 
-    def __init__(self, bootstrap_servers: str, tell: Callable[..., None], topic: str) -> None:
-        """`tell` takes a text and its values. `topic`: the one whose leaders are told; a broker leads many partitions."""
+    def __init__(self, bootstrap_servers: str, report: Callable[..., None], topic: str) -> None:
+        """`report` takes a text and its values. To keep the output short, leader changes are reported only for `topic`."""
         self._bootstrap_servers, self._topic = bootstrap_servers, topic
-        self._tell = tell
+        self._report = report
         # The last snapshot for which a broker responded.
         self._last: Cluster | None = None
         self._silent = False
 
     def snapshot(self) -> Cluster:
-        """With the partitions of the board, the playgrounds and the coordinators; without any broker when none answers."""
+        """Return a snapshot with only the topics in SHOWN. It is empty if no broker responds."""
         return self._snapshot_of(self._bootstrap_servers)
 
-    def all_say(self, so: Callable[[Cluster], bool]) -> bool:
-        """Whether each broker that answers sees it so. One that has just been resumed still has the metadata from before."""
-        return all(so(one) for one in map(self._snapshot_of, self._bootstrap_servers.split(",")) if one.brokers)
+    def all_brokers_agree(self, predicate: Callable[[Cluster], bool]) -> bool:
+        """Return whether the predicate holds for each responding broker's snapshot. A resumed broker may have stale metadata."""
+        return all(predicate(seen) for seen in map(self._snapshot_of, self._bootstrap_servers.split(",")) if seen.brokers)
 
     def _snapshot_of(self, servers: str) -> Cluster:
         try:
             found = asyncio.run(take_snapshot(servers, with_seconds=False, security=kafka_clients.security(servers)))
         except NoResponse:
             return Cluster()
-        return replace(found, partitions={key: one for key, one in found.partitions.items() if one.topic in SHOWN})
+        shown = {key: partition for key, partition in found.partitions.items() if partition.topic in SHOWN}
+        return replace(found, partitions=shown)
 
-    def tell_changes(self) -> Cluster:
+    def report_changes(self) -> Cluster:
         """Take a snapshot, and report how it differs from the last one."""
         now, silent = self.snapshot(), self._silent
         self._silent = not now.brokers
         if self._silent != silent:
-            self._tell(texts.SILENT if self._silent else texts.ANSWERED)
+            self._report(texts.SILENT if self._silent else texts.ANSWERED)
         if not self._silent:
             # While there is no controller, the last known one is compared with the next one.
             quorum = now.quorum or (self._last.quorum if self._last is not None else None)
             known = replace(now, quorum=quorum)
             if self._last is not None:
-                self._tell_all(changes(self._last, known))
+                self._report_all(changes(self._last, known))
             self._last = known
         return now
 
@@ -80,42 +81,44 @@ class ClusterView:
         """Do not report what has changed since the last snapshot: a new broker would read like one that is back."""
         self._last = None
 
-    def _tell_all(self, found: Sequence[Change]) -> None:
+    def _report_all(self, found: Sequence[Change]) -> None:
         leaders: dict[tuple[int | None, int | None], list[str]] = defaultdict(list)
         left: Counter[int] = Counter()
         joined: Counter[int] = Counter()
-        for one in found:
-            if isinstance(one, BrokerStopped | BrokerStarted):
-                self._tell(texts.BROKER_STOPPED if isinstance(one, BrokerStopped) else texts.BROKER_STARTED, broker=one.node_id)
-            elif isinstance(one, ControllerChanged):
-                self._tell(texts.CONTROLLER_CHANGED, before=one.before, after=one.after, epoch=one.epoch_after)
-            elif isinstance(one, LeaderChanged) and one.topic == self._topic:
-                leaders[one.before, one.after].append(f"{one.topic}-{one.partition}")
-            elif isinstance(one, IsrChanged):
-                left.update(one.left)
-                joined.update(one.joined)
+        for change in found:
+            if isinstance(change, BrokerStopped | BrokerStarted):
+                self._report(
+                    texts.BROKER_STOPPED if isinstance(change, BrokerStopped) else texts.BROKER_STARTED, broker=change.node_id
+                )
+            elif isinstance(change, ControllerChanged):
+                self._report(texts.CONTROLLER_CHANGED, before=change.before, after=change.after, epoch=change.epoch_after)
+            elif isinstance(change, LeaderChanged) and change.topic == self._topic:
+                leaders[change.before, change.after].append(f"{change.topic}-{change.partition}")
+            elif isinstance(change, IsrChanged):
+                left.update(change.left)
+                joined.update(change.joined)
         for (before, after), partitions in leaders.items():
-            self._tell(texts.LEADER_CHANGED, partitions=", ".join(partitions), before=before or "–", after=after or "–")
+            self._report(texts.LEADER_CHANGED, partitions=", ".join(partitions), before=before or "–", after=after or "–")
         for text, brokers in ((texts.LEFT_ISR, left), (texts.JOINED_ISR, joined)):
             for broker, count in sorted(brokers.items()):
-                self._tell(text, broker=broker, count=count)
+                self._report(text, broker=broker, count=count)
 
-    def becomes(self, so: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
-        """Report every change until a snapshot satisfies `so`, and return that snapshot. Return None after `seconds`."""
+    def poll_until(self, predicate: Callable[[Cluster], bool], seconds: float) -> Cluster | None:
+        """Report every change until a snapshot satisfies the predicate, and return it. Return None after `seconds`."""
         for _ in attempts(seconds, POLL_SECONDS):
-            if so(snapshot := self.tell_changes()):
+            if predicate(snapshot := self.report_changes()):
                 return snapshot
         return None
 
     def watch(self, until: Callable[[Cluster], bool], timeout_seconds: float, what: str) -> Cluster:
         """Report every change until a snapshot satisfies the condition, and return it. Raises CliError if none does in time."""
-        found = self.becomes(until, timeout_seconds)
+        found = self.poll_until(until, timeout_seconds)
         if found is None:
             raise CliError(f"after {timeout_seconds:.0f} s it is not so that {what}; see {PROGRAM} status and the logs")
         return found
 
     def ends(self, *topics: str) -> dict[Place, int]:
-        """Where the next record of each partition will be."""
+        """Return the end offset of each partition of these topics."""
         return self._known(lambda snapshot: _ends(snapshot, topics), f"the ends of {', '.join(topics)}")
 
     def committed(self, group: str, place: Place) -> int:
@@ -127,7 +130,7 @@ class ClusterView:
         return self._known(lambda snapshot: lag_of(snapshot, *groups), f"the lag of {', '.join(groups)}")
 
     def readers_of(self, place: Place, offset: int) -> set[str]:
-        """The groups of the board that have read this record, as far as can be seen now."""
+        """Return the board's groups that have committed this record."""
         snapshot = self.snapshot()
         return {group for group in GROUPS if _committed(snapshot, group).get(place, -1) > offset}
 
@@ -139,45 +142,46 @@ class ClusterView:
         raise CliError(f"{what} cannot be read; see {PROGRAM} status")
 
     def watch_lag(self, timeout_seconds: float) -> None:
-        """Tell how many of the present records the groups have not read, until they have. On a busy board the lag is never 0."""
+        """Report the lag until the groups have read the records that exist now. On a busy board the total lag is never 0."""
         ends = self.ends(*TOPICS)
         shown: int | None = None
         for _ in attempts(timeout_seconds, POLL_SECONDS):
             if (lag := _lag_until(ends, self.snapshot())) == 0:
                 return
             if lag is not None and lag != shown:
-                self._tell(texts.LAG, lag=lag)
+                self._report(texts.LAG, lag=lag)
                 shown = lag
         raise CliError(f"after {timeout_seconds:.0f} s the groups have not caught up; look at {PROGRAM} groups")
 
 
-def has_left(look: Cluster, broker_id: int) -> bool:
-    """The ISR of every partition that has other replicas."""
-    return bool(look.partitions) and all(broker_id not in one.isr for one in look.partitions.values() if len(one.replicas) > 1)
+def has_left_isr(snapshot: Cluster, broker_id: int) -> bool:
+    """Return whether the broker is outside the ISR of every partition that has several replicas."""
+    replicated = [partition for partition in snapshot.partitions.values() if len(partition.replicas) > 1]
+    return bool(snapshot.partitions) and all(broker_id not in partition.isr for partition in replicated)
 
 
-def lag_of(look: Cluster, *groups: str) -> int | None:
-    """How many records these groups have not read; None when it is not known."""
-    if not look.lag_is_known or not set(groups) <= look.groups.keys():
+def lag_of(snapshot: Cluster, *groups: str) -> int | None:
+    """Return how many records these groups have not read, or None if that is unknown."""
+    if not snapshot.lag_is_known or not set(groups) <= snapshot.groups.keys():
         return None
-    positions = [one for name in groups for one in look.groups[name].positions]
-    return sum((one.log_end or 0) if one.lag is None else one.lag for one in positions)
+    positions = [position for name in groups for position in snapshot.groups[name].positions]
+    return sum((position.log_end or 0) if position.lag is None else position.lag for position in positions)
 
 
 def _lag_until(ends: Mapping[Place, int], snapshot: Cluster) -> int | None:
-    """How many records before these ends the groups of the board have not read; None when it is not known."""
+    """Return how many records before these end offsets the board's groups have not read, or None if that is unknown."""
     if not snapshot.groups_complete or not set(GROUPS) <= snapshot.groups.keys():
         return None
-    positions = [one for name in GROUPS for one in snapshot.groups[name].positions]
-    return sum(max(0, ends.get((one.topic, one.partition), 0) - (one.committed or 0)) for one in positions)
+    positions = [position for name in GROUPS for position in snapshot.groups[name].positions]
+    return sum(max(0, ends.get((position.topic, position.partition), 0) - (position.committed or 0)) for position in positions)
 
 
 def _committed(snapshot: Cluster, group: str) -> dict[Place, int]:
     positions = snapshot.groups[group].positions if group in snapshot.groups else ()
-    return {(one.topic, one.partition): one.committed for one in positions if one.committed is not None}
+    return {(position.topic, position.partition): position.committed for position in positions if position.committed is not None}
 
 
 def _ends(snapshot: Cluster, topics: Sequence[str]) -> dict[Place, int] | None:
-    found = {key: one.log_end for key, one in snapshot.partitions.items() if one.topic in topics}
+    found = {key: partition.log_end for key, partition in snapshot.partitions.items() if partition.topic in topics}
     known = {key: end for key, end in found.items() if end is not None}
     return known if known and len(known) == len(found) else None

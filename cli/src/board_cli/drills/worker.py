@@ -1,6 +1,6 @@
-"""The worker of the drill about transactions. As a program it writes its orders and never commits, so that it can be killed.
+"""The transactional producer that the drill in `transactions.py` kills. As a program it writes records and never commits.
 
-It prints the offset of its first order, and ends by itself when its input does: it does not outlive the drill.
+It prints the offset of its first record, and exits when its standard input closes, so it never outlives the drill.
 """
 
 import sys
@@ -12,7 +12,7 @@ from board_cli.deployment import kafka_clients
 TRANSACTIONAL_ID = "drill-worker"
 ORDERS = ("A", "B", "C")
 TIMEOUT_SECONDS = 30.0
-# After this time the coordinator aborts what a drill has left that was killed itself.
+# If the drill itself is killed, the coordinator aborts its open transaction after this time.
 TRANSACTION_TIMEOUT_MS = 120_000
 
 
@@ -28,10 +28,7 @@ def take_over(bootstrap_servers: str) -> Producer:
 
 
 def write_orders(producer: Producer, topic: str) -> int:
-    """Write the orders in a new transaction, which stays open, and return the offset of the first.
-
-    Raises KafkaException if one is not acknowledged.
-    """
+    """Write ORDERS in a new transaction, which stays open, and return the first offset. Raises KafkaException."""
     answers: list[tuple[KafkaError | None, Message]] = []
     producer.begin_transaction()
     for order in ORDERS:

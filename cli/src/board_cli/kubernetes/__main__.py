@@ -59,7 +59,7 @@ def after_upgrade(layout: Layout, options: argparse.Namespace) -> None:
 
 
 def _check_external_valkey(layout: Layout) -> None:
-    """The chart's own Valkey has the right settings, and may still be starting."""
+    """Check an external Valkey's settings. The chart's own has the right ones, and may still be starting."""
     service = SERVICES["article"]
     env = layout.service_env(service)
     if env["VALKEY_URL"].endswith(f"@{helm_release()}-valkey:6379/0"):

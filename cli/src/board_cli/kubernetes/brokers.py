@@ -31,10 +31,10 @@ def empty_surplus(layout: Layout, count: int, throttle: int | None) -> None:
     if not found.brokers and _has_pod(count):
         raise CliError(f"no broker answers, so broker {count} cannot be emptied; keep kafka.replicas until the cluster is back")
     # Without the cordons, the replicas of one leaving broker would move to another.
-    _change_cordons(cluster, [one for one in found.unfenced if one >= count], CORDON)
-    for one in sorted(found.brokers):
-        if one >= count:
-            cluster.move_replicas("decommission", str(one))
+    _change_cordons(cluster, [broker_id for broker_id in found.unfenced if broker_id >= count], CORDON)
+    for broker_id in sorted(found.brokers):
+        if broker_id >= count:
+            cluster.move_replicas("decommission", str(broker_id))
 
 
 def finish_scaling(layout: Layout, count: int, throttle: int | None) -> None:
@@ -48,8 +48,8 @@ def finish_scaling(layout: Layout, count: int, throttle: int | None) -> None:
         return found.alive == found.unfenced == wanted
 
     wait_for(f"exactly the brokers 0 to {count - 1}", is_scaled)
-    for one in sorted(found.brokers.keys() - wanted):
-        cluster.move_replicas("decommission", str(one))
+    for broker_id in sorted(found.brokers.keys() - wanted):
+        cluster.move_replicas("decommission", str(broker_id))
     # The first brokers alone have a replica of every partition each, so there is nothing to balance.
     if count > BROKERS:
         # A cordon belongs to the id, and so outlives the broker that was removed.
@@ -67,5 +67,5 @@ def _has_pod(broker_id: int) -> bool:
 
 
 def _change_cordons(cluster: RunningCluster, ids: Iterable[int], change: str) -> None:
-    for one in ids:
-        cluster.administer("configs", "--alter", "--entity-type=brokers", f"--entity-name={one}", change)
+    for broker_id in ids:
+        cluster.administer("configs", "--alter", "--entity-type=brokers", f"--entity-name={broker_id}", change)

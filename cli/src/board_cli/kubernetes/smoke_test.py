@@ -52,11 +52,11 @@ def _write_and_read(board: Board, session: requests.Session, user: str) -> None:
 
         def is_listed() -> bool:
             page = board.call("read-view", "GET", "articles", by=user, board_id=board_id, page_size="100")
-            return page.headers.get("X-Source") == "projection" and any(one["id"] == post for one in page.json()["items"])
+            return page.headers.get("X-Source") == "projection" and any(item["id"] == post for item in page.json()["items"])
 
         def is_found() -> bool:
             return any(
-                one["article_id"] == post for one in board.call("search", "GET", "search", by=user, q=word).json()["items"]
+                hit["article_id"] == post for hit in board.call("search", "GET", "search", by=user, q=word).json()["items"]
             )
 
         wait_for("the post in the list", is_listed, TIMEOUT_SECONDS)
@@ -78,12 +78,8 @@ def _fetch_from_replicas(session: requests.Session, path: str) -> None:
         host = f"[{address[0]}]" if family == socket.AF_INET6 else address[0]
         # With this header, web does not take the request for one of a misconfigured proxy.
         headers = {"X-Forwarded-Proto": "http"}
-        response = session.get(
-            f"http://{host}:{PORT_BASE}{path}",
-            headers=headers,
-            timeout=(RESPONSE_SECONDS, TIMEOUT_SECONDS),
-            allow_redirects=False,
-        )
+        url, timeout = f"http://{host}:{PORT_BASE}{path}", (RESPONSE_SECONDS, TIMEOUT_SECONDS)
+        response = session.get(url, headers=headers, timeout=timeout, allow_redirects=False)
         if response.status_code == HTTPStatus.MOVED_PERMANENTLY:
             say("not checked: the picture on each replica, because this board serves pictures only through its HTTPS proxy")
             return

@@ -1,4 +1,4 @@
-"""Waiting for other pods, with a line in the log that says for what."""
+"""Lets the Helm chart's Jobs wait for other pods, and logs what they are waiting for."""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,1 +1,1 @@
-"""Starts and watches single processes, either as new programs or as copies of a fork server."""
+"""Starts and watches single processes, either as new programs or forked from a fork server."""

@@ -55,23 +55,23 @@ class Child:
         self.state.status, self.state.pid = "starting", self.process.pid
 
     def is_ready(self) -> bool:
-        """Whether its readiness URL, or else its port, responds."""
+        """Return whether its readiness URL responds with success. Without a URL, an open port is enough."""
         try:
             if self.spec.ready_url is None:
                 with socket.create_connection((HOST, self.spec.port), timeout=READY_PROBE_TIMEOUT_SECONDS):
                     return True
-            # Not `board_cli.deployment.loopback`: its library would be a quarter of the supervisor's memory.
+            # `board_cli.deployment.loopback` is not used, because requests would take a quarter of the supervisor's memory.
             url = urlsplit(self.spec.ready_url)
             with contextlib.closing(http.client.HTTPConnection(url.netloc, timeout=READY_PROBE_TIMEOUT_SECONDS)) as connection:
                 connection.request("GET", url.path)
-                with connection.getresponse() as answer:
-                    answer.read()
-                    return answer.status < http.client.BAD_REQUEST
+                with connection.getresponse() as response:
+                    response.read()
+                    return response.status < http.client.BAD_REQUEST
         except (OSError, http.client.HTTPException):
             return False
 
     def end_of(self) -> str | None:
-        """The way it ended; None while it runs, or when it was never started."""
+        """Describe how the process exited. Return None while it runs, or if it was never started."""
         code = self.process.poll() if self.process is not None else None
         if code is None:
             return None
@@ -79,7 +79,7 @@ class Child:
 
     @property
     def refused(self) -> bool:
-        """Whether it ended because of an invalid setting."""
+        """Return whether it ended because of an invalid setting."""
         return self.process is not None and self.process.poll() == REFUSED_STATUS
 
     def signal(self, number: int) -> None:
@@ -88,7 +88,7 @@ class Child:
                 os.killpg(self.process.pid, number)
 
     def ends_within(self, seconds: float) -> bool:
-        """Wait for the end of the process; False when it took longer and was killed."""
+        """Wait for the process to exit. On timeout, kill it and return False."""
         if self.process is None:
             return True
         try:
@@ -100,7 +100,7 @@ class Child:
         return True
 
     def log_tail(self) -> str:
-        """The last log lines since its last start, indented."""
+        """Return the last log lines since its last start, indented."""
         try:
             with self.log_path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)

@@ -1,10 +1,10 @@
-"""A process that imports what several others need, and of which they are copies: they share the memory that none changes.
+"""A fork server: it imports libraries once, and forks the board's processes, which then share that memory (copy-on-write).
 
-`python -P -m board_cli.processes.fork_server [--settings MODULE] [MODULE…]`, started by `board_cli.processes.forks`; orders
-arrive on its standard input, a socket. With `--settings` it loads that Django project's apps.
+`board_cli.processes.forks` runs it as `python -P -m board_cli.processes.fork_server [--settings MODULE] [MODULE…]`, and sends
+requests on its standard input, which is a socket. With `--settings` it also loads that Django project's apps.
 
-Invariants: it has one thread, and no connection but that to the supervisor, so a copy is like a new Python that has imported the
-same. A copy is a child of the supervisor, with a session of its own: the end of this process means nothing to it. Linux only.
+It has one thread and no other connection, so a forked process is like a new Python that has imported the same modules. That
+process becomes a child of the supervisor, with its own session, and outlives this server. This works only on Linux.
 """
 
 import contextlib
@@ -28,15 +28,18 @@ PROGRAM = ("-P", "-m", "board_cli.processes.fork_server")
 # The REST framework imports these if they are installed, for PostgreSQL's own model fields and a test client.
 # No service uses either, and with psycopg they take about 10 MB.
 UNUSED_EXTRAS = ("django.contrib.postgres", "requests")
-ORDER_BYTES_MAX = 128 * 1024
+REQUEST_BYTES_MAX = 128 * 1024
 ADOPTION_POLL_SECONDS = 0.001
-# Fields of /proc/PID/stat, counted from behind the name of the program: the memory that has the command line.
+# Indexes of fields in /proc/PID/stat, counted after the program's name: the address range of the command line.
 ARGUMENTS_START, ARGUMENTS_END = 45, 46
 
 
 @dataclass(frozen=True)
-class Order:
-    """`command` is Python, a script or PROGRAM, and arguments. Sent as JSON, with the descriptors of input, output and reply."""
+class ForkRequest:
+    """A request to fork, sent as JSON together with the file descriptors for input, output and the reply.
+
+    `command` is Python, then a script or PROGRAM, then the arguments.
+    """
 
     command: list[str]
     cwd: str
@@ -44,8 +47,8 @@ class Order:
 
 
 def preload(arguments: list[str]) -> None:
-    """Import those modules that are installed, and keep the garbage collector from writing to what they have made."""
-    gc.disable()  # a collection would leave holes in the pages, and each copy would fill them
+    """Import the modules that are installed, and freeze their objects so that the garbage collector dirties no shared page."""
+    gc.disable()  # A collection would leave holes in the pages, which each forked process would fill and so copy.
     if arguments[:1] == ["--settings"]:
         os.environ["DJANGO_SETTINGS_MODULE"], arguments = arguments[1], arguments[2:]
         importlib.import_module("django").setup()
@@ -67,28 +70,28 @@ def preload(arguments: list[str]) -> None:
     gc.enable()
 
 
-def serve(orders: socket.socket) -> Order | None:
-    """Make a copy for each order. Returns in each copy, with its order; here with None, when the supervisor has hung up."""
+def serve(requests: socket.socket) -> ForkRequest | None:
+    """Fork for each request. Return the request in the forked process, and None in the server when the socket closes."""
     supervisor = os.getppid()
     while True:
-        text, descriptors, _, _ = socket.recv_fds(orders, ORDER_BYTES_MAX, 3)
+        text, descriptors, _, _ = socket.recv_fds(requests, REQUEST_BYTES_MAX, 3)
         if not text:
             return None
-        order, (stdin, output, reply) = Order(**json.loads(text)), descriptors
+        request, (stdin, output, reply) = ForkRequest(**json.loads(text)), descriptors
         if _fork_orphan():
             os.setsid()
             die_with_parent(supervisor)()
-            _become(order, stdin, output)
+            _become(request, stdin, output)
             # Fails if the supervisor has given up waiting, and has started the process in another way.
             os.write(reply, str(os.getpid()).encode())
             os.close(reply)
-            return order
+            return request
         for descriptor in descriptors:
             os.close(descriptor)
 
 
 def _fork_orphan() -> bool:
-    """Fork twice, and end the process in the middle. True in the orphan, once it has a new parent."""
+    """Fork twice, and exit the intermediate process. Return True in the grandchild, once the supervisor has adopted it."""
     if middle := os.fork():
         os.waitpid(middle, 0)
         return False
@@ -100,18 +103,18 @@ def _fork_orphan() -> bool:
     return True
 
 
-def _become(order: Order, stdin: int, output: int) -> None:
-    """Take on what exec and the start of Python would have given this process. `random` seeds itself after a fork."""
+def _become(request: ForkRequest, stdin: int, output: int) -> None:
+    """Set up the streams, directory and environment as exec would. `random` reseeds itself after a fork."""
     os.dup2(stdin, sys.stdin.fileno())
     os.close(stdin)
     os.dup2(output, sys.stdout.fileno())
     os.dup2(output, sys.stderr.fileno())
     os.close(output)
-    os.chdir(order.cwd)
+    os.chdir(request.cwd)
     os.environ.clear()
-    os.environ.update(order.env)
+    os.environ.update(request.env)
     importlib.invalidate_caches()
-    _show_as(order.command)
+    _show_as(request.command)
 
 
 def _show_as(command: list[str]) -> None:
@@ -125,13 +128,13 @@ def _show_as(command: list[str]) -> None:
 
 def main() -> None:
     command = [sys.executable, *PROGRAM, *sys.argv[1:]]
-    while tuple(command[1 : 1 + len(PROGRAM)]) == PROGRAM:  # a copy may be a fork server itself
+    while tuple(command[1 : 1 + len(PROGRAM)]) == PROGRAM:  # A forked process may be a fork server itself.
         preload(command[1 + len(PROGRAM) :])
-        with socket.socket(fileno=os.dup(sys.stdin.fileno())) as orders:
-            order = serve(orders)
-        if order is None:
+        with socket.socket(fileno=os.dup(sys.stdin.fileno())) as requests:
+            request = serve(requests)
+        if request is None:
             return
-        command = order.command
+        command = request.command
     sys.argv = command[1:]
     sys.path.insert(0, str(Path(sys.argv[0]).resolve().parent))
     runpy.run_path(sys.argv[0], run_name="__main__")

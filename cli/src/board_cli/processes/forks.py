@@ -1,10 +1,10 @@
-"""The supervisor's fork servers, and of which of them a process is a copy (ADR 0060).
+"""Manages the supervisor's fork servers, which save memory by forking processes after their imports (ADR 0060).
 
-One has the libraries, and lasts as long as the board. While the board starts, each service also has one with its Django apps,
-a copy of the first, and the brokers have one. Those end when all runs: their copies go on sharing memory, and a process that is
-started again reads its code and settings anew.
+The main server has the libraries, and runs as long as the board. During startup, each service also has a server with its Django
+apps, forked from the main one, and the brokers have one. These end once the board is up: their processes keep sharing memory, and
+a restarted process reads its code and settings anew.
 
-Invariant: a fork server that fails costs only the saving. The process starts in the next best way.
+If a fork server fails, only the saving is lost: the process is forked from the main server, or started as a new program.
 """
 
 import json
@@ -24,39 +24,36 @@ from board_cli.processes.launching import Forked, Process, launch
 from board_cli.waiting import wait_until
 
 POLL_SECONDS = 0.02
-# For the first copy, which waits for the imports, and for each later one.
-FIRST_COPY_SECONDS, COPY_SECONDS = 60.0, 5.0
+# The timeouts for the first fork, which waits for the imports, and for each later one.
+FIRST_FORK_SECONDS, FORK_SECONDS = 60.0, 5.0
 LOG = "fork-server.log"
 # These are preloaded only for a board that sends traces.
 TRACING_MODULES = ("opentelemetry.sdk.trace.export", "opentelemetry.exporter.otlp.proto.http.trace_exporter")
 
 
 class ForkServer:
-    """The supervisor's side of one `board_cli.processes.fork_server`. `check` raises an exception when a wait must end."""
+    """The supervisor's handle on one `board_cli.processes.fork_server` process. `check` may raise to cancel a wait."""
 
     def __init__(self, check: Callable[[], None], start: Callable[[int], Process]) -> None:
-        """Start the server, which imports its modules while the caller goes on.
-
-        `start` gets the descriptor for its standard input. Raises OSError if it cannot be started.
-        """
+        """Start the server without waiting for its imports. `start` gets the descriptor for its stdin. Raises OSError."""
         self._check = check
-        self._orders, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        self._socket, server_end = socket.socketpair(type=socket.SOCK_SEQPACKET)
         try:
-            with theirs:
-                self.process = start(theirs.fileno())
+            with server_end:
+                self.process = start(server_end.fileno())
         except BaseException:
-            self._orders.close()
+            self._socket.close()
             raise
         self.has_worked = False
 
     def fork(self, spec: ProcessSpec, output: IO[bytes], stdin: int | None = None) -> Forked:
         """Fork a process that runs the script of `spec`. Raises OSError if the server has died, or does not respond in time."""
         command = spec.command if spec.command[0] == sys.executable else (sys.executable, *spec.command)
-        order = json.dumps(asdict(fork_server.Order(list(command), str(spec.cwd), spec.env))).encode()
+        request = json.dumps(asdict(fork_server.ForkRequest(list(command), str(spec.cwd), spec.env))).encode()
         reading, writing = os.pipe()
         with open(reading, "rb", buffering=0) as reply, parenthood.adopting():
             with open(writing, "wb"), open(os.devnull, "rb") as nothing:
-                socket.send_fds(self._orders, [order], [nothing.fileno() if stdin is None else stdin, output.fileno(), writing])
+                socket.send_fds(self._socket, [request], [nothing.fileno() if stdin is None else stdin, output.fileno(), writing])
             self._wait(reply)
             if not (pid := reply.read()):
                 raise ChildProcessError("it made no copy")
@@ -64,16 +61,16 @@ class ForkServer:
         return Forked(int(pid))
 
     def _wait(self, reply: IO[bytes]) -> None:
-        seconds = COPY_SECONDS if self.has_worked else FIRST_COPY_SECONDS
+        seconds = FORK_SECONDS if self.has_worked else FIRST_FORK_SECONDS
         # `select` does the sleeping, so that the reply ends the wait at once.
         if not wait_until(lambda: select.select([reply], [], [], POLL_SECONDS)[0], seconds, 0, self._check):
             raise TimeoutError(f"no answer within {seconds:g} s")
 
     def close(self) -> None:
-        """End it. It has nothing to finish, and its copies go on."""
+        """Kill the server. The processes that it has forked keep running."""
         self.process.kill()
         self.process.wait()
-        self._orders.close()
+        self._socket.close()
 
 
 class Forks:
@@ -87,19 +84,20 @@ class Forks:
     ) -> None:
         self._layout, self._check, self._say, self._modules = layout, check, say, modules
         self._is_possible = parenthood.can_adopt()
-        self._lasting: ForkServer | None = None
-        # By what they have loaded.
-        self._passing: dict[tuple[str, ...], ForkServer] = {}
+        self._main_server: ForkServer | None = None
+        # Keyed by their arguments, which are a spec's `shares`.
+        self._startup_servers: dict[tuple[str, ...], ForkServer] = {}
 
     @property
     def pid(self) -> int | None:
-        """Of the one that lasts; None unless it runs."""
-        return self._lasting.process.pid if self._lasting is not None and self._lasting.process.poll() is None else None
+        """The process id of the main server, or None if it is not running."""
+        server = self._main_server
+        return server.process.pid if server is not None and server.process.poll() is None else None
 
     def begin(self) -> None:
-        """Start the long-lived fork server, where the platform allows one. Raises OSError if it cannot be started."""
+        """Start the main server, where the platform allows one. Raises OSError if it cannot be started."""
         if self._is_possible:
-            self._revive()
+            self._ensure_main_server()
 
     def prepare(self, specs: Sequence[ProcessSpec]) -> None:
         """Start a fork server for each value of `shares` that several specs have. Raises OSError if one cannot be started."""
@@ -107,53 +105,53 @@ class Forks:
             return
         counts = Counter(spec.shares for spec in specs)
         for shares, spec in {spec.shares: spec for spec in specs if spec.shares and counts[spec.shares] > 1}.items():
-            self._passing[shares] = self._start(replace(spec, shares=()), *shares)
+            self._startup_servers[shares] = self._start(replace(spec, shares=()), *shares)
 
     def fork(self, spec: ProcessSpec, output: IO[bytes], stdin: int | None = None) -> Forked | None:
-        """A copy that runs the script of `spec`; None when there can be none."""
-        if spec.shares in self._passing:
+        """Fork a process that runs the script of `spec`. Return None if no server can do that."""
+        if spec.shares in self._startup_servers:
             try:
-                return self._passing[spec.shares].fork(spec, output, stdin)
-            except OSError:  # an invalid setting, for instance, which the process will name itself
-                self._passing.pop(spec.shares).close()
+                return self._startup_servers[spec.shares].fork(spec, output, stdin)
+            except OSError:  # The cause may be an invalid setting, which the process will report itself.
+                self._startup_servers.pop(spec.shares).close()
         if not (spec.forked and self._is_possible):
             return None
         try:
-            return self._revive().fork(spec, output, stdin)
+            return self._ensure_main_server().fork(spec, output, stdin)
         except OSError as error:
-            # One that never worked would only make every start slower.
-            self._is_possible = self._lasting is not None and self._lasting.has_worked
-            self._end_lasting()
+            # A server that never worked is not tried again, because it would only slow down every start.
+            self._is_possible = self._main_server is not None and self._main_server.has_worked
+            self._end_main_server()
             log = self._layout.log_directory / LOG
             self._say(f"{spec.name} starts without the fork server, and takes more memory: {error}; log: {log}")
             return None
 
-    def settle(self) -> None:
-        """The board has started."""
-        while self._passing:
-            self._passing.popitem()[1].close()
+    def close_startup_servers(self) -> None:
+        """Call this once the board has started."""
+        while self._startup_servers:
+            self._startup_servers.popitem()[1].close()
 
     def close(self) -> None:
-        self.settle()
-        self._end_lasting()
+        self.close_startup_servers()
+        self._end_main_server()
 
-    def _revive(self) -> ForkServer:
-        if self._lasting is None or self.pid is None:
-            self._end_lasting()
-            like = ProcessSpec("fork server", (), self._layout.data, self._layout.python_env(), 0, 0)
-            is_traced = like.env.get("OTEL_EXPORTER_OTLP_ENDPOINT") or like.env.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
-            self._lasting = self._start(like, *self._modules, *(TRACING_MODULES if is_traced else ()))
-        return self._lasting
+    def _ensure_main_server(self) -> ForkServer:
+        if self._main_server is None or self.pid is None:
+            self._end_main_server()
+            template = ProcessSpec("fork server", (), self._layout.data, self._layout.python_env(), 0, 0)
+            is_traced = template.env.get("OTEL_EXPORTER_OTLP_ENDPOINT") or template.env.get("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
+            self._main_server = self._start(template, *self._modules, *(TRACING_MODULES if is_traced else ()))
+        return self._main_server
 
-    def _end_lasting(self) -> None:
-        if self._lasting is not None:
-            self._lasting.close()
-            self._lasting = None
+    def _end_main_server(self) -> None:
+        if self._main_server is not None:
+            self._main_server.close()
+            self._main_server = None
 
-    def _start(self, like: ProcessSpec, *arguments: str) -> ForkServer:
-        """With the directory and the variables of `like`, and as a copy if that may be one."""
-        # A copy's command line has to fit into that of its server.
-        room = " " * len(os.fsencode(" ".join(like.command)))
-        spec = replace(like, command=(sys.executable, *fork_server.PROGRAM, *arguments, room))
+    def _start(self, template: ProcessSpec, *arguments: str) -> ForkServer:
+        """Start a server with the directory and environment of `template`, forked from the main server if that allows it."""
+        # A forked process overwrites its server's command line, which is padded to leave room.
+        room = " " * len(os.fsencode(" ".join(template.command)))
+        spec = replace(template, command=(sys.executable, *fork_server.PROGRAM, *arguments, room))
         with (self._layout.log_directory / LOG).open("ab") as log:
             return ForkServer(self._check, lambda stdin: launch(spec, log, self.fork, stdin))

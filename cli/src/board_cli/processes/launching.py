@@ -1,6 +1,6 @@
-"""The two ways to start a process: as a program of its own, or as a copy of a fork server, which takes less memory and time.
+"""Starts a process either as a new program, or from a fork server, which takes less memory and time.
 
-Invariant: either way it is a child of this process, has a session of its own, and on Linux dies with this process.
+Either way it is a child of this process, has its own session, and on Linux dies with this process.
 """
 
 import math
@@ -18,7 +18,7 @@ POLL_SECONDS = 0.02
 
 
 class Forked:
-    """A copy of a fork server, with the part of `subprocess.Popen` that the supervisor uses."""
+    """A process that a fork server has started, with the part of the `subprocess.Popen` interface that the supervisor uses."""
 
     def __init__(self, pid: int) -> None:
         self.pid = pid
@@ -44,14 +44,14 @@ class Forked:
 
 
 Process = subprocess.Popen[bytes] | Forked
-# `board_cli.processes.forks.Forks.fork`.
+# The signature of `board_cli.processes.forks.Forks.fork`.
 Fork = Callable[[ProcessSpec, IO[bytes], int | None], Forked | None]
 
 
 def launch(spec: ProcessSpec, output: IO[bytes], fork: Fork | None = None, stdin: int | None = None) -> Process:
-    """Start it, as a copy if `fork` makes one. Raises OSError if the program cannot be run."""
-    copy = fork(spec, output, stdin) if fork is not None else None
-    return copy or subprocess.Popen(
+    """Start the process with `fork`, or as a new program if that returns None. Raises OSError if the program cannot be run."""
+    forked = fork(spec, output, stdin) if fork is not None else None
+    return forked or subprocess.Popen(
         spec.command,
         cwd=spec.cwd,
         env=spec.env,

@@ -1,6 +1,6 @@
-"""What Linux offers a parent beyond POSIX: children that die with it, and grandchildren that become its own.
+"""Wraps two features of Linux's prctl(2): children that die with their parent, and the adoption of orphans (subreaper).
 
-Imports only the standard library: the fork server needs it.
+The fork server needs this module, so it imports only the standard library.
 """
 
 import contextlib
@@ -35,14 +35,14 @@ def die_with_parent(parent: int | None = None) -> Callable[[], None]:
 
 
 def can_adopt() -> bool:
-    """Whether `adopting` works on this system."""
+    """Return whether `adopting` works on this system."""
     prctl = _prctl()
     return prctl is not None and prctl(PR_SET_CHILD_SUBREAPER, 0) == 0
 
 
 @contextlib.contextmanager
 def adopting() -> Iterator[None]:
-    """A descendant whose parent ends meanwhile becomes a child of this process, for good. Needs `can_adopt`."""
+    """During the block, orphaned descendants become children of this process, permanently. This needs `can_adopt`."""
     prctl = _prctl()
     assert prctl is not None
     prctl(PR_SET_CHILD_SUBREAPER, 1)

@@ -1,7 +1,7 @@
-"""The board's last ten days as generated data, the same each time except for the dates.
+"""Generates the sample data of `board seed`: ten days of posts, comments, likes and views, from a fixed random seed.
 
-Pure: people's ids, the boards' ids and the present time go in; records for `manage.py import_articles`, `import_comments` and
-`import_views` come out. Popular posts, long threads and quiet hours follow from a few chances below.
+It does no I/O apart from reading its templates. The records are for `manage.py import_articles`, `import_comments` and
+`import_views`.
 """
 
 import random
@@ -16,7 +16,7 @@ POSTS = 400
 DAYS = 10
 # This many random choices find nearly all titles of a template.
 TRIES = 60
-# The post with the most answers, and their number.
+# The kind of the post with the most comments, and their number.
 CROWDED, CROWD = "lunch", 500
 CROWDED_TITLE = "점심 뭐 드셨어요? 적고 가세요"
 COMMENTS_MEAN, LIKES_MEAN = 3.0, 4.0
@@ -25,7 +25,7 @@ SILENT = (8, 40)
 FIRST_DAY_SHARE = (0.6, 0.9)
 # The board on which only staff writes.
 NOTICES = "notice"
-# It takes the posts of the boards that a club does not have.
+# This board takes the posts of any sample board that does not exist.
 FREE_TALK = "free"
 DEPTH_MAX = 5
 REPLY_SHARE = 0.45
@@ -68,7 +68,7 @@ def generate(
         # A few posts have many likes, most have few.
         fame = rng.paretovariate(1.6) / 2.6
         likers = rng.sample(people, min(len(people) - 1, int(fame * LIKES_MEAN)))
-        article["likes"] = [{"user_id": one, "created_at": _later(time, now, rng).isoformat()} for one in likers]
+        article["likes"] = [{"user_id": liker, "created_at": _later(time, now, rng).isoformat()} for liker in likers]
         if template.kind == NOTICES:
             article["writer_id"] = staff
         written.articles.append(article)
@@ -78,13 +78,13 @@ def generate(
         answered = sorted(_later(time, now, rng) for _ in range(answers))
         thread = _thread(article, kind, answered, people, rng)
         written.comments.extend(thread)
-        said = {like["user_id"] for like in article["likes"]} | {comment["writer_id"] for comment in thread}
-        written.views.extend(_views(article["id"], time, now, len(said) + int(fame * rng.uniform(*SILENT)), rng))
+        participants = {like["user_id"] for like in article["likes"]} | {comment["writer_id"] for comment in thread}
+        written.views.extend(_views(article["id"], time, now, len(participants) + int(fame * rng.uniform(*SILENT)), rng))
     return written
 
 
 def _views(article_id: str, written_at: datetime, now: datetime, total: int, rng: random.Random) -> list[Record]:
-    """The number of readers at the end of the first day, and until now."""
+    """Return the view counts at the end of the article's first day, and now."""
     midnight = written_at.replace(hour=23, minute=59, second=59, microsecond=0)
     first = int(total * rng.uniform(*FIRST_DAY_SHARE))
     counts = [(first, midnight), (total, now)] if midnight < now else [(total, now)]
@@ -102,23 +102,23 @@ def _titles(rng: random.Random, count: int) -> list[tuple[Template, str]]:
         begin = rng.random()
         found += [((begin + number) / len(titles), template, title) for number, title in enumerate(titles)]
     assert len(found) >= count, f"posts.txt has too few titles: {len(found)}"
-    optional = [one for one in found if one[2] != CROWDED_TITLE]
-    crowded = [one for one in found if one[2] == CROWDED_TITLE]
+    optional = [choice for choice in found if choice[2] != CROWDED_TITLE]
+    crowded = [choice for choice in found if choice[2] == CROWDED_TITLE]
     kept = rng.sample(optional, count - len(crowded)) + crowded
-    return [(template, title) for _, template, title in sorted(kept, key=lambda one: one[0])]
+    return [(template, title) for _, template, title in sorted(kept, key=lambda choice: choice[0])]
 
 
 def _thread(article: Record, kind: str, times: list[datetime], people: list[str], rng: random.Random) -> list[Record]:
-    """Comments at these times; some answer an earlier one."""
+    """Generate comments at these times, some of which reply to an earlier one."""
     language = "ko" if any("가" <= letter <= "힣" for letter in article["title"]) else "en"
     found: list[Record] = []
     depths: dict[str, int] = {}
-    said: set[str] = set()
+    used: set[str] = set()
     for time in times:
         parent = rng.choice(found[-8:]) if found and rng.random() < REPLY_SHARE else None
         if parent is not None and depths[parent["id"]] >= DEPTH_MAX:
             parent = None
-        text = _comment("reply" if parent is not None else kind, language, said, rng)
+        text = _comment("reply" if parent is not None else kind, language, used, rng)
         comment: Record = {
             "id": _id(time, rng),
             "article_id": article["id"],
@@ -132,22 +132,22 @@ def _thread(article: Record, kind: str, times: list[datetime], people: list[str]
     return found
 
 
-def _comment(kind: str, language: str, said: set[str], rng: random.Random) -> str:
-    """A comment that is not in this thread yet, if possible."""
+def _comment(kind: str, language: str, used: set[str], rng: random.Random) -> str:
+    """Choose a comment that is not in `used`, if possible, and add it there."""
     kinds = {kind} if kind in ("reply", CROWDED) else {kind, "any"}
     # Most answer in the language of the post.
     language = language if rng.random() < 0.85 else {"ko": "en", "en": "ko"}[language]
-    fitting = [one for one in comments() if one.kind in kinds and one.language == language]
+    fitting = [template for template in comments() if template.kind in kinds and template.language == language]
     for _ in range(12):
         text = chosen(rng.choice(fitting).text, rng)
-        if text not in said:
+        if text not in used:
             break
-    said.add(text)
+    used.add(text)
     return text
 
 
 def _time(rng: random.Random, now: datetime) -> datetime:
-    """The time of a post in the last days, more likely during the day."""
+    """Choose the time of a post in the last DAYS days, weighted by HOURS."""
     while True:
         time = now - timedelta(seconds=rng.uniform(60, DAYS * 24 * 3600))
         if rng.random() * max(HOURS) < HOURS[time.hour]:
@@ -155,7 +155,7 @@ def _time(rng: random.Random, now: datetime) -> datetime:
 
 
 def _later(begin: datetime, now: datetime, rng: random.Random) -> datetime:
-    """The time of an answer, most likely in the first hours."""
+    """Choose the time of a comment or like, most likely in the first hours after `begin`."""
     seconds = (now - begin).total_seconds()
     time = begin + timedelta(seconds=min(seconds * rng.uniform(0.1, 0.95), 30 + rng.expovariate(1 / 14_400)))
     return time.replace(microsecond=time.microsecond // 1000 * 1000)

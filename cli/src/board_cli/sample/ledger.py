@@ -84,7 +84,7 @@ class Ledger:
 
 
 def set_aside(directory: Path) -> int:
-    """Keep the files, but read them no more; returns how many there were."""
+    """Rename the ledger files so that they are no longer read, and return their number."""
     return len([path.rename(path.with_suffix(".void")) for path in sorted(directory.glob("*.jsonl"))])
 
 

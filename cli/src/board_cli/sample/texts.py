@@ -1,4 +1,4 @@
-"""Reads the text files: users, posts and comments. `{this|that}` in a text stands for one of the two."""
+"""Loads the templates of the sample data from the text files in this directory. `{this|that}` stands for one of the two."""
 
 import random
 import re
@@ -15,7 +15,7 @@ _FINALS, _FINAL_L = 28, 8
 
 @dataclass(frozen=True)
 class Template:
-    """A post, or with an empty title a comment. `kind` is the slug of a board, or what a comment answers."""
+    """The template of a post, or of a comment if `title` is empty. `kind` is a board's slug, or what a comment responds to."""
 
     kind: str
     language: str
@@ -24,7 +24,7 @@ class Template:
 
 
 def chosen(text: str, rng: random.Random) -> str:
-    """The text with one of each choice."""
+    """Return the text with each `{this|that}` replaced by a random alternative."""
 
     def choose(found: re.Match[str]) -> str:
         word: str = rng.choice(found[1].split("|"))
@@ -34,7 +34,7 @@ def chosen(text: str, rng: random.Random) -> str:
 
 
 def _particle(word: str, particle: str) -> str:
-    """The form of the particle that fits the word; unchanged after another script than Hangul."""
+    """Return the form of the Korean particle that fits the word. After a word in another script it is unchanged."""
     if not "가" <= word[-1] <= "힣":
         return particle
     final = (ord(word[-1]) - ord("가")) % _FINALS

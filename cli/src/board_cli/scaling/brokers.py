@@ -45,15 +45,15 @@ def free_id(layout: Layout) -> int:
     _check_not_migrated(layout)
     taken = layout.broker_ids
     problem = f"a board has at most {len(BROKER_IDS)}"
-    unused = [one for one in BROKER_IDS if one not in taken]
-    for one in sorted(unused, key=lambda one: (one < max(taken), one)):
-        ports = (layout.broker_port(one), layout.controller_port(one), layout.metrics_port(one))
-        if (directory := layout.data / layout.broker_name(one)).exists():
+    unused = [broker_id for broker_id in BROKER_IDS if broker_id not in taken]
+    for broker_id in sorted(unused, key=lambda broker_id: (broker_id < max(taken), broker_id)):
+        ports = (layout.broker_port(broker_id), layout.controller_port(broker_id), layout.metrics_port(broker_id))
+        if (directory := layout.data / layout.broker_name(broker_id)).exists():
             problem = f"{directory} is not of a broker of this board; move it away"
         elif busy := [port for port in ports if port_problem(port)]:
-            problem = f"broker {one} needs port {busy[0]}, which is not available; stop the process that uses it"
+            problem = f"broker {broker_id} needs port {busy[0]}, which is not available; stop the process that uses it"
         else:
-            return one
+            return broker_id
     raise CliError(f"no further broker can be added: {problem}")
 
 
@@ -83,12 +83,12 @@ def _replicate(cluster: RunningCluster) -> None:
 
 
 def _raise_min_isr_of_topics(cluster: RunningCluster) -> None:
-    """Internal topics and task queues are created with a minimum of their own, which overrides that of the cluster."""
+    """Raise min.insync.replicas of internal topics and task queues, whose own setting overrides the cluster's."""
     admin = AdminClient(kafka_clients.for_producer(cluster.layout.bootstrap_servers))
     entry = ConfigEntry("min.insync.replicas", str(MIN_ISR), incremental_operation=AlterConfigOpType.SET)
     try:
-        topics = [one for one in admin.list_topics(timeout=WAIT_SECONDS).topics if one.startswith(("__", f"{NAMESPACE}."))]
-        resources = [ConfigResource(ResourceType.TOPIC, one, incremental_configs=[entry]) for one in topics]
+        topics = [topic for topic in admin.list_topics(timeout=WAIT_SECONDS).topics if topic.startswith(("__", f"{NAMESPACE}."))]
+        resources = [ConfigResource(ResourceType.TOPIC, topic, incremental_configs=[entry]) for topic in topics]
         for future in admin.incremental_alter_configs(resources, request_timeout=WAIT_SECONDS).values():
             future.result()
     except KafkaException as error:
@@ -100,7 +100,7 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
     layout, name = cluster.layout, cluster.layout.broker_name(broker_id)
     check_removal(layout, broker_id)
     found = cluster.snapshot_with(lambda snapshot: True, "an active controller")
-    has_replicas = any(broker_id in one.replicas for one in found.partitions.values())
+    has_replicas = any(broker_id in partition.replicas for partition in found.partitions.values())
     if has_replicas and layout.membership.removing is None:
         # A refusal, as for a topic that has a replica on every broker, must leave nothing unfinished.
         cluster.move_replicas("decommission", str(broker_id), "--dry-run", is_quiet=True)
@@ -115,8 +115,8 @@ def remove(cluster: RunningCluster, broker_id: int) -> None:
         controllers.replace_voter(cluster, broker_id)
     cluster.say(f"stopping {name}")
     cluster.record(
-        brokers=tuple(one for one in layout.broker_ids if one != broker_id),
-        controllers=tuple(one for one in layout.membership.controllers if one != broker_id),
+        brokers=tuple(node for node in layout.broker_ids if node != broker_id),
+        controllers=tuple(node for node in layout.membership.controllers if node != broker_id),
     )
     cluster.wait(lambda: name not in cluster.processes(), f"{name} to stop")
     _update_services(cluster)

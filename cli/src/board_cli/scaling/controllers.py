@@ -33,7 +33,7 @@ def replace_voter(cluster: RunningCluster, broker_id: int) -> None:
     membership = cluster.layout.membership
     # With any other number of controllers, an interrupted run has chosen the successor already.
     needs_successor = len(membership.controllers) in (1, BROKERS)
-    candidates = [one for one in membership.brokers if one not in membership.controllers]
+    candidates = [node for node in membership.brokers if node not in membership.controllers]
     promote(cluster, candidates[:1] if needs_successor else [])
 
     def voter() -> Voter | None:
@@ -49,16 +49,16 @@ def replace_voter(cluster: RunningCluster, broker_id: int) -> None:
 def _restart_outdated(cluster: RunningCluster) -> None:
     """Restart, one at a time, the brokers that were started with other controllers: roles and defaults are static settings."""
     membership = cluster.layout.membership
-    staying = {one for one in membership.brokers if one != membership.removing}
+    staying = {broker_id for broker_id in membership.brokers if broker_id != membership.removing}
     # The brokers that are to join come first, so that the quorum has its new voters before an old one is away.
     voters = _voters(cluster.snapshot_with(partial(_are_in_sync, staying), "all replicas to be in sync"))
-    for one in sorted(membership.brokers, key=lambda one: one in voters):
-        process = cluster.processes()[cluster.layout.broker_name(one)]
-        if one in staying:
+    for broker_id in sorted(membership.brokers, key=lambda broker_id: broker_id in voters):
+        process = cluster.processes()[cluster.layout.broker_name(broker_id)]
+        if broker_id in staying:
             is_outdated = tuple(process.known_controllers) != membership.controllers
         else:
             # A voter that leaves must lose auto-join. It is skipped while it is down, which may be why it is removed.
-            is_outdated = one in voters and process.status == "ready"
+            is_outdated = broker_id in voters and process.status == "ready"
         if is_outdated:
             cluster.say(f"restarting {process.name} with the controllers {', '.join(map(str, membership.controllers))}")
             cluster.restart(process.name)
@@ -66,9 +66,9 @@ def _restart_outdated(cluster: RunningCluster) -> None:
 
 
 def _are_in_sync(broker_ids: set[int], snapshot: Cluster) -> bool:
-    lags = [voter.lag for one, voter in _voters(snapshot).items() if one in broker_ids]
+    lags = [voter.lag for broker_id, voter in _voters(snapshot).items() if broker_id in broker_ids]
     return snapshot.in_sync and broker_ids <= {*snapshot.alive} and max(lags, default=0) <= METADATA_LAG_MAX
 
 
 def _voters(snapshot: Cluster) -> dict[int, Voter]:
-    return {one.node_id: one for one in snapshot.quorum.voters} if snapshot.quorum is not None else {}
+    return {voter.node_id: voter for voter in snapshot.quorum.voters} if snapshot.quorum is not None else {}

@@ -1,6 +1,6 @@
-"""The cluster and the processes of a running board, as the steps of `scaling` observe and change them.
+"""Observes and changes a running board, for the steps that add or remove a broker.
 
-The supervisor starts and stops every process. This module tells it which brokers there are, and waits for the result.
+The supervisor starts and stops every process. This module stores which brokers there should be, and waits for the result.
 """
 
 import asyncio
@@ -32,7 +32,7 @@ ATTEMPTS, RETRY_SECONDS = 10, 1.0
 
 
 class RunningCluster:
-    """Every method raises CliError if the board has stopped, or if what it waits for does not happen in time."""
+    """A handle on a running board. Its methods raise CliError if the board has stopped, or if a wait times out."""
 
     def __init__(self, layout: Layout, say: Callable[[str], None] | None = None, throttle: int | None = None) -> None:
         """Without `say`, nothing is printed. `throttle` limits the copying of replicas, in bytes per second."""
@@ -50,7 +50,7 @@ class RunningCluster:
             os.kill(self._state().pid, signal.SIGCHLD)
 
     def processes(self) -> dict[str, ProcessState]:
-        return {one.name: one for one in self._state().processes}
+        return {process.name: process for process in self._state().processes}
 
     def _state(self) -> State:
         state = running_state(self.layout)
@@ -59,7 +59,7 @@ class RunningCluster:
         return state
 
     def restart(self, name: str) -> None:
-        """End a process in order, and wait until the supervisor has started it with the present settings."""
+        """Stop a process gracefully, and wait until the supervisor has restarted it with the current settings."""
         pid = self.processes()[name].pid
         if pid is not None:
             with contextlib.suppress(ProcessLookupError):

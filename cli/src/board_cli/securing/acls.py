@@ -1,4 +1,4 @@
-"""The rights that each service needs, from its `[tool.board]`: granted on the board's brokers, and checked on others."""
+"""Derives each service's Kafka ACLs from its `[tool.board]`, grants them on the board's brokers, and checks external ones."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -30,7 +30,7 @@ PAUSE_SECONDS = 0.2
 
 
 def needed_by(service: Service) -> Iterator[Right]:
-    """Without those of the console and of share groups. A publisher reads its topic, to compare it with its database."""
+    """Yield a service's rights, apart from the console's and share groups'. A publisher also reads its topic, to check it."""
     for topic in (*service.topics, *service.writes, *[service.jobs_topic] * service.jobs):
         yield from (Right(WRITE, TOPIC, topic), Right(READ, TOPIC, topic))
     if service.jobs:
@@ -44,12 +44,12 @@ def needed_by(service: Service) -> Iterator[Right]:
 
 
 def needed() -> list[Right]:
-    """By all services together."""
+    """Return the rights that all services together need."""
     return sorted({right for service in SERVICES.values() for right in needed_by(service)})
 
 
 def wanted() -> set[Acl]:
-    """The service with the keys has the console, which describes everything and shows the records of the board's topics."""
+    """Return all ACLs to grant. The service with the keys has the console, which describes everything and shows records."""
     found = {_allow(service, right) for service in SERVICES.values() for right in needed_by(service)}
     for service in SERVICES.values():
         if service.topics or service.writes:
@@ -94,7 +94,7 @@ def grant(bootstrap_servers: str, check: Callable[[], None]) -> None:
 
 
 def _adjust(connection: BlockingConnection) -> str:
-    """Send what differs; empty when nothing did."""
+    """Create missing ACLs and delete stale ones. Return what differed, or an empty string if nothing did."""
     request = DescribeAclsRequest(
         resource_type_filter=ResourceType.ANY,
         resource_name_filter=None,
@@ -109,10 +109,10 @@ def _adjust(connection: BlockingConnection) -> str:
         return listed.error_message or f"error {listed.error_code}"
     ours, acls = {f"User:{name}" for name in SERVICES}, wanted()
     found = {
-        Acl(on.resource_type, on.resource_name, on.pattern_type, one.principal, one.host, one.operation, one.permission_type)
+        Acl(on.resource_type, on.resource_name, on.pattern_type, acl.principal, acl.host, acl.operation, acl.permission_type)
         for on in listed.resources
-        for one in on.acls
-        if one.principal in ours
+        for acl in on.acls
+        if acl.principal in ours
     }
     if missing := sorted(acls - found):
         connection.ask(CreateAclsRequest(creations=[_creation(acl) for acl in missing]), CreateAclsResponse)

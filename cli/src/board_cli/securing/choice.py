@@ -1,6 +1,6 @@
-"""Whether a board is secured. The choice is a file among the keys, so that a backup has it too.
+"""Decides and stores whether a board is secured. The file is among the keys, so that a backup has it too.
 
-It is written before any secret. Everything else is made from it at each start, so an interrupted switch ends at the next one.
+It is written before any secret. Each start derives the rest from it, and so completes an interrupted switch.
 """
 
 import os
@@ -16,10 +16,7 @@ _WORDS = dict.fromkeys((ON, "1", "true", "yes"), True) | dict.fromkeys((OFF, "0"
 
 
 def wished(option: bool | None = None) -> bool | None:
-    """Return the choice of `--secure` or `--no-secure`, or else that of the variable, or None if there is neither.
-
-    Raises CliError if the variable is invalid.
-    """
+    """Return the choice of the option, else that of the variable, else None. Raises CliError if the variable is invalid."""
     value = os.environ.get(VARIABLE, "").strip()
     if value and value.lower() not in _WORDS:
         raise CliError(f"{VARIABLE}={value!r} is not allowed: {ON} or {OFF}")
@@ -27,7 +24,7 @@ def wished(option: bool | None = None) -> bool | None:
 
 
 def stored(keys: Path) -> bool | None:
-    """None when no choice was ever made. A damaged file means secured."""
+    """Return the stored choice, or None if there is none. A damaged file means secured."""
     try:
         return (keys / FILE).read_bytes().strip().lower() != OFF.encode()
     except (FileNotFoundError, NotADirectoryError):
@@ -37,8 +34,8 @@ def stored(keys: Path) -> bool | None:
 
 
 def decide(keys: Path, wish: bool | None, *, is_new_and_public: bool) -> bool | None:
-    """None for a plain board that nobody has chosen."""
-    return next((one for one in (wish, stored(keys)) if one is not None), is_new_and_public or None)
+    """Return `wish`, else the stored choice, else True for a new public board. None means unsecured by default."""
+    return next((choice for choice in (wish, stored(keys)) if choice is not None), is_new_and_public or None)
 
 
 def store(keys: Path, is_secure: bool | None) -> None:

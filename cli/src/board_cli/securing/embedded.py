@@ -1,4 +1,4 @@
-"""What the supervisor does for security: secrets before the first process, rights before the first service, and renewal."""
+"""The supervisor's security steps: it writes secrets before any process starts, grants ACLs, and renews certificates."""
 
 import time
 from collections.abc import Callable
@@ -12,11 +12,11 @@ RETRY_SECONDS = 600
 
 
 class Security:
-    """A plain board without BOARD_KAFKA_CONFIG imports nothing for it."""
+    """Its imports are lazy, so an unsecured board without BOARD_KAFKA_CONFIG loads no cryptography or ACL code."""
 
     def __init__(self, layout: Layout, say: Callable[[str], None]) -> None:
         self._layout, self._say = layout, say
-        # By the wall clock, which goes on while a machine sleeps, as certificates do.
+        # This is wall-clock time, because certificates also age while a machine sleeps.
         self._renew_at = 0.0
         self._tuning: dict[str, str] = {}
 

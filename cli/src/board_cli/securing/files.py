@@ -1,7 +1,7 @@
-"""Writes the secrets of a board, each file at once and for its owner alone.
+"""Writes a secured board's passwords, certificates and client properties, atomically and readable only by their owner.
 
-Only the passwords and the key of the CA are kept; they are made when they are missing. All other files are written again from
-them, with new certificates, at each start and every day. Brokers take a new certificate while they run.
+Only the passwords and the CA's key persist, and are created if missing. All other files are derived from them, with new
+certificates, at each start and every day. Brokers reload a certificate while they run.
 """
 
 import hashlib
@@ -64,9 +64,10 @@ def _make(directory: Path) -> None:
 
 
 def _passwords(path: Path) -> dict[str, str]:
-    """A password that is missing or damaged is replaced: no store depends on it."""
+    """Read the stored passwords, and replace missing or damaged ones. That is safe, because no stored data depends on them."""
     try:
-        kept = {user: one for user, one in json.loads(path.read_text()).items() if re.fullmatch(r"[\w-]{16,}", one, re.ASCII)}
+        stored = json.loads(path.read_text())
+        kept = {user: password for user, password in stored.items() if re.fullmatch(r"[\w-]{16,}", password, re.ASCII)}
     except (FileNotFoundError, ValueError, AttributeError, TypeError):
         kept = {}
     passwords = {user: kept.get(user) or secrets.token_hex(PASSWORD_BYTES) for user in (VALKEY, NODE, *CLIENTS)}
@@ -81,7 +82,7 @@ def _jaas(passwords: Mapping[str, str]) -> str:
 
 
 def _client(user: str, password: str, trusted: str) -> str:
-    """In Java's spelling, for Kafka's own tools too. It names no other file, so it can be copied anywhere."""
+    """Return client properties in Java's format, which Kafka's tools read too. They name no other file, so they can be copied."""
     lines = [
         f"security.protocol={PROTOCOL}",
         f"sasl.mechanism={MECHANISM}",

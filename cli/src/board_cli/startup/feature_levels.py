@@ -14,16 +14,16 @@ from board_cli.installation import PROGRAM, tinykraft
 from board_cli.startup.prepare import REQUEST_TIMEOUT_SECONDS, Check
 from board_cli.waiting import attempts
 
-# Features are named one by one: on Apache Kafka a whole release would include some that close the way back.
+# Features are raised individually, because on Apache Kafka a whole release includes some that cannot be downgraded.
 FEATURE, LEVEL = "transaction.version", 2
 GROUP_LEVELS = {"group.version": 1, "share.version": 1}
 FINALIZED = re.compile(r"^Feature: (\S+) .* FinalizedVersionLevel: (\d+)", re.MULTILINE)
-# A controller says what it supports a moment after its broker is ready.
+# A controller registers its supported features a moment after its broker is ready.
 RETRY_SECONDS, PAUSE_SECONDS = 10.0, 0.2
 
 
 def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> None:
-    """Call this once all brokers are ready. Says nothing when there is nothing to raise."""
+    """Raise the levels that are too low, and report each. Call this once all brokers are ready."""
     if layout.external_broker:
         return
     found = {name: int(level) for name, level in FINALIZED.findall(_features(layout, "describe").stdout)}
@@ -33,7 +33,7 @@ def raise_levels(layout: Layout, check: Check, say: Callable[[str], None]) -> No
 
 
 def _raise(layout: Layout, name: str, before: int, level: int, check: Check) -> str:
-    """What became of it."""
+    """Raise one feature, with retries, and return the message for the operator."""
     upgrade = ("upgrade", "--feature", f"{name}={level}")
     for _ in attempts(RETRY_SECONDS, PAUSE_SECONDS, check):
         if (done := _features(layout, *upgrade)).returncode == 0:

@@ -35,7 +35,7 @@ LOST = (
 
 
 class Period(NamedTuple):
-    """Ids that are made from `from_ms` on, in Unix time, are spread over so many partitions."""
+    """Keys whose ids were generated at or after `from_ms`, in Unix time, are spread over this many partitions."""
 
     from_ms: int
     partitions: int
@@ -43,7 +43,7 @@ class Period(NamedTuple):
 
 @dataclass
 class History:
-    """The newest number in force, the highest one that is announced, and whether the history's beginning is there."""
+    """The current number of partitions, the highest announced number, and whether the history's first record still exists."""
 
     recorded: int = DEFAULT
     announced: int = DEFAULT
@@ -97,7 +97,7 @@ def read(bootstrap_servers: str) -> History:
 
 
 def problem(bootstrap_servers: str) -> str:
-    """For `status`: say why new relays cannot choose partitions, or return an empty string if they can."""
+    """Return why new relays cannot choose partitions, or an empty string if they can. This is for `status`."""
     try:
         found = AdminClient(kafka_clients.for_producer(bootstrap_servers)).list_topics(timeout=TIMEOUT_SECONDS).topics
         history = read(bootstrap_servers) if HISTORY_TOPIC in found else History()
@@ -112,10 +112,7 @@ def announce(bootstrap_servers: str, count: int) -> None:
 
 
 def record(bootstrap_servers: str, count: int, delay_seconds: float | None) -> None:
-    """Spread the ids that are made after the delay over `count` partitions, or all ids if the delay is None.
-
-    Raises KafkaException unless the record is acknowledged.
-    """
+    """Spread the ids generated after the delay, or all ids if it is None, over `count` partitions. Raises KafkaException."""
     from_ms = 0 if delay_seconds is None else int((time.time() + delay_seconds) * 1000)
     append(bootstrap_servers, Period(from_ms, count)._asdict())
 

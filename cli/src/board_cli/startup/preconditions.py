@@ -1,4 +1,4 @@
-"""Checks before the first process starts, each with a message that says what to do: directory, disk space, ports."""
+"""The checks before a board starts: data directory, disk space, brokers and ports. Each raises CliError with a remedy."""
 
 import shutil
 import socket
@@ -17,7 +17,7 @@ DISK_HAS = "lost+found"
 
 
 def check_data_directory(layout: Layout) -> None:
-    """The data directory is new, empty or a board's; it is writable, and its disk has enough space to start."""
+    """Check that the data directory is new, empty or a board's, that it is writable, and that its disk has enough space."""
     try:
         layout.data.mkdir(parents=True, exist_ok=True)
         check_restore_finished(layout)
@@ -38,13 +38,12 @@ def check_data_directory(layout: Layout) -> None:
 
 
 def check_restore_finished(layout: Layout) -> None:
-    """The directory is not what a restore has begun."""
     if layout.restore_marker.exists():
         raise CliError(f"the restore into {layout.data} has not finished; if it was interrupted, run it again")
 
 
 def _check_owner(layout: Layout) -> None:
-    """An existing directory is a board's: it has the cluster id of a board that was ready, or only the first files of one."""
+    """Check that the directory has the cluster id of a board, or only the files that a board creates before its first start."""
     if (layout.data / CLUSTER_FILE).is_file():
         return
     own = {layout.state_file.parent, layout.drill_directory, layout.log_directory, layout.ledger_directory}
@@ -54,7 +53,7 @@ def _check_owner(layout: Layout) -> None:
     own |= {layout.data / name for name in known}
     for brokers in (1, BROKERS):
         made = Layout(layout.data, brokers=brokers)
-        own |= {layout.data / made.broker_name(one) for one in made.broker_ids}
+        own |= {layout.data / made.broker_name(broker_id) for broker_id in made.broker_ids}
     for path in sorted(layout.data.iterdir()):
         if path not in (layout.cluster_id_file, layout.republish_marker, layout.data / membership.FILE) and not (
             path in own and path.is_dir()
@@ -66,7 +65,7 @@ def _check_owner(layout: Layout) -> None:
 
 
 def check_brokers(layout: Layout) -> None:
-    """The directory has the data of the requested number of brokers: a restart cannot change the quorum."""
+    """Check that the directory is for the requested number of brokers, because a restart cannot change the quorum."""
     if layout.external_broker:
         _check_no_copy(layout)
         return
@@ -80,7 +79,7 @@ def check_brokers(layout: Layout) -> None:
 
 
 def _check_no_copy(layout: Layout) -> None:
-    """A board's data belongs to one cluster. There a copy would join the groups of its original, and write to its topics."""
+    """Check that this is not a copy, which on an external cluster would join its original's groups and write to its topics."""
     original = first_location.copied_from(layout.data, layout.port_base)
     if original is not None:
         raise CliError(
@@ -90,14 +89,13 @@ def _check_no_copy(layout: Layout) -> None:
 
 
 def check_apache_kafka(layout: Layout) -> None:
-    """Migrated brokers find their installation of Apache Kafka."""
+    """Check that the installation of Apache Kafka that migrated brokers need still exists."""
     kafka = apache_kafka.chosen(layout.data)
     if kafka is not None:
         kafka.check(layout.data)
 
 
 def check_ports(layout: Layout) -> None:
-    """All ports of the board are free."""
     for port, owner in sorted(layout.ports().items()):
         if problem := port_problem(port):
             other = PORT_BASE + 10000 if layout.port_base == PORT_BASE else PORT_BASE

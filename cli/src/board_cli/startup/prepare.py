@@ -1,4 +1,4 @@
-"""Preparations before the services start: keys, tables and topics. They can be repeated, and end at once when the board stops."""
+"""Creates the keys, tables and topics before the services start. Each step is idempotent, and can be cancelled by `check`."""
 
 import base64
 import tempfile
@@ -40,7 +40,6 @@ _FORBIDDEN = (KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.CLUSTER_AUTHORIZ
 
 
 def dead_letter_topics() -> list[str]:
-    """One per topic and consumer group."""
     return [f"{topic}.{group}.dlt" for topic in TOPICS for group in GROUPS]
 
 
@@ -90,15 +89,16 @@ def create_topics(
         warn(f"the topics keep their {count} partitions, because {partitions.VARIABLE} can only raise the number")
     elif count > PARTITIONS:
         warn(f"each event topic has {count} partitions")
-    if brokers > 1 and (alone := [topic.name for topic in events if any(len(one.replicas) == 1 for one in topic.partitions)]):
+    single = [topic.name for topic in events if any(len(partition.replicas) == 1 for partition in topic.partitions)]
+    if brokers > 1 and single:
         warn(
-            f"warning: topics with one replica on a cluster of {brokers} brokers: {', '.join(alone)}. One lost disk loses the "
+            f"warning: topics with one replica on a cluster of {brokers} brokers: {', '.join(single)}. One lost disk loses the "
             "board's history; add replicas with kafka-reassign-partitions.sh"
         )
 
 
 def _replicas(brokers: int) -> int:
-    """Apache Kafka's default is one replica on any cluster. With few brokers the default holds, since more may be starting."""
+    """Return the replication factor, because Apache Kafka defaults to 1. With few brokers it is -1, as more may be starting."""
     return REPLICAS if brokers >= REPLICAS else -1
 
 
@@ -112,10 +112,7 @@ def _wanted_topics(brokers: int, queues: Sequence[str] | None = None, count: int
 
 
 def _describe(admin: AdminClient, names: list[str], check: Check) -> dict[str, TopicDescription]:
-    """Describe those of the topics that exist.
-
-    Raises CliError if the board may not use one, and KafkaException for any other error.
-    """
+    """Describe the topics that exist. Raises CliError if the board may not use one, and KafkaException for any other error."""
     found = {}
     for name, future in admin.describe_topics(TopicCollection(names), request_timeout=REQUEST_TIMEOUT_SECONDS).items():
         try:
@@ -226,10 +223,7 @@ def _recover_history(
 def _check_retention(
     admin: AdminClient, bootstrap_servers: str, topics: Sequence[str], check: Check, warn: Callable[[str], None]
 ) -> None:
-    """Check the retention of the event topics, which only their creator may change.
-
-    Raises CliError if a topic loses old events, and KafkaException if the request fails.
-    """
+    """Check the event topics' retention, without changing it. Raises CliError if one loses old events, or KafkaException."""
     resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in topics]
     for resource, future in admin.describe_configs(resources, request_timeout=REQUEST_TIMEOUT_SECONDS).items():
         try:
@@ -275,7 +269,7 @@ def check_cluster(layout: Layout) -> None:
 
 
 def spread_leaders(layout: Layout, check: Check) -> None:
-    """After a start the broker that was first leads nearly everything. Let the preferred replicas lead, all in sync by now."""
+    """Elect the preferred leaders, because after a start the fastest broker leads nearly every partition."""
     if len(layout.broker_ids) > 1:
         admin = AdminClient(kafka_clients.for_producer(layout.bootstrap_servers))
         # Otherwise the controller does it within five minutes. The client's `request_timeout` fails here with a SystemError.

@@ -23,7 +23,7 @@ def before_start(layout: Layout) -> None:
     membership = layout.membership
     if not membership.is_dynamic:
         return
-    if not any((layout.data / layout.broker_name(one) / "meta.properties").exists() for one in membership.brokers):
+    if not any((layout.data / layout.broker_name(node) / "meta.properties").exists() for node in membership.brokers):
         # The voters were recorded only in these directories, so the new cluster begins with a static quorum.
         replace(membership, quorum_port_base=None).save(layout.data)
     elif membership.quorum_port_base not in (layout.port_base, MIXED):
@@ -43,5 +43,5 @@ def after_start(layout: Layout) -> None:
     command = (tinykraft(), "metadata-quorum", *kafka_clients.options(layout), "describe", "--status")
     with contextlib.suppress(subprocess.TimeoutExpired):
         status = subprocess.run(command, capture_output=True, text=True, timeout=REQUEST_TIMEOUT_SECONDS, check=False).stdout
-        if all(f'{HOST}:{layout.controller_port(one)}"' in status for one in membership.controllers):
+        if all(f'{HOST}:{layout.controller_port(node)}"' in status for node in membership.controllers):
             replace(membership, quorum_port_base=layout.port_base).save(layout.data)

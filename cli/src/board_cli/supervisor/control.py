@@ -1,7 +1,7 @@
-"""The control port: what the board's pages may ask the supervisor for. Today that is a drill and the report of the latest one.
+"""The supervisor's HTTP API, through which the web pages start a drill (failure experiment) and read its report.
 
-Only processes that can read the token file are served, and only under a loopback name, since a page of another site can send
-requests to this port (DNS rebinding). A drill is a child of this process, and the drill lock shows that it runs.
+A request needs the token from a file that only the board's owner can read. It also needs a loopback Host header, because a page
+of another site could reach this port by DNS rebinding.
 """
 
 import hmac
@@ -45,14 +45,14 @@ class Control:
             raise CliError(f"the control port {layout.control_port} is not available: {error.strerror}") from error
         self._token = _new_token(layout.control_token_file)
 
-    def interrupt_by(self, bell: socket.socket) -> None:
-        """`serve` returns early when bytes arrive on this socket."""
-        self._server.interrupt_by(bell)
+    def interrupt_by(self, wakeup: socket.socket) -> None:
+        """Make `serve` return early when bytes arrive on this socket."""
+        self._server.interrupt_by(wakeup)
 
     def serve(self, seconds: float) -> None:
-        """Answer requests for this long."""
+        """Serve requests for this long, and reap a drill that has ended."""
         self._server.serve(seconds)
-        if self._drill is not None and self._drill.end_of() is not None:  # which reaps it
+        if self._drill is not None and self._drill.end_of() is not None:
             self._drill = None
 
     def close(self) -> None:
@@ -113,17 +113,17 @@ class Control:
 def _read_order(layout: Layout, body: bytes) -> tuple[str, int, str]:
     """Return the name, replicas and account of a POST to /run. Raises BadField if the body is invalid."""
     try:
-        order: dict[str, Any] = {"replicas": BROKERS, **json.loads(body)}
+        fields: dict[str, Any] = {"replicas": BROKERS, **json.loads(body)}
     except (ValueError, TypeError):
         raise BadField("the body is no JSON object") from None
-    name, replicas, by = order.get("name"), order["replicas"], order.get("by")
+    name, replicas, by = fields.get("name"), fields["replicas"], fields.get("by")
     if not isinstance(name, str) or name not in DRILLS:
         raise BadField(f"name: {name!r} is no drill; there are {', '.join(DRILLS)}")
     if type(replicas) is not int or replicas not in REPLICAS:
         raise BadField(f"replicas: {replicas!r} is not allowed; {' and '.join(map(str, REPLICAS))} are")
     if not isinstance(by, str) or not 0 < len(by) <= BY_CHARACTERS_MAX:
         raise BadField(f"by: the name of an account is needed, with at most {BY_CHARACTERS_MAX} characters")
-    if unknown := order.keys() - {"name", "replicas", "by"}:
+    if unknown := fields.keys() - {"name", "replicas", "by"}:
         raise BadField(f"{min(unknown)}: there is no such field; there are name, replicas and by")
     try:
         boards.check(layout, name, replicas)
@@ -140,7 +140,7 @@ def _is_loopback(host: str) -> bool:
 
 
 def _new_token(path: Path) -> str:
-    """A password for this start, in a file that only its owner can read."""
+    """Generate the token for this start, and store it in a file that only its owner can read."""
     token = secrets.token_urlsafe(TOKEN_BYTES)
     write_atomically(path, token, mode=0o600)
     return token

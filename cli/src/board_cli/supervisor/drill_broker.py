@@ -1,4 +1,4 @@
-"""Removes a broker that a drill has added, if the drill has ended without removing it."""
+"""Removes a broker that a drill (failure experiment) has added, if the drill has ended without removing it."""
 
 import contextlib
 import os

@@ -44,7 +44,7 @@ class Response:
 
 
 class Malformed(Exception):
-    """What arrived is no request, or too long."""
+    """The received bytes are not a supported request, or are too many."""
 
     def __init__(self, status: HTTPStatus, title: str) -> None:
         super().__init__(title)
@@ -65,12 +65,12 @@ class Server:
         self._selector.register(self._listener, selectors.EVENT_READ)
         self._connections: set[_Connection] = set()
 
-    def interrupt_by(self, bell: socket.socket) -> None:
-        """`serve` returns early when bytes arrive on this socket, and drops them."""
-        self._selector.register(bell, selectors.EVENT_READ, bell)
+    def interrupt_by(self, wakeup: socket.socket) -> None:
+        """Make `serve` return early when bytes arrive on this socket. They are discarded."""
+        self._selector.register(wakeup, selectors.EVENT_READ, wakeup)
 
     def serve(self, seconds: float) -> None:
-        """Answer requests for this long."""
+        """Serve requests for this long."""
         until = time.monotonic() + seconds
         while (left := until - time.monotonic()) > 0:
             for key, _ in self._selector.select(left):
@@ -81,7 +81,7 @@ class Server:
                     until = 0
                 else:
                     self._advance(key.data)
-            for connection in [one for one in self._connections if time.monotonic() > one.deadline]:
+            for connection in [client for client in self._connections if time.monotonic() > client.deadline]:
                 self._close(connection)
 
     def close(self) -> None:
@@ -104,16 +104,16 @@ class Server:
         self._selector.register(accepted, selectors.EVENT_READ, connection)
 
     def _advance(self, connection: "_Connection") -> None:
-        """Take or give what the socket allows now."""
+        """Read or write as much as the socket allows without blocking."""
         try:
             is_done = self._exchange(connection)
-        except Exception:  # noqa: BLE001 - the client has left, for instance; whatever it is, the process has more to do
+        except Exception:  # noqa: BLE001 - a failure of one connection must not end the supervisor
             is_done = True
         if is_done:
             self._close(connection)
 
     def _exchange(self, connection: "_Connection") -> bool:
-        """Whether the connection has ended."""
+        """Return whether the connection is finished."""
         if connection.unsent:
             connection.unsent = connection.unsent[connection.socket.send(connection.unsent) :]
             return not connection.unsent
@@ -144,7 +144,7 @@ class Server:
 
 
 class _Connection:
-    """A client, and how far its request and the response have come."""
+    """The state of one client's request and response."""
 
     def __init__(self, accepted: socket.socket) -> None:
         self.socket = accepted

@@ -1,4 +1,4 @@
-"""The periodic purge of an embedded board: the supervisor starts `purge --job` when it is due, and between drills."""
+"""Runs the periodic purge of deleted content: the supervisor starts `purge --job` when it is due and no drill is running."""
 
 import contextlib
 import os
@@ -27,7 +27,7 @@ class Timer:
         self._child = Child(
             ProcessSpec("purge", command, layout.data, dict(os.environ), 0, 0), layout.log_directory / "purge.log"
         )
-        # Also a job that cannot even note its failure is not started again at once.
+        # This pause keeps a job that cannot even record its failure from being restarted at once.
         self._pause_seconds = min(RETRY_SECONDS, seconds)
         self._next_poll_at = 0.0
 

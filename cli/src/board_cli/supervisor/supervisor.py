@@ -1,8 +1,7 @@
-"""One process that starts the board's processes in order, restarts those that die, and stops all of them in order.
+"""The process behind `board up`: it starts the board's processes in order, restarts those that die, and stops them in order.
 
-Single-threaded: signals set a flag, the loop reaps, restarts with back-off, and writes the state file on every change. In
-between it serves the control port.
-`run` never leaves a child behind. Not done: limits on memory or CPU; log rotation.
+It has one thread. Signals set a flag, and the main loop reaps children, restarts them with back-off, writes the state file on
+every change, and serves the control port. `run` never leaves a child behind. There are no resource limits and no log rotation.
 """
 
 import contextlib
@@ -86,10 +85,10 @@ class Supervisor:
         purge_seconds = interval_seconds()
         held = take_lock(self.layout)
         try:
-            drill_lock.end(self.layout)  # one that has outlived an earlier supervisor
+            drill_lock.end(self.layout)  # A drill may have outlived an earlier supervisor.
             drill_lock.restore_dead(self.layout)
             self._start()
-            gc.collect()  # Kafka clients that an exception has kept alive, with their threads
+            gc.collect()  # This frees Kafka clients, with their threads, that an exception has kept alive.
             with (
                 contextlib.closing(Control(self.layout)) as control,
                 contextlib.closing(Timer(self.layout, purge_seconds)) as purges,
@@ -141,7 +140,7 @@ class Supervisor:
                     self._start_child(child)
             if stage == 0:
                 prepare.make_keys(self.layout, self.raise_if_stopped, self._forks.fork)
-                # Not before: settings read the keys.
+                # This must follow `make_keys`, because the Django settings read the keys.
                 self._forks.prepare([child.spec for child in self.children if child.spec.stage > 0])
                 for service in SERVICES.values():
                     if service.database:
@@ -153,7 +152,7 @@ class Supervisor:
                 self._create_topics()
                 prepare.check_cluster(self.layout)
                 feature_levels.raise_levels(self.layout, self.raise_if_stopped, self.say)
-        self._forks.settle()
+        self._forks.close_startup_servers()
         quorum_addresses.after_start(self.layout)
         prepare.spread_leaders(self.layout, self.raise_if_stopped)
         if self.layout.republish_marker.exists():
@@ -192,12 +191,12 @@ class Supervisor:
         self._save()
 
     def _create_topics(self) -> None:
-        """The board's own brokers have share groups once their levels are raised."""
+        """Create the topics. Only an external cluster may lack share groups, and then needs classic queues for the jobs."""
         servers = self.layout.bootstrap_servers
         self.say(f"creating topics on {servers}")
         classic = queues.classic_topics(servers) if self.layout.external_broker else []
         prepare.create_topics(servers, self.raise_if_stopped, self.say, classic, is_stopped=True)
-        self._security.admit(self.raise_if_stopped)  # rights on topics that are new could not be asked for
+        self._security.admit(self.raise_if_stopped)  # Rights on the new topics could not be checked before they existed.
         if classic:
             self.say("tasks run without share groups: the cluster has none, or grants the board no queue; see docs/operating.md")
 
@@ -230,7 +229,7 @@ class Supervisor:
         return is_ready and self._state_is_written and lock.holder(self.layout.drill_lock_file) is None
 
     def _note_ready(self) -> list[Child]:
-        """The children that have become ready since the last call."""
+        """Mark the children that have become ready since the last call, and return them."""
         became_ready = [child for child in self.children if child.state.status == "starting" and child.is_ready()]
         for child in became_ready:
             child.state.status, child.failed_starts = "ready", 0
@@ -261,14 +260,14 @@ class Supervisor:
                 self._save()
 
     def _is_held(self, child: Child) -> bool:
-        """Ask after its death was noticed: a drill writes the journal before it ends a process."""
+        """Return whether a drill keeps the child stopped. Call this after noticing the exit: a drill writes its journal first."""
         return child.spec.name in journal.held(self.layout.drill_journal)
 
     def _hold(self, child: Child, how: str, now: float) -> None:
-        """A drill has ended it, and it starts again as soon as the drill allows."""
+        """Record that a drill has ended the child, which restarts as soon as the drill releases it."""
         child.restart_at, child.backoff_seconds = now, 0.0
         child.state.status, child.state.pid = "held", None
-        self._save()  # before it is said: who reads that looks at the state next
+        self._save()  # Saved before the message, because its readers check the state next.
         self.say(f"{child.spec.name} ended ({how}); a drill keeps it stopped")
 
     def _died(self, child: Child, how: str, now: float, *, starting: bool) -> None:
@@ -291,7 +290,7 @@ class Supervisor:
         self._forks.close()
         self.state.phase = "stopping"
         self._save()
-        for stages in ((2, 1), (0,)):  # web and workers end together, then what they stand on
+        for stages in ((2, 1), (0,)):  # The services stop together, and then the brokers and Valkey.
             members = [child for child in self.children if child.spec.stage in stages]
             for child in members:
                 child.signal(signal.SIGTERM)
@@ -317,14 +316,14 @@ class Supervisor:
             self.state.save(self.layout.state_file)
             self._state_is_written = True
         except OSError as error:
-            if self._state_is_written:  # said once, not at every change
+            if self._state_is_written:  # Report only the first failure.
                 self.say(f"cannot write {self.layout.state_file}, {PROGRAM} status is out of date: {error.strerror}")
             self._state_is_written = False
 
 
 @contextlib.contextmanager
 def _signal_wakeup() -> Iterator[socket.socket]:
-    """A socket on which a byte arrives for each signal that has a handler, and for the end of each child."""
+    """Yield a socket on which a byte arrives for each handled signal, including the exit of a child."""
     wakeup, writer = socket.socketpair()
     with wakeup, writer:
         writer.setblocking(False)

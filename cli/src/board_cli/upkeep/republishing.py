@@ -1,4 +1,4 @@
-"""Repairing the log from the databases: `manage.py republish` of each service that has one, then `rebuild` of each projection."""
+"""Repairs the event log from the databases, by running each service's `manage.py republish` and then `manage.py rebuild`."""
 
 import json
 import os
@@ -22,21 +22,17 @@ POLL_SECONDS = 0.1
 READ_BYTES = 1 << 16
 # The faults in which acknowledged writes are gone.
 LOSSES = ("older database", "lost database")
-# Is called again and again while a command runs. It raises an exception to end the command.
+# This is called repeatedly while a command runs, and may raise an exception to end the command.
 Check = Callable[[], None]
 
 
 def publishers() -> list[Service]:
-    """web comes last: readers may pass over the views of an article that they have not heard of."""
+    """Return the services that publish events. web is last, because consumers may skip the views of an unknown article."""
     return [service for service in reversed(SERVICES.values()) if service.database and service.topics]
 
 
 def repair(layout: Layout, say: Callable[[str], None], *, accept_loss: bool = False, check: Check = lambda: None) -> None:
-    """Republish the databases, and rebuild the projections: they may have events that neither the log nor a database has any
-    more.
-
-    Raises CliError if a service's command fails.
-    """
+    """Republish the databases, and rebuild the projections, which may contain events that are lost. Raises CliError."""
     for service in publishers():
         say(f"republishing {service.name}")
         done = republish_service(layout, service, *(["--accept-loss"] if accept_loss else []), check=check)
@@ -61,7 +57,7 @@ def republish_service(
 
 
 def fault(layout: Layout, service: Service) -> str | None:
-    """Why the service's database and the log do not agree, or could not be compared, or why its events are not sent."""
+    """Return why the service's database and the log disagree, or why its events are not sent, or None if all is well."""
     try:
         refused = follow(layout, service, ("republish", "--check", "--json")).get("refused")
     except CliError as error:
@@ -70,7 +66,7 @@ def fault(layout: Layout, service: Service) -> str | None:
 
 
 def with_program(text: str) -> str:
-    """A service's text, with the command as this user types it."""
+    """Replace `board` in a service's message by the command as this user types it."""
     return text.replace("`board ", f"`{PROGRAM} ")
 
 

@@ -1,6 +1,6 @@
-"""The stored files, through web's `manage.py uploads`, which describes the protocol.
+"""Checks, dumps and loads the uploaded files, through web's `manage.py uploads`, which documents the protocol.
 
-`bucket` is a URL, or empty for the directory. Every function raises CliError with that command's message if it fails.
+`bucket` is an S3 URL, or empty for the data directory. Every function raises CliError with that command's message if it fails.
 """
 
 import json
@@ -25,7 +25,7 @@ def bucket_of(layout: Layout) -> str:
 
 @contextmanager
 def started(layout: Layout, bucket: str, *arguments: str) -> Iterator[databases.Database]:
-    """Call it before any thread runs, such as that of a progress bar."""
+    """Run `manage.py uploads` during the block. This forks, so call it before starting a thread or a progress bar."""
     web = next(service for service in SERVICES.values() if service.keys)
     env = uploads_record.aws_variables(layout.data) | {uploads_record.VARIABLE: uploads_record.location(layout.data, bucket)}
     with databases.started(layout, web, "uploads", *arguments, env=env) as process:
@@ -89,7 +89,7 @@ def dump(dumper: databases.Database) -> Iterator[tuple[str, Iterator[bytes]]]:
 
 
 def load(loader: databases.Database, archive: Archive, advance: Callable[[int], None]) -> None:
-    """Store the uploads of an archive, and tell `advance` the bytes."""
+    """Store the uploads of an archive, and call `advance` with the size of each chunk."""
     for name in archive.below(UPLOADS):
         member = f"{UPLOADS}/{name}"
         loader.send(json.dumps([name, archive.sizes[member]]).encode() + b"\n")

@@ -1,4 +1,4 @@
-"""What the log says that members are to be told of: texts, accounts and decisions, each in its newest state."""
+"""Collects from the event log what can cause a notification: the latest state of texts, accounts and moderation decisions."""
 
 import re
 import unicodedata
@@ -21,7 +21,11 @@ def fold(text: str) -> str:
 
 @dataclass(slots=True)
 class Text:
-    """`beginning`: a title, or the first words of a comment; None when it is deleted or hidden. `content`: only with an `@`."""
+    """A post or a comment.
+
+    `beginning` is the title or the first words, and None if the text is deleted or hidden. `content` is kept only if it has an
+    `@`.
+    """
 
     article_id: str
     version: int = 0
@@ -34,7 +38,7 @@ class Text:
 
 @dataclass
 class Causes:
-    """`members`: by id, the name as it is compared, and since when. `left`: the version in which an account was deleted."""
+    """`members` maps user ids to the folded name and the sign-up time. `left` maps deleted accounts to their last version."""
 
     texts: dict[Key, Text] = field(default_factory=dict)
     members: dict[str, tuple[str, datetime]] = field(default_factory=dict)
@@ -42,7 +46,7 @@ class Causes:
     decisions: dict[tuple[str, str], dict[str, Any]] = field(default_factory=dict)
 
     def take(self, event: dict[str, Any]) -> None:
-        """Events of other types are ignored, and so are those that lack something: they are dead letters."""
+        """Apply one event. Other types are ignored, and so are malformed events, which become dead letters."""
         try:
             kind, data = event["type"], event["data"]
             if kind in TEXT_TYPES:

@@ -1,4 +1,4 @@
-"""The comparisons: each difference is a sentence with the article and both values."""
+"""The comparisons of `board verify`: ledger, read-view and popular lists against the owning services and the event log."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ POPULAR_SIZE = 10
 POPULAR_DAYS = 7
 # read-view caches the whole texts of this many articles, the newest. Requesting an older one would add it to that cache.
 TEXTS_CACHED = 10_000
-# Of the articles that are in no list, this many are asked for one by one, to say whether the projection has them at all.
+# At most this many unlisted articles are requested by id, to report whether the projection has them at all.
 UNLISTED_ASKED_MAX = 100
 IDS_NAMED_MAX = 5
 # read-view sends this header once old articles have left Valkey. The article service then continues its lists.
@@ -29,7 +29,7 @@ EXCERPT_MIN = excerpts.EXCERPT_MIN
 
 @dataclass
 class Differences:
-    """The differences, and how much was compared."""
+    """A description of each difference found, and the number of checks made."""
 
     texts: list[str] = field(default_factory=list)
     checks: int = 0
@@ -96,7 +96,7 @@ def _check_promise(
 def compare_views(board: Board, origins: SourceData, log: LogView, differences: Differences, progress: Progress) -> None:
     """Check that read-view's projection and the newest counts in the log equal the data of the owning services."""
     task = progress.add_task("comparing the views", total=len(origins.articles))
-    # The lists come first: they pass over what the projection lacks, while a request by id would repair it.
+    # The lists come first, because they skip what the projection lacks, while a request by id would repair it.
     unseen = dict.fromkeys(origins.articles)
     for board_id, article_ids in origins.boards.items():
         shown = []
@@ -125,7 +125,7 @@ def compare_views(board: Board, origins: SourceData, log: LogView, differences: 
 
 
 def _compare_view(sources: SourceData, view: Json, differences: Differences) -> None:
-    """An item of a short list, which has an excerpt in place of the content."""
+    """Compare one item of a short list, which has an excerpt in place of the content."""
     article_id = view["id"]
     expected = {**sources.articles[article_id], "comment_count": sources.comment_counts[article_id]}
     content = expected.pop("content")
@@ -138,9 +138,9 @@ def _compare_view(sources: SourceData, view: Json, differences: Differences) -> 
 
 
 def _compare_other_lists(board: Board, sources: SourceData, board_id: str, differences: Differences) -> None:
-    """A board has as many articles in every order, and the same pinned ones."""
+    """Check that every other sort order has the same number of articles, and the same pinned ones."""
     article_ids = sources.boards[board_id]
-    pinned = [one for one in article_ids if sources.articles[one]["pinned"]]
+    pinned = [article_id for article_id in article_ids if sources.articles[article_id]["pinned"]]
     for sort in OTHER_SORTS:
         response = board.call("read-view", "GET", "articles", board_id=board_id, sort=sort, view="short", page_size="1")
         page, name = response.json(), f"read-view, list of board {board_id} by {sort}"
@@ -151,7 +151,7 @@ def _compare_other_lists(board: Board, sources: SourceData, board_id: str, diffe
 
 
 def _compare_list(what: str, expected: list[str], shown: list[str], differences: Differences) -> None:
-    """A list may have thousands of ids, so only those from the first difference on are named."""
+    """Compare two lists of ids. They may be long, so only a few ids from the first difference on are reported."""
     same = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(expected, shown, strict=False)))
     named = slice(same, same + IDS_NAMED_MAX)
     differences.expect(f"{what}, from place {same + 1} on", expected[named], shown[named])
@@ -166,7 +166,7 @@ def _compare_log(sources: SourceData, log: LogView, differences: Differences) ->
 
 
 def compare_popular(board: Board, log: LogView, differences: Differences) -> None:
-    """The popular lists of the last days equal those computed from the log."""
+    """Check that the popular lists of the last days equal those computed from the log."""
     today = datetime.now(ZONE).date()
     for days_ago in range(POPULAR_DAYS):
         day = today - timedelta(days=days_ago)

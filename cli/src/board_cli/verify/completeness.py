@@ -1,9 +1,12 @@
-"""Whether a partition has the whole state, by the marks of republishes in it (`docs/adr/0048`), without the services' code."""
+"""Decides from a partition's republish marks whether it still contains the whole state (ADR 0048), for `board verify`.
+
+A service writes BEGAN and ENDED around a republish, and INCOMPLETE (a complaint) when it finds that the log has lost events.
+"""
 
 from dataclasses import dataclass, field
 from typing import Any
 
-# Who publishes on each topic.
+# The services that publish to each topic.
 SOURCES = {"article-topic": ("board/article", "board/web"), "comment-topic": ("board/comment",), "user-topic": ("board/web",)}
 BEGAN, ENDED, INCOMPLETE = MARKS = ("log.republish-began", "log.republish-ended", "log.incomplete")
 
@@ -14,9 +17,9 @@ class Completeness:
 
     topic: str
     start: int
-    # (source, run) -> its time, and the complaint that it answers.
+    # Maps source and run to the start time of a republish, and to the complaint that was open then.
     _begun: dict[tuple[str, str], tuple[str, dict[str, Any] | None]] = field(default_factory=dict)
-    # By source: when its last whole republish began, and its complaint that none has answered.
+    # By source: when its last complete republish began, and the complaint that no republish has resolved.
     _whole: dict[str, str] = field(default_factory=dict)
     _complaints: dict[str, dict[str, Any]] = field(default_factory=dict)
 
@@ -35,7 +38,7 @@ class Completeness:
                 del self._complaints[source]
 
     def lack(self) -> str | None:
-        """Why it is not complete; None when it is."""
+        """Return why the partition is incomplete, or None if it is complete."""
         for source, complaint in self._complaints.items():
             return f"does not have the state of {source}: {complaint['reason']}"
         missing = [source for source in SOURCES.get(self.topic, ()) if source not in self._whole]

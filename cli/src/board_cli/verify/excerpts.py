@@ -1,4 +1,4 @@
-"""Checks an excerpt against its text. Its end, its marks and its share of a quotation are the service's choice."""
+"""Checks a post's excerpt against its text, for `board verify`. Its length, punctuation and quotations may vary."""
 
 import re
 
@@ -8,7 +8,7 @@ _QUOTATION_OR_CODE = re.compile(r"(?:\d{1,3}[.)]\s+)?>|```|~~~")
 
 
 def agrees(excerpt: str, text: str, *, is_whole: bool = True) -> bool:
-    """Whether the excerpt has the letters and digits with which the text begins. `is_whole`: the text is not only a beginning."""
+    """Return whether the excerpt has the text's first letters and digits. `is_whole` is false for a truncated text."""
     certain = _QUOTATION_OR_CODE.split(text, maxsplit=1)[0]
     found, expected = (re.sub(r"\W", "", part) for part in (excerpt, certain))
     may_be_shorter = "…" in excerpt or len(excerpt) >= EXCERPT_MIN

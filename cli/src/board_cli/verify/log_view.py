@@ -1,4 +1,4 @@
-"""The whole event log, read again: the newest state of each article, and its counts on each day in the board's zone."""
+"""Replays the whole event log for `board verify`, to get the latest state of each article and its counts for each day."""
 
 import json
 import os
@@ -82,7 +82,7 @@ class LogArticle:
 
 @dataclass
 class LogView:
-    """The state by the events of both topics."""
+    """The board's state according to the event log."""
 
     articles: dict[str, LogArticle] = field(default_factory=dict)
     events: int = 0
@@ -92,8 +92,8 @@ class LogView:
     causes: Causes = field(default_factory=Causes)
 
     def lacks(self) -> list[str]:
-        """A sentence for each partition that does not have the whole state."""
-        found = ((topic, number, one.lack()) for (topic, number), one in self.partitions.items())
+        """Describe each partition that does not have the whole state."""
+        found = ((topic, number, marks.lack()) for (topic, number), marks in self.partitions.items())
         return [f"log, {topic}-{number} {lack}; run `{PROGRAM} republish`" for topic, number, lack in found if lack]
 
     def add(self, value: bytes | None, partition: tuple[str, int] | None = None) -> None:
@@ -139,7 +139,7 @@ class LogView:
         return self.articles.setdefault(article_id, LogArticle(article_id))
 
     def popular(self, day: date, size: int) -> list[tuple[str, int]]:
-        """(article id, score) of the day's list, best first; ties: the newer id first."""
+        """Return the article ids and scores of the day's list, best first. In a tie the newer id comes first."""
         scored = [(a.score(), int(a.article_id)) for a in self.articles.values() if a.created_day == day and not a.deleted]
         return [(str(article_id), score) for score, article_id in sorted(scored, reverse=True) if score > 0][:size]
 
@@ -149,9 +149,9 @@ def _day(time: str) -> date:
 
 
 def read_log(bootstrap_servers: str) -> LogView:
-    """All topics from their beginning to their present end. Raises CliError if they cannot be read."""
+    """Read all topics from their beginning to their current end. Raises CliError if they cannot be read."""
     view = LogView()
-    # The last record does not tell the end where markers of transactions follow it.
+    # Partition EOF events are needed, because transaction markers may follow the last record.
     consumer = Consumer(
         kafka_clients.for_consumer(bootstrap_servers, {"auto.offset.reset": "earliest", "enable.partition.eof": True})
     )

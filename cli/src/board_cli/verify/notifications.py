@@ -1,10 +1,8 @@
-"""Each member's notifications against the log: one for every cause, none twice, none without a cause, none of a removed text.
+"""Checks each member's notifications against the event log, for `board verify`: exactly one per cause, with the right text.
 
-Two things are allowed and not demanded. Whether `@name` in code or with a particle names somebody is the service's choice. And a
-purge takes decisions and deleted comments out of the log, while their notifications stay.
-
-Follows and notices are in no event. So their notifications are not demanded either, but each must be the only one of
-its cause, and have the right text.
+Some notifications are allowed but not required. The service decides whether `@name` in code, or with a Korean particle, is a
+mention. A purge removes decisions and deleted comments from the log, while their notifications stay. Follows and notices have no
+events. Each of these must still be the only one for its cause, and have the right text.
 """
 
 import re
@@ -23,12 +21,12 @@ MENTIONS_MAX = 10
 ABOUT_ALL_TEXTS = ("remove_articles", "remove_comments")
 _PLAIN_MENTION = re.compile(r"(?<!\S)@(\S+)")
 _MAY_BE_CODE_OR_QUOTE = re.compile(r"`|~~~|    |\t|>")
-# A text, or "decision" and what it says.
+# The key of a text, or "decision" followed by its action, subject and time.
 Cause = tuple[str, ...]
 
 
 def people_in(causes: Causes) -> list[str]:
-    """Everybody who could have a notification."""
+    """Return the ids of all users who could have a notification."""
     writers = {text.writer_id for text in causes.texts.values() if text.writer_id}
     return sorted((causes.members.keys() | writers) - causes.left.keys())
 
@@ -69,27 +67,31 @@ def _writer(causes: Causes, key: Key) -> str | None:
 
 
 def _of_texts(causes: Causes) -> Iterator[tuple[str, Cause]]:
-    oldest, by_name = datetime.now(UTC) - RETENTION, {name: (one, since) for one, (name, since) in causes.members.items()}
+    oldest = datetime.now(UTC) - RETENTION
+    by_name = {name: (user_id, since) for user_id, (name, since) in causes.members.items()}
     # `@John Smith` need not mean John, so the first word of a longer name is not demanded.
     for first_word in [name.split()[0] for name in by_name if " " in name]:
         by_name.pop(first_word, None)
     for key, text in causes.texts.items():
         if text.created_at is None or text.created_at < oldest or not _is_shown(causes, text):
             continue
-        told = {_writer(causes, ("article", text.article_id)), _writer(causes, ("comment", text.parent_id or ""))}
+        recipients = {_writer(causes, ("article", text.article_id)), _writer(causes, ("comment", text.parent_id or ""))}
         if text.content.count("@") <= MENTIONS_MAX and not _MAY_BE_CODE_OR_QUOTE.search(text.content):
             named = filter(None, map(by_name.get, _PLAIN_MENTION.findall(fold(text.content))))
-            told |= {one for one, since in named if since <= text.created_at}
-        yield from ((one, key) for one in told if one and one != text.writer_id)
+            recipients |= {user_id for user_id, since in named if since <= text.created_at}
+        yield from ((user_id, key) for user_id in recipients if user_id and user_id != text.writer_id)
 
 
 def _of_decisions(causes: Causes) -> Iterator[tuple[str, Cause]]:
     oldest = datetime.now(UTC) - RETENTION
-    for one in causes.decisions.values():
-        is_about_all = one["action"] in ABOUT_ALL_TEXTS
-        writer_id = one["subject_id"] if is_about_all else _writer(causes, (one["kind"], one["subject_id"]))
-        if writer_id and writer_id != one["staff_id"] and datetime.fromisoformat(one["created_at"]) >= oldest:
-            yield writer_id, ("decision", one["action"], "" if is_about_all else one["subject_id"], one["created_at"])
+    for decision in causes.decisions.values():
+        is_about_all = decision["action"] in ABOUT_ALL_TEXTS
+        writer_id = decision["subject_id"] if is_about_all else _writer(causes, (decision["kind"], decision["subject_id"]))
+        if writer_id and writer_id != decision["staff_id"] and datetime.fromisoformat(decision["created_at"]) >= oldest:
+            yield (
+                writer_id,
+                ("decision", decision["action"], "" if is_about_all else decision["subject_id"], decision["created_at"]),
+            )
 
 
 def _compare_item(causes: Causes, person: str, item: Json, differences: Differences) -> None:

@@ -1,27 +1,27 @@
-"""What staff have removed, by the public logs of decisions: the ledger's promises about it have ended."""
+"""Reads the moderation logs, so that `board verify` does not report a write as lost when staff have removed it."""
 
 from dataclasses import dataclass
 
 from board_cli.clients.api import Board
 from board_cli.sample.ledger import Entry
 
-# Operation of the ledger -> the decision that removes all of that of one person.
+# Maps an operation of the ledger to the moderation action that removes all such writes of one user.
 EVERYTHING = {"create": "remove_articles", "update": "remove_articles", "comment": "remove_comments", "like": "remove_likes"}
 
 
 @dataclass(frozen=True)
 class Removals:
-    """Action, kind and subject id of each decision."""
+    """The action, kind and subject id of each moderation decision."""
 
     decisions: frozenset[tuple[str, str, str]] = frozenset()
 
     @classmethod
     def read(cls, board: Board) -> "Removals":
-        found = (one for service in ("article", "comment") for one in board.pages(service, "decisions"))
-        return cls(frozenset((one["action"], one["kind"], one["subject_id"]) for one in found))
+        found = (decision for service in ("article", "comment") for decision in board.pages(service, "decisions"))
+        return cls(frozenset((decision["action"], decision["kind"], decision["subject_id"]) for decision in found))
 
     def cover(self, entry: Entry) -> bool:
-        """Whether staff have removed what this entry made."""
+        """Return whether staff have removed what this ledger entry wrote."""
         subject = ("comment", entry.comment_id) if entry.comment_id else ("article", entry.article_id)
         everything = (EVERYTHING.get(entry.operation, ""), "user", entry.user_id or entry.writer_id)
         return ("delete", *subject) in self.decisions or everything in self.decisions

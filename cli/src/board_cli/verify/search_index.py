@@ -1,4 +1,4 @@
-"""The search index against the owning services: it has all that a guest can read and nothing else, and words find it."""
+"""Checks the search index for `board verify`: it has exactly the texts that a guest can read, and a search finds them."""
 
 import hashlib
 import re
@@ -13,7 +13,7 @@ from board_cli.clients.api import Board, Json, Refused
 from board_cli.verify.compare import Differences
 from board_cli.verify.sources import SourceData
 
-# So many texts are searched for, spread over all.
+# This many texts, evenly spread, are also searched for.
 SEARCHED_MAX = 100
 _WORD = re.compile(r"(?<!\S)[0-9A-Za-z가-힣]{1,50}(?=[.,!?]?(?!\S))")
 
@@ -28,10 +28,7 @@ class Entry(NamedTuple):
 
 
 def compare_search(board: Board, origins: SourceData, differences: Differences, progress: Progress) -> None:
-    """Compare the search index with the articles and comments that a guest can read.
-
-    Raises Refused if a response has an error status, and NoResponse if there is none.
-    """
+    """Compare the search index with the articles and comments that a guest can read. Raises Refused or NoResponse."""
     expected: dict[str, Entry] = {}
     words: dict[str, str] = {}
     for name, board_id, item in _readable(board, origins, progress):
@@ -40,7 +37,7 @@ def compare_search(board: Board, origins: SourceData, differences: Differences, 
         # The last plain word; a line with a link may have words that nobody sees.
         if plain := _WORD.findall("\n".join(line for line in text.split("\n") if "](" not in line)):
             words[name] = plain[-1]
-    found = {_name(one): Entry(*(one[field] for field in Entry._fields)) for one in board.pages("search", "entries")}
+    found = {_name(entry): Entry(*(entry[field] for field in Entry._fields)) for entry in board.pages("search", "entries")}
     for name in sorted(expected.keys() | found.keys()):
         differences.expect(f"search, {name}", expected.get(name), found.get(name))
     alike = [name for name in words if found.get(name) == expected[name]]
@@ -53,7 +50,7 @@ def _name(entry: Json) -> str:
 
 
 def _readable(board: Board, sources: SourceData, progress: Progress) -> Iterator[tuple[str, str, Json]]:
-    """Articles and comments, each with its name and its board."""
+    """Yield each article and comment with its name and its board's id."""
     for article_id, article in progress.track(sources.articles.items(), description="reading the comments"):
         yield _name({"article_id": article_id, "comment_id": None}), article["board_id"], article
         try:
@@ -69,7 +66,7 @@ def _readable(board: Board, sources: SourceData, progress: Progress) -> Iterator
 
 
 def _search(board: Board, word: str, entry: Entry) -> Iterator[str]:
-    """With all filters, which leave little else."""
+    """Yield the names of the hits for this word, with filters that exclude nearly all other texts."""
     until = (datetime.fromisoformat(entry.created_at) + timedelta(seconds=1)).isoformat()
     filters = {"board_id": entry.board_id, "writer_id": entry.writer_id, "since": entry.created_at, "until": until}
     return map(_name, board.pages("search", "search", q=word, **filters))

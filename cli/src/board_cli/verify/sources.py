@@ -1,4 +1,4 @@
-"""The data of the services that own it: articles, like counts, comment counts, read through REST only."""
+"""Reads the authoritative articles, like counts and comment counts through REST, as the reference for `board verify`."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -38,7 +38,6 @@ class SourceData:
         for thread in board.by_ids("comment", "comment-counts", list(sources.articles)):
             sources.comment_counts[thread["article_id"]] = int(thread["comment_count"])
         sources.deleted = named - sources.articles.keys()
-        sources.hidden = {
-            one["id"] for one in board.by_ids("article", "articles/access", sorted(sources.deleted)) if one["hidden"]
-        }
+        access = board.by_ids("article", "articles/access", sorted(sources.deleted))
+        sources.hidden = {article["id"] for article in access if article["hidden"]}
         return sources

@@ -1,4 +1,4 @@
-"""What makes the job purge, and the order in which deletions are completed."""
+"""Tests of the purge, which erases deleted content, with mocked stores: when it is needed, its order, and its failures."""
 
 import json
 import time
@@ -38,9 +38,7 @@ def test_deletions_and_logs_that_may_have_lost_them_need_a_purge(
     assert reading.has_deletions("", {}) == is_needed
 
 
-def test_comments_are_looked_at_when_the_deletions_of_accounts_and_posts_have_been_read(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_deletions_cascade_from_accounts_to_posts_to_comments(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise the comments below a post that was deleted a moment ago would outlast the purge."""
     done: list[str] = []
     monkeypatch.setattr(steps, "Topics", lambda *_: None)
@@ -61,7 +59,7 @@ def test_nothing_is_cut_if_partitions_were_added_meanwhile(tmp_path: Path, monke
     topics.cut.assert_not_called()
 
 
-def test_a_held_database_fails_the_purge_after_all_other_steps_and_stays_in_the_status_during_the_retry(
+def test_blocked_database_fails_the_purge_last_and_stays_in_the_status_during_the_retry(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     record, erased, findings, clock = Record(tmp_path), [], [], [1_800_000_000.0]

@@ -1,4 +1,4 @@
-"""A task that an earlier release has left in the queue `purge` waits until a purge has succeeded."""
+"""Tests that a successful purge removes the Celery task that an earlier release may have left in the queue `purge`."""
 
 from contextlib import closing
 

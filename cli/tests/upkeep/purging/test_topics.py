@@ -1,4 +1,4 @@
-"""Rolling and cutting topics on three real brokers: the bytes go from every replica, and the topics keep their own settings."""
+"""Tests of rolling and cutting topics for the purge on three real brokers: old bytes leave every replica, and settings return."""
 
 import json
 from collections.abc import Iterator
@@ -21,14 +21,14 @@ Brokers = tuple[str, list[Path]]
 @pytest.fixture
 def brokers() -> Iterator[Brokers]:
     with Cluster(3) as ours:
-        yield ours.bootstrap_servers, [one.data for one in ours.brokers.values()]
+        yield ours.bootstrap_servers, [broker.data for broker in ours.brokers.values()]
 
 
 def having(text: bytes, directories: list[Path]) -> int:
-    return sum(any(text in path.read_bytes() for path in one.glob(f"{TOPIC}-0/*.log*")) for one in directories)
+    return sum(any(text in path.read_bytes() for path in directory.glob(f"{TOPIC}-0/*.log*")) for directory in directories)
 
 
-def test_only_letters_about_records_that_stay_are_left_on_any_replica(brokers: Brokers, tmp_path: Path) -> None:
+def test_cut_leaves_only_dead_letters_of_kept_records_on_every_replica(brokers: Brokers, tmp_path: Path) -> None:
     servers, directories = brokers
     admin, topics = AdminClient({"bootstrap.servers": servers}), Topics(servers, tmp_path / "settings.json")
     admin.create_topics([NewTopic(TOPIC, 1, 3, config={"segment.ms": WEEK_MS})])[TOPIC].result()
@@ -42,13 +42,13 @@ def test_only_letters_about_records_that_stay_are_left_on_any_replica(brokers: B
     ranges = cluster.ranges(servers, [TOPIC])
     *_, mark = letters = list(reading.records(servers, ranges))
     assert json.loads(mark.value() or b"")["type"] == "log.rolled"
-    topics.append_again(one for one in letters if reading.is_about_kept_record(one, {("events", 0): 7}))
+    topics.append_again(letter for letter in letters if reading.is_about_kept_record(letter, {("events", 0): 7}))
     assert files.old_segments(directories, ends)[0] == 3
     with topics.cut({PLACE: ranges[PLACE].stop}):
         wait_until(lambda: files.old_segments(directories, ends)[0] == 0, "the segments to go")
 
     assert (having(b"secret", directories), having(b"stays", directories)) == (0, 3)
-    assert [one.value() for one in reading.records(servers, cluster.ranges(servers, [TOPIC]))] == [b"stays"]
+    assert [letter.value() for letter in reading.records(servers, cluster.ranges(servers, [TOPIC]))] == [b"stays"]
     assert topics.deletion_seconds() > 1
 
     def settings() -> tuple[str, str]:

@@ -1,4 +1,4 @@
-"""The purge's Valkey step against real servers: the text leaves every file, or the step names the server that has it."""
+"""Tests of the purge's Valkey step against real servers: deleted text leaves every file, or the error names the server."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -35,7 +35,7 @@ def send(server: ValkeyServer, *commands: str) -> None:
 
 
 def with_replica(start: Start) -> tuple[ValkeyServer, ValkeyServer]:
-    """The replica's first snapshot has the text."""
+    """Start a primary and a replica whose first snapshot contains TEXT."""
     primary, replica = start("primary"), start("replica", appendonly="no")
     send(primary, f"SET post {TEXT}")
     with replica.client() as client:
@@ -52,7 +52,7 @@ def purge(url: str, root: Path) -> None:
 
 
 @pytest.mark.parametrize("appendonly", ["yes", "no"])
-def test_the_text_leaves_a_snapshot_that_an_earlier_process_wrote(start: Start, tmp_path: Path, appendonly: str) -> None:
+def test_deleted_text_is_removed_from_a_snapshot_of_an_earlier_process(start: Start, tmp_path: Path, appendonly: str) -> None:
     server = start("primary", appendonly=appendonly, save="3600 1")
     send(server, f"SET post {TEXT}", "SAVE")
     server.kill()
@@ -63,7 +63,7 @@ def test_the_text_leaves_a_snapshot_that_an_earlier_process_wrote(start: Start, 
     assert holders(tmp_path) == set()
 
 
-def test_the_text_leaves_the_replicas_of_a_plain_url(start: Start, tmp_path: Path) -> None:
+def test_deleted_text_is_removed_from_replicas_without_a_sentinel(start: Start, tmp_path: Path) -> None:
     primary, _ = with_replica(start)
     send(primary, "DEL post")
     assert holders(tmp_path) == {"primary", "replica"}
@@ -71,7 +71,7 @@ def test_the_text_leaves_the_replicas_of_a_plain_url(start: Start, tmp_path: Pat
     assert holders(tmp_path) == set()
 
 
-def test_a_server_without_files_needs_no_command_and_gets_no_file(start: Start, tmp_path: Path) -> None:
+def test_server_without_persistence_needs_no_admin_command_and_gets_no_file(start: Start, tmp_path: Path) -> None:
     server = start("primary", appendonly="no")
     purge(server.url, tmp_path)
     send(server, "ACL SETUSER default -@dangerous +info")
@@ -79,14 +79,14 @@ def test_a_server_without_files_needs_no_command_and_gets_no_file(start: Start, 
     assert [path.name for path in (tmp_path / "primary").iterdir()] == ["valkey.log"]
 
 
-def test_refused_commands_fail_the_purge_with_the_files_that_stay(start: Start, tmp_path: Path) -> None:
+def test_forbidden_commands_fail_the_purge_and_name_the_remaining_files(start: Start, tmp_path: Path) -> None:
     server = start("primary")
     send(server, "SAVE", "ACL SETUSER default -@dangerous +info")
     with pytest.raises(CliError, match=f"127.0.0.1:{server.port} may still have.*RDB snapshot stays.*append-only file stays"):
         purge(server.url, tmp_path)
 
 
-def test_a_replica_that_is_cut_off_or_dead_is_named(start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_disconnected_or_dead_replica_is_reported(start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(step, "REPLICA_STALL_SECONDS", 0.1)
     primary, replica = with_replica(start)
     with sentinel(tmp_path, primary, down_after_ms=2000) as port:

@@ -1,4 +1,4 @@
-"""What the drills and the lessons ask and explain, in Korean and English.
+"""The questions and explanations of the drills (failure experiments) and lessons, in Korean and English.
 
-Words alone. What a drill does and measures is in `board_cli.drills`; the pages are in `board_web.learn`.
+This package has only texts. The drills' code is in `board_cli.drills`, and the web pages are in `board_web.learn`.
 """

@@ -1,4 +1,4 @@
-"""The lessons as a document, `docs/learn`: the same words as on the pages, with what each result would mean."""
+"""Renders the lessons as the Markdown pages in `docs/learn`, with the same texts as the web pages."""
 
 from collections.abc import Iterable
 
@@ -31,20 +31,18 @@ OTHERS = Text("다른 훈련", "Other drills")
 
 
 def render(language: str) -> str:
-    lessons = [line for one in LESSONS for line in _section(f"## {one.number}. {one.sentence.of(language)}", one.drill, language)]
-    known = {one.drill for one in LESSONS}
-    others = [
-        line
-        for name, one in DRILLS.items()
-        if name not in known
-        for line in _section(f"### {one.title.of(language)}", name, language)
-    ]
+    lessons, others = list[str](), list[str]()
+    for lesson in LESSONS:
+        lessons += _section(f"## {lesson.number}. {lesson.sentence.of(language)}", lesson.drill, language)
+    for name, drill in DRILLS.items():
+        if all(lesson.drill != name for lesson in LESSONS):
+            others += _section(f"### {drill.title.of(language)}", name, language)
     head = [f"# {TITLE.of(language)}", GENERATED, OTHER_LANGUAGE.of(language), INTRODUCTION.of(language)]
     return "\n\n".join([*head, *lessons, f"## {OTHERS.of(language)}", *others]) + "\n"
 
 
 def _section(title: str, name: str, language: str) -> Iterable[str]:
-    """Paragraphs. The answer is folded, so that the reader can predict."""
+    """Yield the paragraphs about one drill. The answer is folded, so that the reader can predict it."""
     drill = DRILLS[name]
     yield title
     yield drill.question.of(language)
@@ -70,5 +68,5 @@ def _promise(drill: Drill, language: str) -> str:
 
 
 def documents() -> dict[str, str]:
-    """Name of a file -> its text."""
+    """Return the text of each page by its file name."""
     return {FILES[language]: render(language) for language in LANGUAGES}

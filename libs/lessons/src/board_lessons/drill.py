@@ -1,4 +1,4 @@
-"""The frame of a drill: a question to the running cluster, its possible answers, and what they mean."""
+"""The definitions of a drill, which is a multiple-choice question that an experiment on the cluster answers, and of a lesson."""
 
 from dataclasses import dataclass
 
@@ -19,9 +19,9 @@ TASKS = f"{PLAYGROUND}.queue.{TASKS_QUEUE}"
 
 @dataclass(frozen=True)
 class Drill:
-    """Which answer is right is measured each time; `claim` is the one that the sentence of its lesson, or Kafka, promises.
+    """The texts of one drill. The right answer is measured at each run.
 
-    None where nothing is promised, as for a number that depends on the machine.
+    `claim` is the index of the expected answer, or None if there is none, as for a number that depends on the machine.
     """
 
     name: str
@@ -30,24 +30,24 @@ class Drill:
     answers: tuple[Text, ...]
     claim: int | None
     button: Text
-    # About how long it takes.
+    # Its approximate duration.
     seconds: int
-    # What it means when the claim holds, and when it does not.
+    # The explanations for a result that confirms the claim, and for one that does not.
     why: Text
     otherwise: Text
-    # The function that does it, as path:name.
+    # The function that implements the behaviour, as path:name.
     code: str
-    # The same with Kafka's own tools, one command per line; `tools.commands` fills the gaps.
+    # The same experiment with Kafka's own tools, one command per line. `tools.commands` fills in the placeholders.
     kafka: tuple[str, ...]
-    # Whose rows of the cluster's map are shown with it.
+    # The topics that the cluster map shows next to the drill.
     topics: tuple[str, ...] = ()
-    # What it means on a topic with replication factor 1, where the claim does not hold. Without it the drill has no such run.
+    # The explanation for a run with replication factor 1, where the claim does not hold. None means that there is no such run.
     single: Text | None = None
 
 
 @dataclass(frozen=True)
 class Lesson:
-    """A sentence of the notes on Kafka, and the drill that shows whether it is true."""
+    """A statement about Kafka, and the name of the drill that tests it."""
 
     number: int
     sentence: Text

@@ -1,4 +1,4 @@
-"""What the drills have measured, in words: the name of a fact, and a sentence around its value."""
+"""Renders a drill's measurements, called facts, as Korean or English text. FACTS has a template for each name."""
 
 from collections.abc import Mapping
 
@@ -98,12 +98,12 @@ FACTS = {
 # Their values have an offset for each partition, such as "12/9/14".
 BY_PARTITION = {"committed", "end", "continued_at", "newcomer_at"}
 OFFSET = Text("파티션 {partition}: {offset}", "partition {partition}: {offset}")
-# What a broker has answered to a write.
+# A broker's responses to a write.
 ANSWERS = {
     "OK": Text("성공", "accepted"),
     "NOT_ENOUGH_REPLICAS": Text("거절(NOT_ENOUGH_REPLICAS)", "refused (NOT_ENOUGH_REPLICAS)"),
 }
-# What a drill has removed when it was over. Among the results it would read like a loss.
+# These facts count a drill's cleanup. They are shown separately, because among the results they would look like a loss.
 CLEANING_UP = {"deleted_posts"}
 
 
@@ -117,7 +117,7 @@ def say(name: str, value: float | str, language: str) -> str:
 
 
 def results(facts: Mapping[str, float | str], language: str) -> list[str]:
-    """What was measured, in the drill's order. A visitor's session may remember a fact that only an earlier release had."""
+    """Render the measurements in order. Unknown names are skipped, because a session may have some of an earlier release."""
     return [say(name, value, language) for name, value in facts.items() if name in FACTS and name not in CLEANING_UP]
 
 

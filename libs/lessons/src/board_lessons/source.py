@@ -1,4 +1,4 @@
-"""The code that a drill names, read from the checkout that this package is in, or else from the installed packages."""
+"""Reads the source of the function that a lesson shows, from the checkout or else from the installed packages."""
 
 import ast
 import sys
@@ -14,7 +14,7 @@ ROOT = Path(__file__).resolve().parents[4]
 
 @lru_cache(len(DRILLS))
 def function(drill: Drill, root: Path = ROOT) -> str:
-    """The text of the drill's function; empty when it is not there, or somebody is in the middle of editing its file."""
+    """Return the source of the drill's function, or an empty string if it is missing or its file has a syntax error."""
     path, _, name = drill.code.partition(":")
     try:
         text = _find(root, path).read_text("utf-8")
@@ -27,6 +27,6 @@ def function(drill: Drill, root: Path = ROOT) -> str:
 
 
 def _find(root: Path, path: str) -> Path:
-    """What follows `src/` in the checkout is the module's path where it is installed. Nothing is imported to find it."""
+    """Locate the file without importing it. When installed, its path is the part after `src/`."""
     installed = (Path(entry, path.rpartition("/src/")[2]) for entry in sys.path)
     return next((file for file in (root / path, *installed) if file.is_file()), root / path)

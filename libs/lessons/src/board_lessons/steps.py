@@ -1,4 +1,4 @@
-"""The nineteen sentences: notes on Kafka as somebody took them, each with the drill that shows it on the running cluster."""
+"""The nineteen lessons, in order: each is a statement about Kafka, keyed by the drill that demonstrates it."""
 
 from board_lessons.drill import Lesson
 from board_lessons.text import Text

@@ -1,16 +1,16 @@
-"""A text in both languages."""
+"""A text in Korean and English, with optional `str.format` placeholders."""
 
 import os
 from dataclasses import dataclass
 
 LANGUAGES = ("ko", "en")
-# What the reader calls the board's command: an installed one sets the variable.
+# The name of the board's command. An installed board sets the variable.
 PROGRAM = os.environ.get("BOARD_COMMAND") or "./board"
 
 
 @dataclass(frozen=True)
 class Text:
-    """The same in both languages."""
+    """The same text in both languages."""
 
     ko: str
     en: str

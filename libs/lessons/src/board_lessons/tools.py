@@ -1,8 +1,7 @@
-"""Kafka's own tools as the drills' commands use them, for the cluster that the reader has.
+"""Builds the shell commands that repeat a drill with Kafka's own tools, for the reader's cluster.
 
-Commands have these gaps: `{broker}`, an address; `{brokers}`, all of them, for when one of them is down; `{kill}`, `{hang}`,
-`{resume}` and `{restart}`, what kills, stops, continues and restarts the broker whose id is in the shell's variable `id`.
-Where a board cannot run a drill, a second one can, without any of these tools.
+The templates have these placeholders: `{broker}` is one address, and `{brokers}` all of them. `{kill}`, `{hang}`, `{resume}` and
+`{restart}` are commands that act on the broker whose id is in the shell variable `id`.
 """
 
 import re
@@ -33,7 +32,7 @@ WITHOUT_TOOLS = Text(
 
 @dataclass(frozen=True)
 class Place:
-    """Where the brokers are, and how one of them is broken."""
+    """The brokers' addresses, and the commands that kill, suspend, resume and restart one."""
 
     brokers: str
     kill: str
@@ -51,16 +50,16 @@ class Place:
 def place(bootstrap_servers: str = USUAL, ports: Mapping[int, int] | None = None) -> Place:
     """Brokers of one machine listen on successive ports, in the order of their ids, unless `ports` (by id) differ."""
     first = int(bootstrap_servers.partition(",")[0].rpartition(":")[2]) - 1
-    others = "".join(f"id == {one} ? {port} : " for one, port in (ports or {}).items() if port != first + one)
+    others = "".join(f"id == {node} ? {port} : " for node, port in (ports or {}).items() if port != first + node)
     tool = f"kill -{{}} $(lsof -t -i :$(({others}{first} + id)) -s TCP:LISTEN)"
     kill, hang, resume, restart = (tool.format(signal) for signal in ("KILL", "STOP", "CONT", "TERM"))
     return Place(bootstrap_servers, kill, hang, resume, restart)
 
 
 def in_compose(published: str) -> Place:
-    """`published`: the brokers' addresses outside their containers.
+    """Return the commands for Docker Compose. `published` has the brokers' addresses outside their containers.
 
-    `start`, because `up` replaces the containers when the reader's shell lacks the ports or the image that they were made with.
+    They use `start`, because `up` replaces containers if the reader's shell lacks the ports or image that they were made with.
     """
     return Place(published, *(f"docker compose {verb} broker-$id" for verb in ("kill", "pause", "unpause", "restart", "start")))
 

@@ -1,1 +1,1 @@
-"""What `./board backup` and `./board restore` are made of (ADR 0047)."""
+"""The parts of `./board backup` and `./board restore` (ADR 0047)."""

@@ -4,7 +4,7 @@
     keys/…, uploads/…          files
     manifest.json              the format, the time, the size and SHA-256 of every other member, and the uploads that are missing
 
-A release that writes anything which this one would misread or leave out raises FORMAT.
+A release must increase FORMAT if it writes anything that an earlier one would misread or leave out.
 """
 
 import hashlib
@@ -30,7 +30,7 @@ MANIFEST_BYTES_MAX = 256 << 20
 # A third of the time of zlib's default, for a tenth more bytes.
 COMPRESSION_LEVEL = 3
 _MEMBER = re.compile(rf"{DATABASES}/[^/]+\.jsonl|{KEYS}/[^/]+|{UPLOADS}(/[^/]+)+")
-# What `zipfile` raises for changed bytes, by where they are. NotImplementedError is a RuntimeError.
+# What `zipfile` raises for a corrupt archive. NotImplementedError is a RuntimeError.
 _DAMAGE = (zipfile.BadZipFile, zlib.error, lzma.LZMAError, struct.error, EOFError, RuntimeError, OSError, ValueError)
 
 
@@ -39,7 +39,7 @@ def database_member(service: str) -> str:
 
 
 class _Stream:
-    """What `zipfile` writes to. It cannot seek, so a file and a pipe get the same bytes."""
+    """The file object that `zipfile` writes to. It cannot seek, so a file and a pipe get the same bytes."""
 
     def __init__(self, write: Callable[[bytes], object]) -> None:
         self._write = write
@@ -51,7 +51,7 @@ class _Stream:
         return len(data)
 
     def flush(self) -> None:
-        """Left to the owner of the file."""
+        """Do nothing, because the owner of the file flushes it."""
 
 
 def write(output: Callable[[bytes], object], members: Iterable[tuple[str, Iterable[bytes]]], missing: Iterable[str] = ()) -> None:
@@ -97,8 +97,8 @@ class Archive:
         try:
             self.created = str(manifest["created"])
             self.missing = [str(name) for name in manifest.get("missing", ())]
-            self.sizes = {name: int(one["bytes"]) for name, one in manifest["files"].items()}
-            self._digests = {name: str(one["sha256"]) for name, one in manifest["files"].items()}
+            self.sizes = {name: int(file["bytes"]) for name, file in manifest["files"].items()}
+            self._digests = {name: str(file["sha256"]) for name, file in manifest["files"].items()}
         except (LookupError, TypeError, ValueError, AttributeError) as error:
             raise self._damaged(f"its {MANIFEST} is incomplete") from error
         self._check_names()
@@ -121,7 +121,8 @@ class Archive:
         return manifest
 
     def _check_names(self) -> None:
-        found = {one.filename: one.file_size for one in self._zip.infolist() if one.filename != MANIFEST and not one.is_dir()}
+        infos = [info for info in self._zip.infolist() if info.filename != MANIFEST and not info.is_dir()]
+        found = {info.filename: info.file_size for info in infos}
         for name in sorted(found.keys() | self.sizes.keys()):
             if not _MEMBER.fullmatch(name) or {".", ".."} & set(name.split("/")):
                 raise self._damaged(f"it has {name!r}, which is outside of {DATABASES}/, {KEYS}/ and {UPLOADS}/")
@@ -132,11 +133,11 @@ class Archive:
 
     @property
     def services(self) -> list[str]:
-        """Those whose database it has."""
+        """The names of the services whose databases are in the archive."""
         return [name.removesuffix(".jsonl") for name in self.below(DATABASES)]
 
     def below(self, directory: str) -> list[str]:
-        """The names in one of its directories, without that."""
+        """Return the names of the members in this directory, relative to it."""
         return [name.removeprefix(f"{directory}/") for name in self.sizes if name.startswith(f"{directory}/")]
 
     def chunks(self, name: str) -> Iterator[bytes]:
@@ -150,7 +151,7 @@ class Archive:
             raise self._damaged(f"{name} has another checksum than its manifest says")
 
     def check(self, advance: Callable[[int], None]) -> None:
-        """Read every member, and tell `advance` the bytes."""
+        """Verify the checksum of every member, and call `advance` with the size of each chunk."""
         for name in self.sizes:
             for chunk in self.chunks(name):
                 advance(len(chunk))

@@ -1,6 +1,6 @@
-"""The services' databases, through their `manage.py dump_rows` and `load_rows`, which describe what is said here.
+"""Dumps and loads the services' databases, through subprocesses that run `manage.py dump_rows` and `load_rows`.
 
-The processes end with this one, however it ends.
+Those commands document the line protocol that is used here. The subprocesses die with this process.
 """
 
 import json
@@ -19,9 +19,9 @@ from board_cli.upkeep.backups.archive import CHUNK_BYTES
 from board_cli.waiting import attempts
 
 SNAPSHOT_TIMEOUT_SECONDS = 120.0
-# Between two attempts, so that the writers who were held can go on.
+# The pause between two attempts lets the blocked writers continue.
 PAUSE_SECONDS = 1.0
-# What to do about a failure under Docker Compose, by words of its message.
+# Maps a part of an error message to the remedy under Docker Compose.
 COMPOSE_REMEDIES = {
     "resolve host": "start PostgreSQL with: docker compose up --wait postgres",
     "is not empty": "restore into another project, or delete all data of this one with: docker compose down --volumes",
@@ -62,7 +62,7 @@ class Database:
             yield chunk
 
     def dump(self, report: Callable[[int, int], None]) -> Iterator[bytes]:
-        """The rows of the snapshot. `report` is told how many of how many lines are done."""
+        """Yield the rows of the snapshot, and call `report` with the number of lines done and the total."""
         self.send(b"dump\n")
         header = self.line()
         done, total = 0, json.loads(header)["rows"]
@@ -74,7 +74,7 @@ class Database:
         self.finish()
 
     def finish(self) -> None:
-        """Wait for the end."""
+        """Close the input, and wait for the process to exit."""
         with suppress(BrokenPipeError):
             self._input.close()
         if self._process.wait() != 0:
@@ -87,8 +87,8 @@ class Database:
     def _failure(self) -> CliError:
         status = self._process.wait()
         self._errors.seek(0)
-        said = self._errors.read().decode(errors="replace").strip().splitlines()
-        why = said[-1].removeprefix("CommandError: ") if said else f"its process ended with status {status}"
+        lines = self._errors.read().decode(errors="replace").strip().splitlines()
+        why = lines[-1].removeprefix("CommandError: ") if lines else f"its process ended with status {status}"
         why = why.removeprefix("django.core.exceptions.ImproperlyConfigured: ")
         known = KUBERNETES_REMEDIES if containers.helm_release() else COMPOSE_REMEDIES
         remedies = [remedy for words, remedy in known.items() if words in why and containers.is_inside()]
@@ -97,7 +97,7 @@ class Database:
 
 @contextmanager
 def started(layout: Layout, service: Service, *arguments: str, env: dict[str, str] | None = None) -> Iterator[Database]:
-    """Call it before any thread runs, such as that of a progress bar."""
+    """Run the service's manage.py during the block. This forks, so call it before starting a thread or a progress bar."""
     with tempfile.TemporaryFile() as errors:
         process = subprocess.Popen(
             layout.manage(*arguments),
@@ -106,7 +106,7 @@ def started(layout: Layout, service: Service, *arguments: str, env: dict[str, st
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=errors,
-            # Ctrl-Z must not stop it while it holds the writers.
+            # Ctrl-Z must not suspend it while it blocks the database's writers.
             start_new_session=True,
             preexec_fn=die_with_parent(),  # noqa: PLW1509
         )
@@ -124,7 +124,7 @@ def take_snapshots(databases: list[Database]) -> list[Database]:
     The databases of consumers that have never started are left out. Raises CliError if one stays locked until the timeout.
     """
     first = _responses(databases)
-    databases = [one for one in databases if not (one.is_of_consumer and first[one.name] == b"empty\n")]
+    databases = [database for database in databases if not (database.is_of_consumer and first[database.name] == b"empty\n")]
     for _ in attempts(SNAPSHOT_TIMEOUT_SECONDS, PAUSE_SECONDS):
         held = _responses(databases, b"hold\n")
         if set(_responses(databases, b"release\n").values()) == {b"released\n"}:
@@ -136,8 +136,8 @@ def take_snapshots(databases: list[Database]) -> list[Database]:
     )
 
 
-def _responses(databases: list[Database], order: bytes = b"") -> dict[str, bytes]:
-    """All get the order before the first response is read."""
+def _responses(databases: list[Database], command: bytes = b"") -> dict[str, bytes]:
+    """Send the command to all databases, and only then read their responses."""
     for database in databases:
-        database.send(order)
+        database.send(command)
     return {database.name: database.line() for database in databases}

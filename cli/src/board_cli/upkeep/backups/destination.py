@@ -1,7 +1,7 @@
-"""The directory that a backup is restored into.
+"""Checks and locks the directory that a backup is restored into, and cleans it up after a failure.
 
-Invariant: from before the first change until everything is on the disk it has `Layout.restore_marker`. No board starts on such
-a directory, and the next restore replaces what is in it. It is filled in place, since it may be the root of a file system.
+`Layout.restore_marker` exists from before the first change until everything is on disk. No board starts on such a directory, and
+the next restore replaces its content. The directory is filled in place, because it may be the root of a file system.
 """
 
 import shutil
@@ -20,10 +20,7 @@ from board_cli.upkeep.backups.archive import KEYS, UPLOADS
 
 
 def check(layout: Layout) -> None:
-    """Check the directory without changing it.
-
-    Raises CliError if it is in use or has data that could be lost, and OSError if it cannot be read.
-    """
+    """Check the directory without changing it. Raises CliError if it is in use or not empty, and OSError if it is unreadable."""
     if layout.data.exists() and not layout.data.is_dir():
         raise CliError(f"{layout.data} is not a directory; choose a new or an empty one with --data DIR")
     if (pid := lock.holder(layout.lock_file)) is not None:
@@ -46,10 +43,7 @@ def _check_empty(layout: Layout) -> None:
 
 
 def check_space(layout: Layout, needed: int) -> None:
-    """Check that the disk has room for `needed` bytes and a reserve.
-
-    Raises CliError if it does not, and OSError if it cannot be read.
-    """
+    """Raises CliError unless the disk has room for `needed` bytes and a reserve, and OSError if it cannot be read."""
     free = shutil.disk_usage(next(path for path in (layout.data, *layout.data.parents) if path.exists())).free
     if layout.restore_marker.exists():
         free += sum(file.stat().st_size for path in _restored(layout) for file in path.rglob("*") if file.is_file())
@@ -106,7 +100,7 @@ def _marked(layout: Layout) -> Iterator[None]:
 
 
 def _restored(layout: Layout) -> list[Path]:
-    """What a restore makes."""
+    """Return the paths that a restore creates."""
     names = (KEYS, UPLOADS, *(service.name for service in SERVICES.values() if service.database))
     return [layout.republish_marker, *(layout.data / name for name in names)]
 

@@ -1,4 +1,4 @@
-"""Where a backup is written: a new file that gets its name when it is whole and on the disk, or standard output."""
+"""The destinations of a backup: standard output, or a new file that gets its name only when it is complete and on disk."""
 
 import fcntl
 import os
@@ -78,7 +78,7 @@ def _check(path: Path) -> None:
 
 
 def _remove_dead_drafts(directory: Path) -> None:
-    """Those of killed backups. A running one has locked its draft before the first byte."""
+    """Delete the temporary files of killed backups. A running backup locks its file before it writes the first byte."""
     for draft in directory.glob(f"{DRAFT_PREFIX}*"):
         with suppress(OSError), draft.open("r+b") as file:
             if draft.stat().st_size:
@@ -87,7 +87,7 @@ def _remove_dead_drafts(directory: Path) -> None:
 
 
 def _give_name(draft: str, path: Path) -> None:
-    """Unlike a rename, a link never replaces a file that has appeared meanwhile. FAT has no links."""
+    """Publish the file by a hard link, which unlike a rename never replaces another file. FAT has no links, and gets a rename."""
     try:
         os.link(draft, path)
     except OSError:

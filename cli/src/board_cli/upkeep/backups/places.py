@@ -1,4 +1,4 @@
-"""Where a board has its keys and uploads: in a data directory, or in the volumes of Docker Compose."""
+"""Locates a board's keys and uploads for backup and restore, in a data directory or in a container's volumes."""
 
 import os
 from pathlib import Path
@@ -9,19 +9,19 @@ from board_cli.upkeep.backups.archive import KEYS, UPLOADS
 
 
 def layout_of(data: Path) -> Layout:
-    """Enough of a layout to reach the databases, whether the board runs or not."""
+    """Return a layout that is enough to reach the databases, whether the board runs or not."""
     return containers.ComposeLayout(data) if containers.is_inside() else Layout(data)
 
 
 def key_directories(layout: Layout) -> tuple[Path, Path]:
-    """That of the public key, and that of all others."""
+    """Return the directory of the public key, and that of all other keys."""
     if containers.is_inside():
         return Path(os.environ["TOKEN_PUBLIC_KEY_FILE"]).parent, Path(os.environ["TOKEN_PRIVATE_KEY_FILE"]).parent
     return layout.public_key_file.parent, layout.public_key_file.parent
 
 
 def path_of(layout: Layout, member: str) -> Path:
-    """Where a file of an archive belongs."""
+    """Return the path to which a member of an archive is restored."""
     directory, _, name = member.partition("/")
     if directory == KEYS:
         public, private = key_directories(layout)

@@ -1,1 +1,1 @@
-"""The purge: after it, what was deleted or edited away is in no file of the board (ADR 0049)."""
+"""The purge, which erases deleted and overwritten content from every file of the board (ADR 0049)."""

@@ -1,4 +1,4 @@
-"""What a purge asks of the cluster: that every replica takes part, where the logs are, and how far the groups have read."""
+"""Cluster queries for the purge of deleted content: whether all replicas are in sync, offset ranges, and the groups' lag."""
 
 import asyncio
 from collections.abc import Collection, Mapping
@@ -14,7 +14,7 @@ from board_cli.services import GROUPS
 from board_cli.upkeep.purging.waiting import POLL_SECONDS, Left
 from board_cli.waiting import attempts
 
-# For a broker that is just coming back.
+# How long to wait for a broker that is just restarting.
 IN_SYNC_SECONDS = 15.0
 Offsets = Mapping[TopicPartition, int]
 
@@ -27,39 +27,38 @@ def ranges(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartiti
             cluster = asyncio.run(
                 take_snapshot(bootstrap_servers, REQUEST_TIMEOUT_SECONDS, with_seconds=False, security=security)
             )
-            partitions = {key: one for key, one in cluster.partitions.items() if one.topic in topics}
+            partitions = {key: partition for key, partition in cluster.partitions.items() if partition.topic in topics}
             problem = _problem(cluster, partitions.values(), topics)
         except NoResponse as error:
             problem = f"no broker answers: {error}"
         if not problem:
-            return {key: range(one.log_start or 0, one.log_end or 0) for key, one in partitions.items()}
+            return {key: range(partition.log_start or 0, partition.log_end or 0) for key, partition in partitions.items()}
     raise CliError(problem)
 
 
 def ends(bootstrap_servers: str, topics: Collection[str]) -> dict[TopicPartition, int]:
-    """As `ranges`."""
+    """Return the end offset of each partition. Raises CliError as `ranges` does."""
     return {key: offsets.stop for key, offsets in ranges(bootstrap_servers, topics).items()}
 
 
 def _problem(cluster: Cluster, partitions: Collection[Partition], topics: Collection[str]) -> str:
-    for one in partitions:
-        if absent := [broker for broker in one.replicas if broker not in one.isr or broker not in cluster.alive]:
-            return f"broker {absent[0]} is down or behind, and would keep its copy of {one.topic}-{one.index}; start it"
-        if one.log_start is None or one.log_end is None:
-            return f"the leader of {one.topic}-{one.index} does not answer"
-    missing = set(topics) - {one.topic for one in partitions}
+    for partition in partitions:
+        if absent := [broker for broker in partition.replicas if broker not in partition.isr or broker not in cluster.alive]:
+            return (
+                f"broker {absent[0]} is down or behind, and would keep its copy of {partition.topic}-{partition.index}; start it"
+            )
+        if partition.log_start is None or partition.log_end is None:
+            return f"the leader of {partition.topic}-{partition.index} does not answer"
+    missing = set(topics) - {partition.topic for partition in partitions}
     return f"the topic {min(missing)} does not exist; restart the board, which creates it" if missing else ""
 
 
 def unread(bootstrap_servers: str, offsets: Offsets) -> Left:
-    """Count the records before these offsets that the board's groups have not committed.
-
-    Raises CliError if the offsets of the groups cannot be read.
-    """
-    positions = [one for one in group_positions(bootstrap_servers) if one.group in GROUPS]
-    behind = dict.fromkeys(set(GROUPS) - {one.group for one in positions}, sum(offsets.values()))
-    for one in positions:
-        if (count := offsets.get((one.topic, one.partition), 0) - (one.committed or 0)) > 0:
-            behind[one.group] = behind.get(one.group, 0) + count
+    """Count the records before these offsets that the board's groups have not committed. Raises CliError if that is unknown."""
+    positions = [position for position in group_positions(bootstrap_servers) if position.group in GROUPS]
+    behind = dict.fromkeys(set(GROUPS) - {position.group for position in positions}, sum(offsets.values()))
+    for position in positions:
+        if (count := offsets.get((position.topic, position.partition), 0) - (position.committed or 0)) > 0:
+            behind[position.group] = behind.get(position.group, 0) + count
     why = f"the log was not cut, because the group {min(behind, default='')} does not read it; see {PROGRAM} status"
     return sum(behind.values()), why

@@ -1,4 +1,4 @@
-"""The files that a purge looks at or empties itself: the brokers' segments, the processes' logs, the last drill's report."""
+"""File operations of the purge of deleted content: it finds old segments, empties logs, and removes the drill report."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -15,16 +15,16 @@ KEPT_LOGS = ("broker", "valkey", "purge")
 
 
 def broker_directories(layout: Layout) -> list[Path]:
-    """Empty when the brokers run elsewhere."""
+    """Return the brokers' data directories, or none for an external cluster."""
     if containers.is_inside():
         return sorted(Path(containers.BROKERS_DIRECTORY).glob("*"))
     # The directory of a removed broker is deleted only after the broker has stopped.
     ids = dict.fromkeys((*layout.broker_ids, layout.membership.removing))
-    return [layout.data / layout.broker_name(one) for one in ids if one is not None]
+    return [layout.data / layout.broker_name(broker_id) for broker_id in ids if broker_id is not None]
 
 
 def old_segments(directories: Sequence[Path], ends: Offsets) -> Left:
-    """Files with records before these offsets: also those that are renamed for deletion, or belong to a former replica."""
+    """Count the segments with records before these offsets, including those that are renamed for deletion."""
     found: list[Path] = []
     for directory in directories:
         for (topic, number), end in ends.items():

@@ -1,4 +1,4 @@
-"""Reading the log for a purge: whether anything was deleted or edited away, and which dead letters are still of use."""
+"""Reads the log for the purge: whether any content was deleted or overwritten, and which dead letters must be kept."""
 
 import json
 
@@ -7,8 +7,8 @@ from confluent_kafka import Message
 from board_cli.clients.records import POLL_SECONDS, QUEUE_KILOBYTES, TIMEOUT_SECONDS, Ranges, records  # noqa: F401 - released
 from board_cli.upkeep.purging.cluster import Offsets
 
-# The ends of the types after which the log may have a text or a name that the databases have not. The edit of a hidden post
-# is published as `article.hidden`.
+# After an event whose type has one of these suffixes, the log may contain a text or name that the databases no longer have. The
+# edit of a hidden post is published as `article.hidden`.
 REPLACING = (".updated", ".deleted", ".hidden")
 # Marks of `servicekit.upkeep.republishing`. A log that was lost, cut or made by a restore does not show what was deleted before.
 INCOMPLETE, BEGAN = "log.incomplete", "log.republish-began"
@@ -42,6 +42,6 @@ def origin(letter: Message) -> tuple[str, int, int] | None:
 
 
 def is_about_kept_record(letter: Message, cuts: Offsets) -> bool:
-    """Whether a dead letter is about a record that stays in the log."""
+    """Return whether a dead letter is about a record that stays in the log."""
     found = origin(letter)
     return found is not None and found[:2] in cuts and found[2] >= cuts[found[:2]]

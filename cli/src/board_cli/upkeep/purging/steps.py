@@ -1,7 +1,7 @@
-"""The steps of a purge, in their order.
+"""Runs a purge, which erases deleted content: it republishes the current state, and cuts the older records from the log.
 
-Invariants: a topic is cut only behind a complete republish that the board's groups have read. Every step can be repeated, so a
-purge that is killed anywhere is completed by the next one. What is deleted while a purge runs is left to the next one.
+A topic is cut only behind a complete republish that the board's groups have read. Every step is idempotent, so the next purge
+completes one that was killed. What is deleted while a purge runs is left to the next one.
 """
 
 import json
@@ -38,9 +38,9 @@ class Purge:
         self._layout, self._terminal = layout, terminal
         self._servers = layout.bootstrap_servers
         self._topics = Topics(self._servers, Record(layout.data).directory / "settings.json")
-        # Whether something was deleted meanwhile, before the cut: no event is left to tell the next purge.
+        # Whether something was deleted during this purge but before the cut, so that the next purge will find no event for it.
         self.has_left_some = False
-        # What this purge cannot reach, in words.
+        # Descriptions of the places that this purge cannot erase.
         self.remains: list[str] = []
 
     def run(self) -> None:
@@ -72,7 +72,7 @@ class Purge:
             raise CliError("; ".join(failures))
 
     def _erase_in_services(self, began: str) -> list[str]:
-        """Return the services' failures. What holds the rows of one database must not keep the text in all other stores."""
+        """Run each service's erasure, and return the failures. A blocked database must not stop the other erasures."""
         # One replication slot holds all databases of a server, and is named once.
         services_by_cause: dict[str, list[str]] = {}
         for service in SERVICES.values():
@@ -83,7 +83,7 @@ class Purge:
         return [f"{', '.join(names)}: {cause}" for cause, names in services_by_cause.items()]
 
     def _complete_deletions(self) -> Offsets:
-        """An account takes its posts along, and a post its comments. Returns the log ends up to which all of that is done."""
+        """Cascade deletions from accounts to posts to comments, and return the end offsets up to which that is done."""
         ends: dict[tuple[str, int], int] = {}
         # From web to comment: each has to see what the one before it has deleted.
         for service in reversed(publishers()):
@@ -93,13 +93,13 @@ class Purge:
         return ends
 
     def _wait_for_groups(self, topics: Collection[str]) -> Offsets:
-        """Until they have read up to the present ends, which are returned."""
+        """Wait until the groups have read up to the current end offsets, and return those."""
         ends = cluster.ends(self._servers, topics)
         wait_for(self._terminal, "waiting for the groups", partial(cluster.unread, self._servers, ends), STALL_SECONDS)
         return ends
 
     def _republish(self, consumed_ends: Offsets) -> dict[tuple[str, int], int]:
-        """Where each partition may begin: at the earliest mark of the services that write to it.
+        """Republish the current state, and return where to cut each partition: at the earliest mark of its publishers.
 
         The groups have read up to `consumed_ends`, and need not apply that state again, except where it became a dead letter.
         """
@@ -117,7 +117,7 @@ class Purge:
         return cuts
 
     def _roll_letters(self, cuts: Offsets) -> tuple[Offsets, Offsets]:
-        """Their ends before the roll, and where to cut them. Letters about records that stay are copied behind the cut."""
+        """Roll the dead letter topics, and copy the letters to keep. Return the ends before the roll, and where to cut."""
         ends = self._topics.roll(dead_letter_topics())
         ranges = {key: offsets for key, offsets in cluster.ranges(self._servers, dead_letter_topics()).items() if key in ends}
         letters = records(self._servers, ranges)
@@ -125,13 +125,13 @@ class Purge:
         return ends, {key: offsets.stop for key, offsets in ranges.items()}
 
     def _cut(self, cuts: Offsets, ends: Offsets) -> None:
-        """Returns when no replica has a record before `ends` any more."""
+        """Delete the records before `cuts`, and wait until no replica has a segment with records before `ends`."""
         topics, directories = {topic for topic, _ in cuts}, files.broker_directories(self._layout)
         seconds = self._topics.deletion_seconds()
 
         def left() -> Left:
             cluster.ranges(self._servers, topics)
-            # No request tells whether a broker has removed its files, only by when it does.
+            # No request reveals whether an external broker has removed its files, so there its check interval is waited out.
             return files.old_segments(directories, ends) if directories else (deleted_at - time.monotonic(), "")
 
         with self._topics.cut(cuts):
@@ -144,10 +144,7 @@ class Purge:
 
 
 def is_needed_by_a_service(layout: Layout) -> bool:
-    """Return whether a service has something to erase that the log does not show, such as the copy of a reported text.
-
-    Raises CliError if a service's `manage.py purge` fails.
-    """
+    """Return whether a service has something to erase that the log does not show, such as a reported text. Raises CliError."""
     return any(follow(layout, service, ("purge", "needed", "--began", _now()))["is_needed"] for service in publishers())
 
 

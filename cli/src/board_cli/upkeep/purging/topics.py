@@ -1,7 +1,7 @@
-"""Cutting topics so that the bytes go: by Kafka's own requests, which every broker understands.
+"""Deletes old records from the brokers' disks for the purge, with standard Kafka requests only.
 
-A broker deletes whole segments only, and never the active one. So the partitions roll first: `segment.ms` is lowered for a
-moment, and a record is appended. Settings are written down before they are changed, and restored even after a kill.
+A broker deletes only whole segments, and never the active one. So the partitions are rolled first: `segment.ms` is lowered
+briefly, and a record is appended. Settings are saved to a journal before they change, and are restored even after a kill.
 """
 
 import json
@@ -26,7 +26,7 @@ from board_cli.upkeep.purging.cluster import Offsets
 TIMEOUT_SECONDS = 30
 # Short enough to wait for, and long enough that a purge that is killed meanwhile does not leave a segment for each record.
 SEGMENT_MS = 1000
-# For a setting to reach every broker.
+# The time that a changed setting needs to reach every broker.
 SPREAD_SECONDS = 1.0
 # Readers that are being served from a deleted segment have this long.
 DELETE_DELAY_MS = 1000
@@ -47,7 +47,7 @@ class Topics:
         self._admin = AdminClient(kafka_clients.for_producer(bootstrap_servers))
 
     def roll(self, topics: Collection[str]) -> dict[tuple[str, int], int]:
-        """Returns the log ends as they were: on every replica a segment now begins there or behind, at the mark at the latest."""
+        """Start a new segment on every replica, at or after the current end offsets, and return those offsets."""
         ends = {key: end for key, end in cluster.ends(self._bootstrap_servers, topics).items() if end}
         if ends:
             with self._set({topic for topic, _ in ends}, "segment.ms", SEGMENT_MS):
@@ -56,7 +56,7 @@ class Topics:
         return ends
 
     def append_again(self, records: Iterable[Message]) -> None:
-        """Copies, at the ends of their partitions."""
+        """Append a copy of each record to its partition."""
         fields = ("topic", "partition", "key", "value", "headers")
         self._append({name: getattr(record, name)() for name in fields} for record in records)
 
@@ -74,7 +74,7 @@ class Topics:
 
     @contextmanager
     def cut(self, offsets: Offsets) -> Iterator[None]:
-        """Delete the records before these offsets. Wait inside for the files: Apache Kafka finds them at its next check."""
+        """Delete the records before these offsets. The caller waits in the block until the brokers have removed the files."""
         with self._set({topic for topic, _ in offsets}, "file.delete.delay.ms", DELETE_DELAY_MS):
             time.sleep(SPREAD_SECONDS)
             wanted = [TopicPartition(*key, offset) for key, offset in offsets.items()]
@@ -83,14 +83,14 @@ class Topics:
             yield
 
     def deletion_seconds(self) -> float:
-        """How long the slowest broker may take from a cut to the removal of the files."""
+        """Return how long the slowest broker may take from a cut to the removal of the files."""
         intervals = []
         for node in self._admin.describe_cluster(request_timeout=TIMEOUT_SECONDS).result().nodes:
             intervals.append(self._check_interval_ms(node.id))
         return (max(intervals) + DELETE_DELAY_MS) / 1000 + SPREAD_SECONDS
 
     def _check_interval_ms(self, node_id: int) -> int:
-        """Kafka's default where a managed cluster does not tell it."""
+        """Return the broker's log.retention.check.interval.ms, or Kafka's default if a managed cluster hides it."""
         try:
             (found,) = self._describe([ConfigResource(ResourceType.BROKER, str(node_id))]).values()
         except KafkaException as error:
@@ -112,7 +112,7 @@ class Topics:
             self.restore_settings()
 
     def restore_settings(self) -> None:
-        """Also those that an earlier purge has changed."""
+        """Restore the settings in the journal, which may be from an earlier purge."""
         if self._journal.exists():
             try:
                 self._alter(json.loads(self._journal.read_text("utf-8")))
@@ -139,7 +139,7 @@ def _entry(name: str, value: str | None) -> ConfigEntry:
 
 
 def _mark() -> bytes:
-    """A CloudEvent of a type that every consumer skips."""
+    """Return a CloudEvent of a type that every consumer skips."""
     now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
     event = {"specversion": "1.0", "id": str(uuid.uuid4()), "source": "board/purge", "type": MARK_TYPE, "time": now}
     return json.dumps(event, separators=(",", ":")).encode()

@@ -47,7 +47,7 @@ def rewrite(url: str, directory: Path, terminal: Terminal, password_file: str = 
             failures.append(
                 f"Valkey at {address} may still have deleted text: {_explain(error, is_replica=server != servers[0])}"
             )
-    # What a killed rewrite has left, and what somebody's SAVE has written; Valkey loads neither.
+    # These are left by a killed rewrite or a manual SAVE, and Valkey loads neither.
     for path in [*directory.glob("temp-*"), *directory.glob("*.rdb")]:
         with suppress(FileNotFoundError):
             if path.stat().st_mtime < began:
@@ -100,7 +100,7 @@ def _rewrite_one(client: Redis, terminal: Terminal) -> float:
 
 
 def _takes_snapshots(client: Redis) -> bool | None:
-    """None if the server does not tell."""
+    """Return whether the server is configured to save snapshots, or None if it refuses CONFIG GET."""
     try:
         found: Any = client.config_get("save")
     except ResponseError:
@@ -120,7 +120,7 @@ def _replace(client: Redis, terminal: Terminal, command: Callable[[], object], s
 
 
 def _start(command: Callable[[], object]) -> bool:
-    """False while a rewrite runs: that one may have begun before the last deletion."""
+    """Start a rewrite. Return False if one is running already, because it may have begun before the last deletion."""
     try:
         command()
     except ResponseError as error:

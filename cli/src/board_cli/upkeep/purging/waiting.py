@@ -1,4 +1,4 @@
-"""Waiting in a purge: with a progress bar, and for as long as something moves."""
+"""Waits for a step of the purge, with a progress bar. It times out only if the step stops making progress."""
 
 import time
 from collections.abc import Callable
@@ -8,12 +8,12 @@ from board_cli.terminal import Terminal
 from board_cli.waiting import attempts
 
 POLL_SECONDS = 0.25
-# How much is left, and in words why that is a problem when it stays so.
+# The amount of remaining work, and the error message for the case that it stops shrinking.
 Left = tuple[float, str]
 
 
 def wait_for(terminal: Terminal, title: str, left: Callable[[], Left], stall_seconds: float) -> None:
-    """Wait until nothing is left. Raises CliError if what is left has not become less for `stall_seconds`."""
+    """Poll `left` until no work remains. Raises CliError if the amount does not shrink for `stall_seconds`."""
     total = least = left()[0]
     with terminal.progress() as progress:
         bar = progress.add_task(title, total=total)

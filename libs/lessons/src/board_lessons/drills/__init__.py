@@ -1,7 +1,6 @@
-"""All drills, by their names. The words of each are in the module of what it is about."""
+"""The definitions of all drills by name, collected from one module per subject."""
 
 from board_lessons.drills import brokers, groups, growing, moves, queues, topics, transactions, writes
 
-DRILLS = {
-    one.name: one for module in (topics, groups, brokers, writes, transactions, queues, growing, moves) for one in module.DRILLS
-}
+_MODULES = (topics, groups, brokers, writes, transactions, queues, growing, moves)
+DRILLS = {drill.name: drill for module in _MODULES for drill in module.DRILLS}

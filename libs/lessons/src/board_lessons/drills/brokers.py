@@ -1,4 +1,4 @@
-"""Brokers that form one cluster: leaders, replicas and the controller."""
+"""Korean and English texts of the drills (experiments) about a cluster's leaders, replicas and controller."""
 
 from board_lessons.drill import Drill
 from board_lessons.drills.topics import CREATE, ENDS, PRODUCE, SIX

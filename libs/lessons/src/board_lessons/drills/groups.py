@@ -1,4 +1,4 @@
-"""Consumer groups: what each has read, and who reads which partition."""
+"""Korean and English texts of the drills (experiments) about consumer groups, their offsets and their assignments."""
 
 from board_lessons.drill import Drill
 from board_lessons.drills.topics import CONSUME, CREATE, PRODUCE

@@ -1,4 +1,4 @@
-"""A cluster that grows: a new broker, and the reassignment that gives it replicas."""
+"""Korean and English texts of the drills (experiments) about adding a broker and reassigning replicas to it."""
 
 from board_lessons.drill import Drill
 from board_lessons.text import Text

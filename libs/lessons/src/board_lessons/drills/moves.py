@@ -1,4 +1,4 @@
-"""The brokers become Apache Kafka, and come back."""
+"""Korean and English texts of the drills (experiments) about migrating the brokers to Apache Kafka and back."""
 
 from board_lessons.drill import Drill
 from board_lessons.text import PROGRAM, Text

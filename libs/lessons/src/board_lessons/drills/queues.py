@@ -1,4 +1,4 @@
-"""Share groups: what becomes of a task whose worker dies."""
+"""Korean and English texts of the drills (experiments) about share groups, and a task whose worker dies."""
 
 from board_lessons.drill import TASKS, Drill
 from board_lessons.text import Text

@@ -1,4 +1,4 @@
-"""Topics, partitions and offsets: where an event is stored, and in which order."""
+"""Korean and English texts of the drills (experiments) about topics, partitions, offsets and the order of records."""
 
 from board_lessons.drill import Drill
 from board_lessons.text import Text

@@ -1,4 +1,4 @@
-"""Transactions: what readers see of one that is never committed."""
+"""Korean and English texts of the drills (experiments) about what consumers see of an uncommitted transaction."""
 
 from board_lessons.drill import ORDERS, Drill
 from board_lessons.text import Text

@@ -1,4 +1,4 @@
-"""What a write waits for: acks, the ISR and its minimum."""
+"""Korean and English texts of the drills (experiments) about acks, the ISR and min.insync.replicas."""
 
 from board_lessons.drill import STRICT, Drill
 from board_lessons.drills.brokers import LEADER
