@@ -37,8 +37,8 @@ from tinykraft.replication.follower_session import FollowerSession
 from tinykraft.replication.leader_state import PartitionLeader
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import Partition
-from tinykraft.server.connection_quotas import ConnectionQuotas
 from tinykraft.server.handlers import metadata
+from tinykraft.server.quotas.connection_quotas import ConnectionQuotas
 from tinykraft.storage.replacing import TEMPORARY
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.broker_registration import BrokerRegistrationRequest

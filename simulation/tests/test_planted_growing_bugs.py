@@ -89,7 +89,7 @@ def consumers_are_sent_outside_the_isr(patch: pytest.MonkeyPatch) -> None:
     def any_replica(leader: Any, *arguments: Any) -> int:
         return preferred_read_replica(replace(leader, image=replace(leader.image, isr=leader.image.replicas)), *arguments)
 
-    patch.setattr("tinykraft.server.fetch_readers.preferred_read_replica", any_replica)
+    patch.setattr("tinykraft.server.fetching.fetch_readers.preferred_read_replica", any_replica)
 
 
 # Voters.

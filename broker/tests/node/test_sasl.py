@@ -17,10 +17,10 @@ from tinykraft.log.log_manager import LogManager
 from tinykraft.network.simulated import SimulatedNetwork
 from tinykraft.node.broker import Broker
 from tinykraft.node.identity import format_directory
-from tinykraft.server.authentication import LOGIN_MS
-from tinykraft.server.connection import Connection
-from tinykraft.server.connection_quotas import NEWCOMERS_MAX
-from tinykraft.server.frames import STRANGER_BYTES
+from tinykraft.server.connections.authentication import LOGIN_MS
+from tinykraft.server.connections.connection import Connection
+from tinykraft.server.connections.frames import STRANGER_BYTES
+from tinykraft.server.quotas.connection_quotas import NEWCOMERS_MAX
 from tinykraft_wire.client.exchange import LoginFailed, Outcome
 from tinykraft_wire.client.login import PlainLogin, SaslLogin, ScramLogin
 from tinykraft_wire.protocol.errors import ErrorCode

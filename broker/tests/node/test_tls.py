@@ -10,10 +10,10 @@ from tinykraft.client import ClientConnection, LinkSecurity
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.sources import SHIPPED
 from tinykraft.network.tls import NO_TLS, Side, TlsLayer
-from tinykraft.server.authentication import LOGIN_MS
-from tinykraft.server.certificates import CHECK_MS, tls_settings
-from tinykraft.server.connection_quotas import NEWCOMERS_MAX, SECURED_NEWCOMER_MS
-from tinykraft.server.tls_listener import BACKOFF_MS
+from tinykraft.server.connections.authentication import LOGIN_MS
+from tinykraft.server.connections.tls_listener import BACKOFF_MS
+from tinykraft.server.quotas.connection_quotas import NEWCOMERS_MAX, SECURED_NEWCOMER_MS
+from tinykraft.server.security.certificates import CHECK_MS, tls_settings
 from tinykraft.testing.certificates import Certificate, CertificateAuthority
 from tinykraft_wire.client.exchange import RequestFailed
 from tinykraft_wire.protocol.errors import ErrorCode

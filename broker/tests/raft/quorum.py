@@ -19,7 +19,7 @@ from tinykraft.node.metadata_log import MetadataLogConfig
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.raft.election_store import ElectionStore
 from tinykraft.raft.settings import QuorumSettings
-from tinykraft.server.acceptor import Acceptor
+from tinykraft.server.connections.acceptor import Acceptor
 from tinykraft.storage.simulated import CrashMode, SimulatedStorage
 from tinykraft_wire.protocol.errors import ErrorCode
 

@@ -28,7 +28,7 @@ from tinykraft.replication.fetcher import FetchLimits, ReplicaFetcher
 from tinykraft.replication.log_ends import log_ends
 from tinykraft.replication.manager import ReplicaManager
 from tinykraft.replication.partition import Partition
-from tinykraft.server.fetch_sessions import FetchSessions
+from tinykraft.server.fetching.fetch_sessions import FetchSessions
 from tinykraft.server.handlers import fetch as fetch_handler
 from tinykraft.server.services import DEFERRED, BrokerServices, RequestContext
 from tinykraft.storage.simulated import CrashMode, SimulatedStorage

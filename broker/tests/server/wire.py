@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from tinykraft.server.api_table import BROKER, BY_KEY, CONTROLLER
-from tinykraft.server.connection import Connection
+from tinykraft.server.connections.connection import Connection
 from tinykraft_wire.protocol import codec
 from tinykraft_wire.protocol.headers import RequestHeader, encode_request_header, response_header_size
 from tinykraft_wire.protocol.message import Request, Response

@@ -43,8 +43,8 @@ from tinykraft.node.voters import check_kraft_version, check_may_found, static_v
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.raft.election_store import ElectionStateError, ElectionStore
 from tinykraft.replication.local_partitions import dynamic_broker_settings
-from tinykraft.server.acceptor import Acceptor
 from tinykraft.server.api_table import BROKER, CONTROLLER
+from tinykraft.server.connections.acceptor import Acceptor
 from tinykraft.server.services import BrokerServices, Intercept, NodeServices
 from tinykraft.storage.port import Storage
 

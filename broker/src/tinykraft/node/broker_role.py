@@ -32,11 +32,11 @@ from tinykraft.peers import Peers
 from tinykraft.replication.fetcher import FetchLimits, ReplicaFetcher
 from tinykraft.replication.log_ends import has_lost_a_leader, log_ends
 from tinykraft.replication.manager import ReplicaManager
-from tinykraft.server.fetch_sessions import FetchSessions
+from tinykraft.server.fetching.fetch_sessions import FetchSessions
 from tinykraft.server.local import run_locally
-from tinykraft.server.producer_ids import ProducerIds
+from tinykraft.server.producing.producer_ids import ProducerIds
+from tinykraft.server.producing.verifier import Verifier
 from tinykraft.server.services import BrokerServices, NodeServices
-from tinykraft.server.verifier import Verifier
 from tinykraft.transaction.coordinator import TransactionCoordinator
 from tinykraft.transaction.ports import Node
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import PurePath
 from typing import Any
 
-from tinykraft.server.connection import Connection
+from tinykraft.server.connections.connection import Connection
 from tinykraft.server.metrics_listener import MetricsConnection
 
 log = logging.getLogger("tinykraft.node")

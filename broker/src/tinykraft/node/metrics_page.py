@@ -17,7 +17,7 @@ from tinykraft.node import process
 from tinykraft.node.broker import Broker
 from tinykraft.raft.roles import Role
 from tinykraft.replication.manager import ReplicaManager
-from tinykraft.server.acceptor import Acceptor
+from tinykraft.server.connections.acceptor import Acceptor
 from tinykraft.storage.port import Lane, Storage
 from tinykraft.storage.real import descriptor_limit
 from tinykraft.transaction.coordinator import TransactionCoordinator

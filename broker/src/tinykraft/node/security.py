@@ -17,8 +17,8 @@ from tinykraft.metadata.publisher import MetadataPublisher
 from tinykraft.storage.port import Storage
 
 if TYPE_CHECKING:
-    from tinykraft.server.authentication import SaslListener
-    from tinykraft.server.tls_listener import TlsListener
+    from tinykraft.server.connections.authentication import SaslListener
+    from tinykraft.server.connections.tls_listener import TlsListener
 
 
 class NodeSecurity:
@@ -63,7 +63,7 @@ def _authorizer(config: BrokerConfig, clock: Clock, metadata: MetadataPublisher)
 def _tls_listeners(config: BrokerConfig, slices: Slices, storage: Storage) -> "dict[str, TlsListener]":
     if not config.tls_listener_names:
         return {}
-    from tinykraft.server.tls_listener import TlsListener  # noqa: PLC0415 - loaded only when needed
+    from tinykraft.server.connections.tls_listener import TlsListener  # noqa: PLC0415 - loaded only when needed
 
     return {name: TlsListener(name, config, slices, storage) for name in config.tls_listener_names}
 
@@ -74,7 +74,7 @@ def _sasl_listeners(
     if not config.sasl_listener_names:
         return {}
     from tinykraft.sasl.listeners import offers_of  # noqa: PLC0415 - loaded only when needed
-    from tinykraft.server.authentication import SaslListener  # noqa: PLC0415
+    from tinykraft.server.connections.authentication import SaslListener  # noqa: PLC0415
 
     names = filter(config.listens_on, config.sasl_listener_names)
     return {name: SaslListener(name, offers_of(config, name, clock, randomness, image)) for name in names}

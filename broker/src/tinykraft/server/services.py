@@ -24,16 +24,16 @@ from tinykraft.peers import Peers
 from tinykraft.principal import ANONYMOUS, Caller, Principal
 from tinykraft.raft.driver import RaftDriver
 from tinykraft.replication.manager import ReplicaManager
-from tinykraft.server.fetch_sessions import FetchSessions
-from tinykraft.server.lately_fenced import LatelyFenced
+from tinykraft.server.fetching.fetch_sessions import FetchSessions
 from tinykraft.server.missing import MissingFeatures
-from tinykraft.server.producer_ids import ProducerIds
-from tinykraft.server.refusals import Refusals
-from tinykraft.server.verifier import Verifier
+from tinykraft.server.producing.lately_fenced import LatelyFenced
+from tinykraft.server.producing.producer_ids import ProducerIds
+from tinykraft.server.producing.refusals import Refusals
+from tinykraft.server.producing.verifier import Verifier
 from tinykraft.transaction.coordinator import TransactionCoordinator
 
 if TYPE_CHECKING:
-    from tinykraft.server.client_quotas import ClientQuotas
+    from tinykraft.server.quotas.client_quotas import ClientQuotas
     from tinykraft.share.manager import SharePartitionManager
     from tinykraft.share.persister import StatePersister
 
@@ -173,7 +173,7 @@ class BrokerServices(NodeServices):
 
     @cached_property
     def quotas(self) -> "ClientQuotas":
-        from tinykraft.server.client_quotas import ClientQuotas  # noqa: PLC0415 - most clusters have none
+        from tinykraft.server.quotas.client_quotas import ClientQuotas  # noqa: PLC0415 - most clusters have none
 
         return ClientQuotas(self.config, self.clock)
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from tinykraft.group.share.heartbeat import JOIN_WAIT_MS, WAITING_INTERVAL_MS
-from tinykraft.server import share_admin
+from tinykraft.server.handler_support import share_admin
 from tinykraft.share.ports import SharePartitionKey
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages import alter_share_group_offsets as alter

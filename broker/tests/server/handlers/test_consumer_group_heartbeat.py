@@ -6,8 +6,8 @@ from unittest.mock import Mock
 import pytest
 from tinykraft.authorizer.port import Authorizer
 from tinykraft.clock.slices import finish
+from tinykraft.server.handler_support.subscriptions import SUBSCRIBED_TOPICS_MAX
 from tinykraft.server.handlers import consumer_group_describe
-from tinykraft.server.subscriptions import SUBSCRIBED_TOPICS_MAX
 from tinykraft_wire.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from tinykraft_wire.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
 from tinykraft_wire.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest

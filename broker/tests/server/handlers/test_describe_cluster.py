@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 from tinykraft.metadata.image import ControllerImage, EndpointImage
-from tinykraft.server.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED
+from tinykraft.server.security.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_cluster import DescribeClusterRequest
 

@@ -1,7 +1,7 @@
 """DescribeGroups over its versions."""
 
 import pytest
-from tinykraft.server.authorized_operations import GROUP_OPERATIONS, NOT_ASKED
+from tinykraft.server.security.authorized_operations import GROUP_OPERATIONS, NOT_ASKED
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_groups import DescribeGroupsRequest
 

@@ -1,7 +1,7 @@
 """DescribeTopicPartitions: page by page."""
 
 import pytest
-from tinykraft.server.authorized_operations import TOPIC_OPERATIONS
+from tinykraft.server.security.authorized_operations import TOPIC_OPERATIONS
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.describe_topic_partitions import Cursor, DescribeTopicPartitionsRequest, TopicRequest
 

@@ -4,7 +4,7 @@ import uuid
 from typing import Any
 
 import pytest
-from tinykraft.server.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
+from tinykraft.server.security.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest
 from tinykraft_wire.protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest

@@ -1,7 +1,8 @@
 """ShareAcknowledge: when it is answered, and what happens while it is being stored. The conformance tests have its refusals."""
 
 import pytest
-from tinykraft.server import share_requests, transfer
+from tinykraft.server.connections import transfer
+from tinykraft.server.handler_support import share_requests
 from tinykraft.share.ports import IN_FLIGHT_MAX
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.share_acknowledge import FINAL_EPOCH, AcknowledgePartition, ShareAcknowledgeRequest

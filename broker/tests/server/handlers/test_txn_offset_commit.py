@@ -6,7 +6,7 @@ import pytest
 from tinykraft.coordinator.runtime import partition_of
 from tinykraft.log.transactions import TxnMarker
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
-from tinykraft.server.verifier import Verdict
+from tinykraft.server.producing.verifier import Verdict
 from tinykraft_wire.protocol.errors import ErrorCode
 from tinykraft_wire.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from tinykraft_wire.protocol.messages.txn_offset_commit import (

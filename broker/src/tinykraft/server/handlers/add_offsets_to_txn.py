@@ -11,8 +11,8 @@ from tinykraft_wire.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnR
 from tinykraft.authorizer.port import READ_GROUP
 from tinykraft.coordinator.runtime import partition_of
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
+from tinykraft.server.handler_support.transactional import known_error, submit
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
-from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
 from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import VERSION_0, Producer

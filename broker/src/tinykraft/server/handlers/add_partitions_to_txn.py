@@ -20,8 +20,8 @@ from tinykraft_wire.protocol.messages.add_partitions_to_txn import (
 from tinykraft.authorizer.port import CLUSTER_ACTION, WRITE_TOPIC, WRITE_TRANSACTION
 from tinykraft.clock.slices import Steps, finish
 from tinykraft.metadata.topic_names import INTERNAL
+from tinykraft.server.handler_support.transactional import known_error, submit
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
-from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
 from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import VERSION_0, VERSION_2, Producer, TopicPartition

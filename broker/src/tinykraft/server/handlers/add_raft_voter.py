@@ -2,7 +2,7 @@
 
 from tinykraft_wire.protocol.messages.add_raft_voter import AddRaftVoterRequest
 
-from tinykraft.server.in_parts import forward
+from tinykraft.server.handler_support.in_parts import forward
 from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 

@@ -7,7 +7,7 @@ from tinykraft_wire.protocol.messages.alter_client_quotas import AlterClientQuot
 
 from tinykraft.controller.quotas import WITHOUT_EFFECT, refuse_alter
 from tinykraft.metadata.quotas import entity_of
-from tinykraft.server.in_parts import Lists, submit_in_parts
+from tinykraft.server.handler_support.in_parts import Lists, submit_in_parts
 from tinykraft.server.missing import QUOTAS
 from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 

@@ -2,9 +2,9 @@
 
 from tinykraft_wire.protocol.messages.alter_configs import AlterConfigsRequest
 
-from tinykraft.server.in_parts import Lists, submit_in_parts
+from tinykraft.server.handler_support.in_parts import Lists, submit_in_parts
+from tinykraft.server.handler_support.store_changes import refuse_bad_stores
 from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
-from tinykraft.server.store_changes import refuse_bad_stores
 
 
 def handle(request: AlterConfigsRequest, context: RequestContext, broker: NodeServices) -> Deferred:

@@ -7,7 +7,7 @@ from tinykraft_wire.protocol.messages.alter_partition_reassignments import (
 )
 
 from tinykraft.controller.reassignments import refuse_alter
-from tinykraft.server.in_parts import forward
+from tinykraft.server.handler_support.in_parts import forward
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 

@@ -15,8 +15,8 @@ from tinykraft.authorizer.port import READ_TOPIC
 from tinykraft.controller.risk_log import warn
 from tinykraft.controller.risks import of_share_offset_reset
 from tinykraft.group.share.states import NO_START, Codes, Partition
+from tinykraft.server.handler_support.share_admin import NO_SUCH_PARTITION, check_request, find_topic, shares_of
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
-from tinykraft.server.share_admin import NO_SUCH_PARTITION, check_request, find_topic, shares_of
 
 
 def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Reply:

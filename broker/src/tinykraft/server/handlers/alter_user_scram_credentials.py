@@ -7,7 +7,7 @@ from tinykraft_wire.protocol.messages.alter_user_scram_credentials import (
 )
 
 from tinykraft.controller.scram import refuse_alter
-from tinykraft.server.in_parts import forward
+from tinykraft.server.handler_support.in_parts import forward
 from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 

@@ -17,8 +17,8 @@ from tinykraft.authorizer.port import DESCRIBE_GROUP
 from tinykraft.clock.slices import Steps
 from tinykraft.group.consumer.describe import described
 from tinykraft.metadata.features import why_no_consumer_groups
+from tinykraft.server.handler_support.subscriptions import check_described
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
-from tinykraft.server.subscriptions import check_described
 
 
 def handle(request: ConsumerGroupDescribeRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:

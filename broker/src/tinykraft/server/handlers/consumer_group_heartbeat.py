@@ -12,8 +12,8 @@ from tinykraft.authorizer.port import DESCRIBE_TOPIC
 from tinykraft.group.consumer.heartbeat import check_heartbeat, heartbeat_error
 from tinykraft.group.membership import Client
 from tinykraft.metadata.features import why_no_consumer_groups
+from tinykraft.server.handler_support.subscriptions import check_subscribed
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
-from tinykraft.server.subscriptions import check_subscribed
 
 
 def handle(

@@ -5,7 +5,7 @@ from tinykraft_wire.protocol.messages.create_delegation_token import CreateDeleg
 
 from tinykraft.authorizer.port import CREATE_TOKENS
 from tinykraft.principal import Principal
-from tinykraft.server.delegation_tokens import error_timestamp, refusal
+from tinykraft.server.handler_support.delegation_tokens import error_timestamp, refusal
 from tinykraft.server.services import NodeServices, RequestContext
 
 

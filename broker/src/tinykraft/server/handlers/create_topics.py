@@ -3,7 +3,7 @@
 from tinykraft_wire.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
 from tinykraft.controller.topics import PARTITIONS_PER_REQUEST_MAX
-from tinykraft.server.in_parts import Lists, forward, submit_in_parts
+from tinykraft.server.handler_support.in_parts import Lists, forward, submit_in_parts
 from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 

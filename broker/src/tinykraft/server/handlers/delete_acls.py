@@ -8,7 +8,7 @@ from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
 from tinykraft_wire.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse
 
 from tinykraft.controller.acls import exact_name, filter_of, refuse_delete
-from tinykraft.server.in_parts import Lists, submit_in_order
+from tinykraft.server.handler_support.in_parts import Lists, submit_in_order
 from tinykraft.server.missing import ACLS
 from tinykraft.server.services import DEFERRED, NodeServices, Reply, RequestContext
 

@@ -18,7 +18,7 @@ from tinykraft.clock.slices import Steps, finish
 from tinykraft.log.log_config import deletes
 from tinykraft.metadata.topic_names import INTERNAL
 from tinykraft.replication.partition import Partition
-from tinykraft.server import risk_log
+from tinykraft.server.handler_support import risk_log
 from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, PARTITIONS_PER_STEP, BrokerServices, Reply, RequestContext
 
 HIGH_WATERMARK = -1

@@ -10,8 +10,8 @@ from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.authorizer.port import READ_TOPIC
 from tinykraft.group.share.states import Codes
+from tinykraft.server.handler_support.share_admin import check_request, find_topic, shares_of
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
-from tinykraft.server.share_admin import check_request, find_topic, shares_of
 
 
 def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContext, broker: BrokerServices) -> Reply:

@@ -5,7 +5,7 @@ from collections.abc import Hashable
 from tinykraft_wire.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 
 from tinykraft.metadata.image import TopicImage
-from tinykraft.server.in_parts import Lists, submit_in_parts
+from tinykraft.server.handler_support.in_parts import Lists, submit_in_parts
 from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 

@@ -12,7 +12,7 @@ from tinykraft_wire.protocol.messages.describe_cluster import (
 )
 
 from tinykraft.authorizer.port import ALTER_CLUSTER
-from tinykraft.server.authorized_operations import cluster_operations
+from tinykraft.server.security.authorized_operations import cluster_operations
 from tinykraft.server.services import NodeServices, RequestContext
 
 BROKERS, CONTROLLERS = 1, 2

@@ -5,7 +5,7 @@ from tinykraft_wire.protocol.messages.describe_delegation_token import (
     DescribeDelegationTokenResponse,
 )
 
-from tinykraft.server.delegation_tokens import refusal
+from tinykraft.server.handler_support.delegation_tokens import refusal
 from tinykraft.server.services import NodeServices, RequestContext
 
 

@@ -28,9 +28,9 @@ from tinykraft.authorizer.port import DESCRIBE_GROUP, DESCRIBE_TOPIC
 from tinykraft.clock.slices import Steps
 from tinykraft.group.share.group import ShareGroup
 from tinykraft.metadata.topic_names import SHARE_GROUP_STATE
+from tinykraft.server.handler_support.share_admin import check_request, find_topic, shares_of
 from tinykraft.server.handlers.list_offsets import CONSUMER, LATEST
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
-from tinykraft.server.share_admin import check_request, find_topic, shares_of
 from tinykraft.share.ports import UNSET, Outcomes, TopicPartition
 
 PartitionResponse = DescribeShareGroupOffsetsResponsePartition

@@ -10,8 +10,8 @@ from tinykraft_wire.protocol.messages.describe_transactions import (
 
 from tinykraft.authorizer.port import DESCRIBE_TOPIC, DESCRIBE_TRANSACTION
 from tinykraft.clock.slices import Steps
+from tinykraft.server.handler_support.transactional import when_all_committed
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
-from tinykraft.server.transactional import when_all_committed
 from tinykraft.transaction.metadata import STATE_NAMES, by_topic
 from tinykraft.transaction.shard import TransactionShard
 

@@ -4,7 +4,7 @@ from tinykraft_wire.protocol.errors import KafkaError
 from tinykraft_wire.protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
 
 from tinykraft.controller.leaders import refuse_elections
-from tinykraft.server.in_parts import forward
+from tinykraft.server.handler_support.in_parts import forward
 from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 

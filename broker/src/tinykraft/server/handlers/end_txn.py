@@ -4,8 +4,8 @@ from functools import partial
 
 from tinykraft_wire.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 
+from tinykraft.server.handler_support.transactional import known_error, submit
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
-from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
 from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import Producer

@@ -2,7 +2,7 @@
 
 from tinykraft_wire.protocol.messages.expire_delegation_token import ExpireDelegationTokenRequest, ExpireDelegationTokenResponse
 
-from tinykraft.server.delegation_tokens import error_timestamp, refusal
+from tinykraft.server.handler_support.delegation_tokens import error_timestamp, refusal
 from tinykraft.server.services import NodeServices, RequestContext
 
 

@@ -32,7 +32,7 @@ from tinykraft.clock.port import Timer
 from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE
 from tinykraft.replication.follower_session import PartitionKey
 from tinykraft.replication.partition import DEBUGGING_REPLICA_ID, DivergingEpoch
-from tinykraft.server.fetch_readers import (
+from tinykraft.server.fetching.fetch_readers import (
     ConsumerReader,
     DebuggingReader,
     FollowerReader,
@@ -42,11 +42,11 @@ from tinykraft.server.fetch_readers import (
     Redirect,
     ThrottledReader,
 )
-from tinykraft.server.fetch_sessions import NO_SESSION, UNTOLD, FetchContext, Wanted
+from tinykraft.server.fetching.fetch_sessions import NO_SESSION, UNTOLD, FetchContext, Wanted
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 if TYPE_CHECKING:
-    from tinykraft.server.client_quotas import Quota
+    from tinykraft.server.quotas.client_quotas import Quota
 
 MAX_WAIT_MS = 5 * 60_000
 # The length of a response has 31 bits, and the last batch may exceed the requested size.

@@ -10,8 +10,8 @@ from tinykraft_wire.protocol.messages.init_producer_id import InitProducerIdRequ
 
 from tinykraft.authorizer.port import IDEMPOTENT_WRITE, WRITE_TOPIC, WRITE_TRANSACTION
 from tinykraft.metadata.features import why_no_transactions
+from tinykraft.server.handler_support.transactional import known_error, submit
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
-from tinykraft.server.transactional import known_error, submit
 from tinykraft.transaction import decisions
 from tinykraft.transaction.decisions import ResponseData
 from tinykraft.transaction.metadata import NO_PRODUCER, Producer

@@ -11,7 +11,7 @@ from tinykraft_wire.protocol.messages.list_partition_reassignments import (
 )
 
 from tinykraft.controller.reassignments import moving, refuse_list
-from tinykraft.server.in_parts import NO_CONTROLLER
+from tinykraft.server.handler_support.in_parts import NO_CONTROLLER
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 # The client gets this node's answer after the first time. The forwarded request has a longer timeout, because its expiry closes

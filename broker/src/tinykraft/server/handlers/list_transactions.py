@@ -9,8 +9,8 @@ from tinykraft.authorizer.port import DESCRIBE_TRANSACTION
 from tinykraft.clock.slices import Steps
 from tinykraft.patterns.matcher import Pattern
 from tinykraft.patterns.syntax import PatternError
+from tinykraft.server.handler_support.transactional import when_all_committed
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
-from tinykraft.server.transactional import when_all_committed
 from tinykraft.transaction.metadata import STATE_NAMES, TransactionMetadata
 from tinykraft.transaction.shard import TransactionShard
 

@@ -25,7 +25,7 @@ from tinykraft.clock.slices import Steps
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.features import why_no_share_groups, why_no_transactions
 from tinykraft.metadata.image import NO_LEADER, PartitionImage, TopicImage
-from tinykraft.server.authorized_operations import NOT_ASKED, cluster_operations
+from tinykraft.server.security.authorized_operations import NOT_ASKED, cluster_operations
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 log = logging.getLogger("tinykraft.server")

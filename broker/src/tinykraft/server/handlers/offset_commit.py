@@ -15,7 +15,7 @@ from tinykraft_wire.protocol.messages.offset_commit import (
 
 from tinykraft.authorizer.port import READ_TOPIC
 from tinykraft.group.offsets import commit_error
-from tinykraft.server import risk_log
+from tinykraft.server.handler_support import risk_log
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
 
 TOPIC_IDS_SINCE = 10

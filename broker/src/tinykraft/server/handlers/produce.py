@@ -33,7 +33,7 @@ from tinykraft.log.validation import RecordValidationError, ValidationRules, che
 from tinykraft.metadata import topic_names
 from tinykraft.metadata.quotas import PRODUCER_BYTE_RATE
 from tinykraft.replication.partition import ALL_REPLICAS, Partition
-from tinykraft.server.admission import Admission, Admissions, admit, has_transactional_batch
+from tinykraft.server.producing.admission import Admission, Admissions, admit, has_transactional_batch
 from tinykraft.server.services import (
     DEFERRED,
     NO_RESPONSE,

@@ -9,8 +9,8 @@ from tinykraft_wire.protocol.messages.share_acknowledge import (
 )
 from tinykraft_wire.protocol.types import UUID
 
+from tinykraft.server.handler_support.share_requests import Outcomes, ShareRequest
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
-from tinykraft.server.share_requests import Outcomes, ShareRequest
 
 
 def handle(

@@ -21,9 +21,9 @@ from tinykraft_wire.protocol.types import UUID
 
 from tinykraft.clock.port import Timer
 from tinykraft.metadata.quotas import CONSUMER_BYTE_RATE
+from tinykraft.server.handler_support.share_requests import Outcomes, ShareRequest
 from tinykraft.server.handlers.fetch import FILLED_PER_TURN, MAX_WAIT_MS, RESPONSE_BYTES_MAX
 from tinykraft.server.services import DEFERRED, PARTITIONS_AT_ONCE, BrokerServices, Deferred, RequestContext
-from tinykraft.server.share_requests import Outcomes, ShareRequest
 from tinykraft.share.leader import ShareLeader
 from tinykraft.share.partition import Demand
 from tinykraft.share.ports import SharePartitionKey

@@ -15,9 +15,9 @@ from tinykraft.authorizer.port import DESCRIBE_GROUP
 from tinykraft.clock.slices import Steps
 from tinykraft.group.share.group import ShareMember
 from tinykraft.metadata.image import MetadataImage
+from tinykraft.server.handler_support.share_admin import check_request, shares_of
+from tinykraft.server.handler_support.subscriptions import check_described
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
-from tinykraft.server.share_admin import check_request, shares_of
-from tinykraft.server.subscriptions import check_described
 
 
 def handle(request: ShareGroupDescribeRequest, context: RequestContext, broker: BrokerServices) -> Steps[Reply]:

@@ -6,8 +6,8 @@ from tinykraft_wire.protocol.messages.share_group_heartbeat import ShareGroupHea
 from tinykraft.group.membership import Client
 from tinykraft.group.share.heartbeat import Heartbeat, check_heartbeat, heartbeat_error
 from tinykraft.metadata.features import why_no_share_groups
+from tinykraft.server.handler_support.subscriptions import check_subscribed
 from tinykraft.server.services import DEFERRED, BrokerServices, Reply, RequestContext
-from tinykraft.server.subscriptions import check_subscribed
 
 
 def handle(request: ShareGroupHeartbeatRequest, context: RequestContext, broker: BrokerServices) -> Reply:

@@ -26,8 +26,8 @@ from tinykraft.group.offsets import commit_error
 from tinykraft.metadata.topic_names import CONSUMER_OFFSETS
 from tinykraft.replication.partition import Partition
 from tinykraft.server.handlers.offset_commit import merge, take_unknown
+from tinykraft.server.producing.verifier import Verdicts
 from tinykraft.server.services import DEFERRED, BrokerServices, Deferred, RequestContext
-from tinykraft.server.verifier import Verdicts
 
 ADDS_PARTITION_SINCE = 5
 # Errors that older clients do not know: from which version on they are sent, and what stands for them before.

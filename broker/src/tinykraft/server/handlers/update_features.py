@@ -2,7 +2,7 @@
 
 from tinykraft_wire.protocol.messages.update_features import UpdateFeaturesRequest
 
-from tinykraft.server.in_parts import forward
+from tinykraft.server.handler_support.in_parts import forward
 from tinykraft.server.services import DEFERRED, Deferred, NodeServices, RequestContext
 
 

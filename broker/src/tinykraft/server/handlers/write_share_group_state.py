@@ -3,8 +3,8 @@
 from tinykraft_wire.protocol.messages.write_share_group_state import WriteShareGroupStateRequest
 
 from tinykraft.clock.slices import Steps
+from tinykraft.server.handler_support.share_state import ask_coordinator, refuse
 from tinykraft.server.services import BrokerServices, Reply, RequestContext
-from tinykraft.server.share_state import ask_coordinator, refuse
 
 __all__ = ["handle", "refuse"]
 

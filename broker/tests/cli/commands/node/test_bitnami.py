@@ -11,7 +11,7 @@ from tinykraft.clock.randomness import Randomness
 from tinykraft.config import BrokerConfig, ConfigError
 from tinykraft.config.sources import foreign
 from tinykraft.sasl.listeners import enabled_mechanisms, login_of
-from tinykraft.server.certificates import tls_settings
+from tinykraft.server.security.certificates import tls_settings
 from tinykraft.testing import BrokerProcess
 from tinykraft.testing.certificates import CertificateAuthority
 from tinykraft_wire.client.blocking import BlockingConnection

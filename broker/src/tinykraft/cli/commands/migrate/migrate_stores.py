@@ -10,7 +10,7 @@ from tinykraft_wire.tls.failures import TlsConfigError
 from tinykraft_wire.tls.stores import KEY, KEY_STORE, TRUST_STORE, TRUSTED, pem_of, read_file
 
 from tinykraft.config import BrokerConfig
-from tinykraft.server.certificates import tls_settings
+from tinykraft.server.security.certificates import tls_settings
 
 
 class _Unreadable(Exception):

@@ -1,0 +1,141 @@
+"""All connections of a node: what they share, and the sweep that closes idle and stalled ones.
+
+`connection_quotas` limits their number. Connections from other nodes may be idle: closing one would look like the death of
+this node.
+"""
+
+import asyncio
+import logging
+from collections.abc import Mapping
+from functools import partial
+from typing import TYPE_CHECKING
+
+from tinykraft.clock.port import Clock
+from tinykraft.config import BrokerConfig
+from tinykraft.metrics import RequestMetrics
+from tinykraft.network.port import Listener, Network
+from tinykraft.server.api_table import BROKER, CONTROLLER
+from tinykraft.server.connections.connection import FRAME_MS, WRITE_STALL_MS, Connection
+from tinykraft.server.quotas.connection_quotas import ConnectionQuotas
+from tinykraft.server.quotas.request_budget import Budget
+from tinykraft.server.services import NodeServices
+
+if TYPE_CHECKING:
+    from tinykraft.server.connections.authentication import SaslListener
+    from tinykraft.server.connections.tls_listener import TlsListener
+
+log = logging.getLogger("tinykraft.connection")
+# Eight batches of 128 kB, the size at which clients send at full speed: most arrive whole, and their responses go out together.
+SCRATCH_BYTES = 1024 * 1024
+SWEEP_MS = 1000
+# Hostile clients must not fill the log: this many lines per sweep, then a count.
+CLOSING_LINES_PER_SWEEP = 10
+
+
+class Acceptor:
+    """Owns all connections of a node, and closes those that are idle or stalled.
+
+    `tls`, `sasl`: by name, for each listener whose security protocol has it.
+    """
+
+    def __init__(
+        self,
+        config: BrokerConfig,
+        clock: Clock,
+        network: Network,
+        services: NodeServices,
+        *,
+        tls: "Mapping[str, TlsListener] | None" = None,
+        sasl: "Mapping[str, SaslListener] | None" = None,
+    ) -> None:
+        self._tls = tls or {}
+        self.sasl = sasl or {}
+        self.config = config
+        self.clock = clock
+        self.services = services
+        self.budget = Budget(config.queued_max_request_bytes)
+        self.requests = RequestMetrics()
+        self.scratch = memoryview(bytearray(SCRATCH_BYTES))
+        self.connections: dict[Connection, None] = {}
+        self.listeners: dict[str, Listener] = {}
+        self.network = network
+        self._quotas = ConnectionQuotas(config, network.connections_max)
+        self._closing_lines = 0
+        self._closing_unlogged = 0
+
+    def reconfigure(self, config: BrokerConfig) -> None:
+        """Obey other limits of connections, from the next sweep on, and use other certificates for new connections."""
+        self._quotas = ConnectionQuotas(config, self.network.connections_max)
+        for listener in self._tls.values():
+            listener.reconfigure(config)
+
+    def listen(self) -> None:
+        """Bind every listener. Raises OSError that names the address that is taken."""
+        for endpoint in self.config.listeners:
+            self.listeners[endpoint.name] = self.network.listen(
+                endpoint.host, endpoint.port, partial(self._protocol, endpoint.name)
+            )
+        self.clock.call_at(self.clock.monotonic_ms() + SWEEP_MS, self._sweep)
+
+    def _protocol(self, name: str) -> asyncio.BufferedProtocol:
+        sasl = self.sasl[name] if self.config.security_protocol(name).uses_sasl else None
+        connection = Connection(self, name, self._kind(name), sasl)
+        return self._tls[name].accepted(connection) if self.config.security_protocol(name).uses_tls else connection
+
+    def _kind(self, name: str) -> str:
+        return CONTROLLER if name in self.config.controller_listener_names else BROKER
+
+    def accept(self, kind: str) -> None:
+        """Start serving on the listeners of a kind: connections made since `listen` have waited in the backlog."""
+        for name, listener in self.listeners.items():
+            if self._kind(name) == kind:
+                listener.accept()
+
+    def stop_listening(self) -> None:
+        for listener in self.listeners.values():
+            listener.close()
+        self.listeners.clear()
+
+    def close_all(self) -> None:
+        for connection in list(self.connections):
+            connection.close()
+
+    def opened(self, connection: Connection) -> None:
+        self.connections[connection] = None
+        self._quotas.opened(self.connections, self.clock.monotonic_ms())
+
+    def closed(self, connection: Connection) -> None:
+        self.connections.pop(connection, None)
+
+    def log_closing(self, host: str, listener: str, reason: str, *, once: bool = False) -> None:
+        """`once`: not again for this host and reason. A line that would be left out below does not count as said."""
+        if once and self._closing_lines < CLOSING_LINES_PER_SWEEP and not self.services.missing.is_first_report(host, reason):
+            return
+        self._closing_lines += 1
+        if self._closing_lines <= CLOSING_LINES_PER_SWEEP:
+            log.warning("closing the connection from %s on %s: %s", host, listener, reason)
+        else:
+            self._closing_unlogged += 1
+
+    def _sweep(self) -> None:
+        if self._closing_unlogged:
+            log.warning("closed %d more connections", self._closing_unlogged)
+        self._closing_lines = self._closing_unlogged = 0
+        now = self.clock.monotonic_ms()
+        self._quotas.enforce(self.connections, now)
+        for connection in list(self.connections):
+            stalled, frame = connection.stalled_since_ms, connection.frame_since_ms
+            if stalled is not None and now - stalled > WRITE_STALL_MS:
+                connection.abort(f"client did not read for {WRITE_STALL_MS} ms")
+            elif connection.transfer is not None and now - connection.transfer.progress_ms > self.config.connections_max_idle_ms:
+                connection.abort(f"client did not read for connections.max.idle.ms={self.config.connections_max_idle_ms}")
+            elif frame is not None and now - frame > FRAME_MS and not connection.is_held:
+                connection.abort(f"client did not finish a request within {FRAME_MS} ms")
+            elif self.budget.is_contended and connection.is_slow(now):
+                connection.abort("client sends a large request slowly while others wait for memory (queued.max.request.bytes)")
+            elif connection.is_peer or connection.awaits_response:
+                continue
+            elif now - connection.last_active_ms > self.config.connections_max_idle_ms:
+                connection.abort(f"client was idle for connections.max.idle.ms={self.config.connections_max_idle_ms}")
+        if self.listeners:
+            self.clock.call_at(now + SWEEP_MS, self._sweep)

@@ -1,0 +1,294 @@
+"""The login of a connection on a SASL listener: which frames it takes, its replies, and when its session ends.
+
+Before the login a client may send one ApiVersions, a SaslHandshake and its tokens, within `LOGIN_MS` and in little memory.
+After handshake version 0 the tokens come without a request header. A failure is answered after a delay, and ends the
+connection. A session that has a lifetime is renewed by another login as the same user; any other request after its end closes
+the connection (KIP-368). Each step takes its turn in the node's slices, so a crowd of logins holds up nobody.
+Source: ``SaslServerAuthenticator``, ``KafkaChannel``.
+"""
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from tinykraft_wire.protocol.api_keys import ApiKey
+from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.compiler import LongNumber, read_uvarint
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.headers import decode_request_header, peek_api
+from tinykraft_wire.protocol.message import Response
+from tinykraft_wire.protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
+from tinykraft_wire.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
+from tinykraft_wire.protocol.types import Buffer
+
+from tinykraft.clock.port import Timer
+from tinykraft.principal import Principal
+from tinykraft.sasl.listeners import Offer
+from tinykraft.sasl.mechanisms import Mechanism, Proven, Rejected
+from tinykraft.server.api_table import BROKER, BY_KEY, CONTROLLER
+from tinykraft.server.connections.frames import LENGTH
+from tinykraft.server.connections.requests import Received, read_request
+from tinykraft.server.connections.responses import framed
+from tinykraft.server.quotas.request_budget import Budget
+from tinykraft.server.services import CloseConnection, NodeServices, RequestContext
+
+log = logging.getLogger("tinykraft.connection")
+# Kafka's clients give up a connection that is not set up after this long, too.
+LOGIN_MS = 10_000
+# For the large frames of all who have not logged in on one listener; they take nothing from the budget of requests.
+STRANGERS_BYTES = 4 << 20
+# A token costs little to decode, but as many bytes of tagged fields would hold the loop.
+BESIDE_TOKEN_BYTES_MAX = 8192
+# A client may renew its session once in so long, or twice in a shorter session.
+RENEW_EVERY_MS = 1000
+# When a mechanism that waits for something is asked again.
+AGAIN_MS = 10
+# A token may name any year, and the response has 64 bits.
+SESSION_MS_MAX = 2**53
+NOT_LOGGED_IN = "the client has not logged in; this listener needs SASL in security.protocol"
+
+
+class Client(Protocol):
+    """A connection, as far as its login needs it. While it is held, it runs and reads nothing."""
+
+    client_host: str
+
+    def hold(self) -> None: ...
+
+    def reply(self, parts: list[Buffer]) -> None:
+        """Send this, and go on."""
+
+    def logged_in(self, principal: Principal) -> None: ...
+
+    def abort(self, reason: str, *, once: bool = False, last_words: list[Buffer] | None = None) -> None: ...
+
+
+@dataclass
+class SaslListener:
+    """What the logins of one listener share. `counts` are for the metrics."""
+
+    name: str
+    offers: Mapping[str, Offer]
+    budget: Budget = field(default_factory=lambda: Budget(STRANGERS_BYTES))
+    counts: Counter[str] = field(default_factory=Counter)
+
+    def session(self, client: Client, broker: NodeServices) -> "Session":
+        return Session(self, client, broker)
+
+
+class _Failure(Exception):
+    """The text is for the log; `response` is for the client."""
+
+    def __init__(self, reason: str, response: list[Buffer] | None = None) -> None:
+        super().__init__(reason)
+        self.response = response
+
+
+class Session:
+    """The state of the SASL login of one connection."""
+
+    def __init__(self, listener: SaslListener, client: Client, broker: NodeServices) -> None:
+        self._listener = listener
+        self._broker = broker
+        self._client: Client | None = client
+        self._clock = broker.clock
+        self.principal: Principal | None = None
+        self._has_versions = self._is_raw = False
+        self._mechanism_name = ""
+        # While a login is under way.
+        self._mechanism: Mechanism | None = None
+        self._ends_ms: int | None = None
+        self._renewable_ms = 0
+        self._timer: Timer | None = None
+        self._deadline: Timer | None = None
+
+    def allow_time(self) -> None:
+        """The time for a login begins. With TLS that is after the handshake, which has a limit of its own."""
+        self._deadline = self._call_in(LOGIN_MS, self._too_slow)
+
+    def takes(self, frame: Buffer) -> bool:
+        """Whether a frame belongs to a login. Raises CloseConnection for a request after the end of the session."""
+        if self.principal is None or self._mechanism is not None:
+            return True
+        if self._ends_ms is None:
+            return False
+        now = self._clock.monotonic_ms()
+        key, version, _ = peek_api(frame)
+        if key == ApiKey.SASL_HANDSHAKE and version > 0 and now >= self._renewable_ms:
+            return True
+        if now > self._ends_ms:
+            self._listener.counts["expired_connections_killed"] += 1
+            raise CloseConnection(f"the session of {self.principal} has ended, and the client has not logged in again")
+        return False
+
+    def take(self, frame: bytes) -> None:
+        """Answer a frame of a login, now or in a later turn."""
+        if self._client is not None:
+            self._client.hold()
+            self._broker.slices.add(self._step(frame))
+
+    def close(self) -> None:
+        """The connection has ended."""
+        self._client = None
+        self._stop_time()
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _step(self, frame: bytes) -> Iterator[None]:
+        yield from ()
+        if self._client is None:
+            return
+        try:
+            reply = self._response_to(frame, self._client)
+        except MalformedMessage:
+            # Bytes that are no request may be a password, and the error may quote them.
+            self._fail(_Failure("a malformed request, or a version of it that is not supported"))
+        except _Failure as failure:
+            self._fail(failure)
+        except Exception:
+            # A bug must neither end the node nor let anybody in.
+            log.exception("failed to check a login on %s", self._listener.name)
+            self._fail(_Failure("an internal error"))
+        else:
+            if reply is None:
+                self._timer = self._call_in(AGAIN_MS, lambda: self.take(frame))
+            else:
+                self._client.reply(reply)
+
+    def _response_to(self, frame: bytes, client: Client) -> list[Buffer] | None:
+        """None when it is too early to say."""
+        if self._is_raw:
+            try:
+                token = self._evaluate(frame, client)
+            except Rejected as error:
+                raise _Failure(self._reason_of(error)) from None
+            return None if token is None else [LENGTH.pack(len(token)) + token]
+        key, _, _ = peek_api(frame)
+        expected = (ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
+        if key not in expected:
+            # It is not decoded: that costs many times its size.
+            raise _Failure(NOT_LOGGED_IN)
+        if len(frame) > BESIDE_TOKEN_BYTES_MAX and len(frame) - _token_bytes(frame) > BESIDE_TOKEN_BYTES_MAX:
+            raise _Failure(f"a request of more than {BESIDE_TOKEN_BYTES_MAX} bytes beside its token")
+        kind = CONTROLLER if self._listener.name in self._broker.config.controller_listener_names else BROKER
+        received = read_request(frame, self._listener.name, kind)
+        if self._mechanism is not None:
+            return self._authenticate(received, client)
+        if isinstance(received.body, SaslHandshakeRequest):
+            return self._handshake(received, received.body.mechanism)
+        if key != ApiKey.API_VERSIONS or self._has_versions:
+            raise _Failure(f"{received.api.title} is not expected before SaslHandshake")
+        context = RequestContext(received.version, received.client_id, client.client_host, self._listener.name, lambda _: None)
+        response = BY_KEY[key].handler(received.body, context, self._broker)
+        self._has_versions = response.error_code == ErrorCode.NONE
+        return _framed(received, response)
+
+    def _handshake(self, received: Received, name: str) -> list[Buffer]:
+        offers = self._listener.offers
+        if name not in offers:
+            response = SaslHandshakeResponse(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms=list(offers))
+            raise _Failure(f"the mechanism {name[:20]!r} is not among {', '.join(offers)}", _framed(received, response))
+        reply = _framed(received, SaslHandshakeResponse(mechanisms=list(offers)))
+        if self.principal is not None:
+            if name != self._mechanism_name:
+                raise _Failure(f"{self.principal} changes the mechanism from {self._mechanism_name} to {name}", reply)
+            self.allow_time()
+        self._mechanism_name, self._mechanism, self._is_raw = name, offers[name].begin(), received.version == 0
+        return reply
+
+    def _authenticate(self, received: Received, client: Client) -> list[Buffer] | None:
+        if not isinstance(received.body, SaslAuthenticateRequest):
+            is_handshake = isinstance(received.body, SaslHandshakeRequest)
+            refusal = _framed(received, SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)) if is_handshake else None
+            raise _Failure(f"{received.api.title} is not expected after SaslHandshake", refusal)
+        try:
+            token = self._evaluate(bytes(received.body.auth_bytes), client)
+        except Rejected as error:
+            during = "authentication" if self.principal is None else "re-authentication"
+            told = f"Authentication failed during {during} due to invalid credentials with SASL mechanism {self._mechanism_name}"
+            response = SaslAuthenticateResponse(error_code=ErrorCode.SASL_AUTHENTICATION_FAILED, error_message=error.told or told)
+            raise _Failure(self._reason_of(error), _framed(received, response)) from None
+        if token is None:
+            return None
+        has_end = self._mechanism is None and self._ends_ms is not None
+        lifetime_ms = max(1, (self._ends_ms or 0) - self._clock.monotonic_ms()) if has_end else 0
+        return _framed(received, SaslAuthenticateResponse(auth_bytes=token, session_lifetime_ms=lifetime_ms))
+
+    def _evaluate(self, token: bytes, client: Client) -> bytes | None:
+        assert self._mechanism is not None
+        outcome = self._mechanism.evaluate(token)
+        if not isinstance(outcome, Proven):
+            return outcome
+        principal, before = Principal(outcome.user), self.principal
+        if before is not None and before != principal:
+            told = f"Cannot change principals during re-authentication from User.{before.name}: User.{principal.name}"
+            raise Rejected(f"{before} renews its session as {principal}", told)
+        self._begin_session(outcome)
+        self._listener.counts["successful_authentication" if before is None else "successful_reauthentication"] += 1
+        self.principal, self._mechanism, self._is_raw = principal, None, False
+        client.logged_in(principal)
+        return outcome.reply
+
+    def _begin_session(self, proven: Proven) -> None:
+        self._stop_time()
+        limits = [self._listener.offers[self._mechanism_name].session_ms or None]
+        if proven.expires_ms is not None:
+            limits.append(max(1, proven.expires_ms - self._clock.wall_ms()))
+        if lifetime_ms := min(filter(None, limits), default=0):
+            now = self._clock.monotonic_ms()
+            self._ends_ms = now + min(lifetime_ms, SESSION_MS_MAX)
+            self._renewable_ms = now if self.principal is None else now + min(RENEW_EVERY_MS, lifetime_ms // 2)
+
+    # Failures.
+
+    def _reason_of(self, error: Rejected) -> str:
+        return f"{self._mechanism_name} with {error}"
+
+    def _stop_time(self) -> None:
+        if self._deadline is not None:
+            self._deadline.cancel()
+
+    def _too_slow(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._count_failure()
+        self._end(_Failure(f"the client has not logged in within {LOGIN_MS} ms"))
+
+    def _fail(self, failure: _Failure) -> None:
+        """The delay slows down whoever guesses passwords."""
+        self._stop_time()
+        self._count_failure()
+        delay_ms = self._broker.config.value("connection.failed.authentication.delay.ms")
+        reason, response = str(failure), failure.response
+        self._timer = self._call_in(delay_ms, lambda: self._end(_Failure(reason, response)))
+
+    def _count_failure(self) -> None:
+        self._listener.counts["failed_authentication" if self.principal is None else "failed_reauthentication"] += 1
+
+    def _end(self, failure: _Failure) -> None:
+        if self._client is not None:
+            self._client.abort(f"failed authentication: {failure}", last_words=failure.response)
+
+    def _call_in(self, delay_ms: int, callback: Callable[[], None]) -> Timer:
+        return self._clock.call_at(self._clock.monotonic_ms() + delay_ms, callback)
+
+
+def _framed(received: Received, response: Response) -> list[Buffer]:
+    return framed(received.response_header, response, received.response_version)
+
+
+def _token_bytes(frame: bytes) -> int:
+    """The length of the token in a SaslAuthenticate, found without decoding any tagged field; else 0."""
+    key, version, _ = peek_api(frame)
+    if key != ApiKey.SASL_AUTHENTICATE:
+        return 0
+    _, position = decode_request_header(frame, None)
+    if not SaslAuthenticateRequest.is_flexible(version):
+        return int.from_bytes(frame[position : position + 4])
+    try:
+        # After the number of tagged fields in the header.
+        return read_uvarint(frame, position + 1)[0] if frame[position] == 0 else 0
+    except (IndexError, LongNumber):
+        return 0

@@ -1,0 +1,174 @@
+"""Cuts the bytes of one connection into frames: a length, then a request of so many bytes.
+
+Frames are parsed straight from a scratch buffer that all connections share; a frame that does not fit gets a buffer of its own.
+These buffers, and copies of frames that wait, count against a node-wide budget: while it is used up, nothing more of large
+frames is read. Leaves out: what a frame says (`requests`), when it runs (`connection`). Source: ``NetworkReceive``.
+"""
+
+import struct
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from tinykraft_wire.protocol.codec import MalformedMessage
+from tinykraft_wire.protocol.types import Buffer
+
+from tinykraft.clock.port import Clock
+from tinykraft.server.missing import TLS, NotServed
+from tinykraft.server.quotas.request_budget import Budget, Share
+
+LENGTH = struct.Struct(">i")
+LENGTH_BYTES = 4
+# A frame has at least an API key, a version and a correlation id.
+FRAME_BYTES_MIN = 8
+# The first two bytes from a client that speaks TLS.
+TLS_HANDSHAKE = 0x1603
+# The first size of a large frame's buffer, which doubles whenever it is full: a client can claim any length. It holds whatever
+# part of the frame the scratch buffer brings.
+FRAME_ROOM_BYTES = 1024 * 1024
+# Frames up to this size need no room in the budget, so that small requests are served even when it is used up.
+SMALL_FRAME_BYTES = 64 * 1024
+# A copy of a frame that waits takes at least so much, with the objects around it.
+WAITING_BYTES_MIN = 256
+# The minimum rate of a large frame while others wait for its room: at this rate 1 MB arrives within `FRAME_MS`.
+SLOW_BYTES_PER_MS = 16
+SLOW_AFTER_MS = 5_000
+# What a client that has not logged in is read at once, and the first size of a buffer for its frame.
+STRANGER_BYTES = 4096
+
+
+class Limits(NamedTuple):
+    """The sizes of frames that `setting` allows, the budget for large ones, and the first size of their buffers."""
+
+    setting: str
+    bytes_min: int
+    bytes_max: int
+    budget: Budget
+    room_bytes: int
+
+
+def before_login(bytes_max: int, budget: Budget) -> Limits:
+    """A token of SASL may come without a header, and be as short as it likes."""
+    return Limits("sasl.server.max.receive.size", 0, bytes_max, budget, STRANGER_BYTES)
+
+
+class FrameReader:
+    """Splits the bytes of one connection into length-prefixed frames.
+
+    `on_wait` is called when a frame begins to wait for room in the budget, and when it has got it.
+    """
+
+    def __init__(self, scratch: memoryview, budget: Budget, clock: Clock, bytes_max: int, on_wait: Callable[[], None]) -> None:
+        self._scratch = scratch
+        self._clock = clock
+        self.limits = self.usual_limits = Limits("socket.request.max.bytes", FRAME_BYTES_MIN, bytes_max, budget, FRAME_ROOM_BYTES)
+        self._on_wait = on_wait
+        # The start of a frame whose length is not known yet.
+        self._head = b""
+        # A frame that has arrived in part: its own buffer, its room in the budget, and since when the client sends it.
+        self.partial: memoryview | None = None
+        self.share: Share | None = None
+        self.since_ms: int | None = None
+        # Its length, and how much of it has arrived.
+        self._frame_bytes = 0
+        self._filled = 0
+
+    def buffer(self) -> memoryview:
+        """Where the next bytes are to be received. Then call `fill` when there is a `partial` frame, and `cut` otherwise."""
+        if self.partial is not None:
+            return self.partial[self._filled :]
+        if self.limits is not self.usual_limits:
+            return self._scratch[: self.limits.room_bytes]
+        # While there is no room for large frames, read only as much of one as a small frame may have.
+        return self._scratch[:SMALL_FRAME_BYTES] if self.limits.budget.is_full else self._scratch
+
+    def cut(self, nbytes: int) -> Iterator[memoryview]:
+        """The complete frames in the scratch buffer, valid until the next read; the rest begins the next one.
+
+        Raises MalformedMessage if a length is not allowed.
+        """
+        data = self._scratch[:nbytes]
+        if self._head:
+            data = memoryview(self._head + bytes(data))
+            self._head = b""
+        position, end = 0, len(data)
+        while end - position >= LENGTH_BYTES:
+            (length,) = LENGTH.unpack_from(data, position)
+            limits = self.limits
+            if not limits.bytes_min <= length <= limits.bytes_max:
+                if length >> 16 == TLS_HANDSHAKE:
+                    raise NotServed(TLS)
+                raise MalformedMessage(
+                    f"invalid request size {length}; {limits.setting} allows {limits.bytes_min} to {limits.bytes_max}"
+                )
+            start = position + LENGTH_BYTES
+            if end - start < length:
+                self._begin_frame(data[start:], length)
+                return
+            position = start + length
+            yield data[start:position]
+        if position < end:
+            self._head = bytes(data[position:])
+
+    def fill(self, nbytes: int) -> tuple[memoryview, Share | None] | None:
+        """More of the partial frame has arrived. When it is complete: the frame, and its share for the caller to give back."""
+        assert self.partial is not None
+        self._filled += nbytes
+        if self._filled == self._frame_bytes:
+            complete = self.partial, self.share
+            self.partial = self.share = self.since_ms = None
+            return complete
+        if self._filled == len(self.partial):
+            self._ask_for_room()
+        return None
+
+    def _begin_frame(self, part: memoryview, length: int) -> None:
+        """Allocate a buffer for a frame that has arrived in part."""
+        self.partial, self._frame_bytes, self._filled = part, length, len(part)
+        self.since_ms = self._clock.monotonic_ms()
+        if length > SMALL_FRAME_BYTES:
+            self.share = Share(self.limits.budget, self._on_room)
+        self._ask_for_room()
+        if self.share is not None and self.share.is_waiting:
+            self.partial = memoryview(bytes(part))
+
+    def _ask_for_room(self) -> None:
+        """Make the frame's buffer larger, or stop reading until the budget has room; small frames need none."""
+        if self.share is None or self.share.grow(self._room_wanted):
+            self._enlarge()
+        else:
+            self._on_wait()
+
+    @property
+    def _room_wanted(self) -> int:
+        """Twice as much as has arrived: claiming a large length costs the sender nothing."""
+        return min(self._frame_bytes, max(self.limits.room_bytes, 2 * self._filled))
+
+    def _enlarge(self) -> None:
+        assert self.partial is not None
+        buffer = memoryview(bytearray(self._room_wanted))
+        buffer[: self._filled] = self.partial
+        self.partial = buffer
+
+    def _on_room(self) -> None:
+        self._enlarge()
+        self._on_wait()
+
+    def share_of_copy(self, frame: Buffer) -> Share:
+        """Count a frame that is kept beyond this read."""
+        share = Share(self.limits.budget, self._on_room)
+        share.hold(max(len(frame), WAITING_BYTES_MIN))
+        return share
+
+    def is_slow(self, now_ms: int) -> bool:
+        """Whether it holds room in the budget for a frame that arrives too slowly."""
+        if self.share is None or self.since_ms is None:
+            return False
+        took_ms = now_ms - self.since_ms
+        return took_ms > SLOW_AFTER_MS and self._filled < took_ms * SLOW_BYTES_PER_MS
+
+    def close(self) -> None:
+        """Drop the partial frame; and the callback, so that no reference cycle is left for the garbage collector."""
+        share, self.share, self.partial = self.share, None, None
+        self._on_wait = lambda: None
+        if share is not None:
+            share.give_back()

@@ -1,0 +1,78 @@
+"""The responses of one connection, which leave in the order of the requests, whichever is answered first.
+
+Leaves out: when they are sent (`connection`), sending parts of files (`transfer`).
+"""
+
+from collections import deque
+from collections.abc import Sequence
+
+from tinykraft_wire.protocol import codec
+from tinykraft_wire.protocol.message import Response
+from tinykraft_wire.protocol.pieces import encode_in_pieces
+from tinykraft_wire.protocol.types import Buffer, Field
+
+from tinykraft.clock.slices import Steps
+from tinykraft.log.file_slice import FileSlice
+from tinykraft.metrics import ApiMetrics
+from tinykraft.server.connections.frames import LENGTH
+from tinykraft.server.services import RequestContext
+
+# A response with so many topics or other results is encoded in steps.
+LONG_ARRAY_MIN, ELEMENTS_PER_STEP = 200, 20
+
+
+class Slot:
+    """The place of one request in the order of responses."""
+
+    __slots__ = ("api_key", "arrived_ms", "context", "frame_bytes", "metrics", "parts", "queued_ms")
+
+    def __init__(self, api_key: int, figures: ApiMetrics, frame_bytes: int, arrived_ms: int, queued_ms: int) -> None:
+        self.api_key = api_key
+        # Metrics of the request, recorded with its response: its size, when it arrived, how long it waited for earlier requests.
+        self.metrics = figures
+        self.frame_bytes = frame_bytes
+        self.arrived_ms = arrived_ms
+        self.queued_ms = queued_ms
+        # None until the request is answered; empty when there is no response to send.
+        self.parts: Sequence[Buffer | FileSlice] | None = None
+        # Set only while the request waits, so that no reference cycle is left for the garbage collector.
+        self.context: RequestContext | None = None
+
+
+class ResponseQueue(deque[Slot]):
+    """One slot for each request that has run and whose response is not sent yet, oldest first."""
+
+    def take_ready(self, now_ms: int) -> list[Buffer | FileSlice]:
+        """Remove the responses at the head of the queue and record their metrics; what is to be sent."""
+        ready: list[Buffer | FileSlice] = []
+        while self and self[0].parts is not None:
+            slot = self.popleft()
+            ready += slot.parts or []
+            slot.metrics.observe(slot.queued_ms, now_ms - slot.arrived_ms, slot.frame_bytes)
+        return ready
+
+    def abandon(self) -> None:
+        """Tell the handlers that have not answered yet that the client is gone."""
+        for slot in self:
+            context, slot.context = slot.context, None
+            if context is not None and context.abandon is not None:
+                context.abandon()
+
+    @property
+    def held_bytes(self) -> int:
+        """Memory of the responses that wait for earlier ones. Parts of files need none."""
+        return sum(len(part) for slot in self for part in slot.parts or () if not isinstance(part, FileSlice))
+
+
+def framed(header: bytes, response: Response, version: int) -> list[Buffer]:
+    """A response with its length and header in front."""
+    return _with_header(header, codec.encode(response, version))
+
+
+def framed_in_steps(header: bytes, response: Response, version: int, array: Field) -> Steps[list[Buffer]]:
+    """As `framed`, for a response with a long array."""
+    return _with_header(header, (yield from encode_in_pieces(response, version, array, ELEMENTS_PER_STEP)))
+
+
+def _with_header(header: bytes, parts: list[Buffer]) -> list[Buffer]:
+    return [LENGTH.pack(len(header) + codec.encoded_size(parts)) + header + parts[0], *parts[1:]]

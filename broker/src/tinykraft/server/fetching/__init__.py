@@ -1,0 +1,1 @@
+"""Support for the Fetch handler: incremental fetch sessions, and what consumers and followers may read."""

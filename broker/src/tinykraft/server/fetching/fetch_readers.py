@@ -1,0 +1,321 @@
+"""The two kinds of reader, consumer and follower: which partitions a fetch checks, what it may read, and what wakes it.
+
+For a consumer all of its partitions are checked, and it reads up to the high watermark, or with read_committed up to the last
+stable offset. For a follower only those that have changed are checked (`replication.follower_session`), and it reads everything;
+its fetch offsets show how far it has replicated. Each has a subclass, so that an unused feature costs nothing: consumers
+that may read from followers (KIP-392), and followers of a broker with a replication throttle (KIP-73).
+Leaves out: how long a fetch waits, and its response (`handlers.fetch`).
+"""
+
+from collections.abc import Callable, Container, Iterable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol
+
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.fetch import FetchRequest
+
+from tinykraft.clock.port import Timer
+from tinykraft.log.file_slice import Batches
+from tinykraft.log.transactions import AbortedTransaction
+from tinykraft.replication.follower_session import FollowerSession, PartitionKey
+from tinykraft.replication.manager import ReplicaManager
+from tinykraft.replication.partition import DivergingEpoch, FollowerFetch, Partition
+from tinykraft.replication.replica_selector import NO_REPLICA, preferred_read_replica
+from tinykraft.server.fetching.fetch_sessions import FetchContext, Wanted
+
+
+class Redirect(NamedTuple):
+    """The follower that a consumer should fetch a partition from."""
+
+    replica_id: int
+
+
+@dataclass(slots=True)
+class Found:
+    """The result of reading one partition. Most are never reported, so the response is made of them only when it is sent."""
+
+    key: PartitionKey
+    wanted: Wanted
+    # None when this broker has no such partition.
+    partition: Partition | None = None
+    error: ErrorCode = ErrorCode.NONE
+    diverging: DivergingEpoch | None = None
+    batches: Batches | None = None
+    size: int = 0
+    # Among the batches, for a consumer with read_committed.
+    aborted: Sequence[AbortedTransaction] = ()
+    high_watermark: int = -1
+    log_start_offset: int = -1
+    redirect: Redirect | None = None
+
+
+class Reader(Protocol):
+    """The consumer or follower behind one request."""
+
+    is_follower: bool
+    read_committed: bool
+
+    def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
+        """The partitions to check."""
+
+    def read(
+        self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
+    ) -> Batches | DivergingEpoch | Redirect | None:
+        """The available batches, or where the reader's log diverges, or the replica to ask instead.
+
+        Raises KafkaError if the partition cannot be read at this offset.
+        """
+
+    def arrived(self, found: Sequence[Found], now_ms: int) -> None:
+        """The partitions were read for the first time."""
+
+    def after_read(self, found: Sequence[Found]) -> None:
+        """The partitions were read, for the first time or again."""
+
+    def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
+        """Call `look` when `lacking` more bytes may have arrived, `answer` when something else must be reported."""
+
+    def leave(self) -> None:
+        """Stop waiting."""
+
+    def sent(self, one: Found) -> None:
+        """The batches of this partition are in the response."""
+
+
+def _nothing() -> None:
+    """No request waits."""
+
+
+class ConsumerReader:
+    """Reads for a consumer's fetch, which sees only committed records."""
+
+    is_follower = False
+
+    def __init__(self, asked: FetchContext, replicas: ReplicaManager, *, read_committed: bool = False) -> None:
+        self.read_committed = read_committed
+        self._asked = asked
+        self._replicas = replicas
+        # While it waits: the partitions with their epochs and sizes at the last read, and how many bytes were missing then.
+        self._seen: dict[Partition, tuple[int, int]] = {}
+        self._lacking = 0
+        self._try_complete = self._complete = _nothing
+
+    def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
+        return self._asked.partitions.items()
+
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
+        partition.leading(wanted.current_leader_epoch)
+        read = partition.read_stable if self.read_committed else partition.read
+        return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
+
+    def arrived(self, found: Sequence[Found], now_ms: int) -> None:
+        """Nothing depends on a consumer's position."""
+
+    def after_read(self, found: Sequence[Found]) -> None:
+        """Every read checks all partitions."""
+
+    def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
+        self._lacking, self._try_complete, self._complete = lacking, look, answer
+        self._seen = {one.partition: (one.partition.leader_epoch, _known_size(one.partition)) for one in found if one.partition}
+        self._register()
+
+    def _register(self) -> None:
+        for partition in self._seen:
+            partition.consumers[self._wake] = None
+
+    def _wake(self) -> None:
+        if any(self._is_gone(partition) for partition in self._seen):
+            self._complete()
+        elif self._lacking > 1 and self._grown() < self._lacking:
+            self._register()
+        else:
+            self._try_complete()
+
+    def _is_gone(self, partition: Partition) -> bool:
+        """Whether the partition was deleted, or its leader or epoch changed, since the wait began."""
+        current = self._replicas.partitions.get((partition.topic, partition.index))
+        return current is not partition or partition.leader_epoch != self._seen[partition][0]
+
+    def _grown(self) -> int:
+        """Bytes appended since the last read, so that a fetch with a large min_bytes does not read after each append."""
+        return sum(max(0, partition.log.size_bytes - size) for partition, (_, size) in self._seen.items())
+
+    def leave(self) -> None:
+        for partition in self._seen:
+            partition.consumers.pop(self._wake, None)
+        self._seen = {}
+        self._try_complete = self._complete = _nothing
+
+    def sent(self, one: Found) -> None:
+        """A consumer's bytes are counted for the whole response."""
+
+
+class RackAwareReader(ConsumerReader):
+    """Reads for a consumer that followers serve too. A leader redirects it to one of the brokers `in_rack`, if it can."""
+
+    def __init__(self, asked: FetchContext, replicas: ReplicaManager, in_rack: Container[int], *, read_committed: bool) -> None:
+        super().__init__(asked, replicas, read_committed=read_committed)
+        self._in_rack = in_rack
+
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
+        partition.check_readable(wanted.current_leader_epoch)
+        if partition.leader is not None and wanted.fetch_offset >= partition.log.log_start_offset:
+            replica_id = preferred_read_replica(partition.leader, wanted.fetch_offset, self._in_rack)
+            if replica_id != NO_REPLICA:
+                return Redirect(replica_id)
+        read = partition.read_stable if self.read_committed else partition.read
+        return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
+
+
+class DebuggingReader(ConsumerReader):
+    """Reads for a tool that compares replicas, such as kafka-replica-verification. Each replica serves its committed records."""
+
+    def read(self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool) -> Batches | Redirect | None:
+        partition.check_readable(wanted.current_leader_epoch, even_out_of_sync=True)
+        read = partition.read_stable if self.read_committed else partition.read
+        return read(wanted.fetch_offset, max_bytes, at_least_one=at_least_one)
+
+
+def _known_size(partition: Partition) -> int:
+    """Bytes of the log that a consumer may read; 0 when that is unknown because replicas lag or a transaction is open."""
+    log = partition.log
+    return log.size_bytes if partition.high_watermark == log.log_end_offset and not log.producers.transactions.open else 0
+
+
+class FollowerReader:
+    """Reads for a follower's fetch, which sees the whole log and checks only the partitions that have changed."""
+
+    is_follower = True
+    read_committed = False
+
+    def __init__(
+        self, asked: FetchContext, replicas: ReplicaManager, replica_id: int, request: FetchRequest, *, by_id: bool
+    ) -> None:
+        session = asked.session.follower if asked.session is not None else None
+        if session is None or session.replica_id != replica_id:
+            session = FollowerSession(replica_id, by_id=by_id)
+            session.asked(asked.partitions)
+            if asked.session is not None:
+                asked.session.follower = session
+        session.asked(asked.named)
+        for topic in request.forgotten_topics_data:
+            name = replicas.name_of(topic.topic_id) if by_id else topic.topic
+            for partition in filter(None, (replicas.partitions.get((name or "", index)) for index in topic.partitions)):
+                partition.forgotten_by(session)
+        self._asked = asked
+        self._replicas = replicas
+        self._session = session
+        self._broker_epoch = request.replica_state.replica_epoch
+
+    def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
+        partitions, unread = self._asked.partitions, self._session.unread
+        due = []
+        for key in list(unread):
+            wanted = partitions.get(key)
+            if wanted is None:
+                del unread[key]
+            else:
+                due.append((key, wanted))
+        return due
+
+    def _fetch(self, wanted: Wanted) -> FollowerFetch:
+        return FollowerFetch(
+            self._session.replica_id,
+            self._broker_epoch,
+            wanted.fetch_offset,
+            wanted.last_fetched_epoch,
+            wanted.log_start_offset,
+            wanted.max_bytes == 0,
+        )
+
+    def read(
+        self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
+    ) -> Batches | DivergingEpoch | None:
+        fetch, epoch = self._fetch(wanted), wanted.current_leader_epoch
+        return self._replicas.read_as_follower(partition, fetch, epoch, max_bytes, at_least_one=at_least_one)
+
+    def arrived(self, found: Sequence[Found], now_ms: int) -> None:
+        """A fetch offset shows that the follower has all earlier records, unless its log diverges from ours."""
+        for one in found:
+            if one.partition is not None and not (one.error or one.diverging):
+                self._replicas.observe_follower(one.partition, self._fetch(one.wanted), self._session)
+        self._session.fetched_ms = now_ms
+        self._session.recheck(self._asked.partitions, now_ms)
+
+    def after_read(self, found: Sequence[Found]) -> None:
+        for one in found:
+            if one.partition is not None and not (one.error or one.size or one.diverging):
+                one.partition.served(self._session, one.wanted.fetch_offset, one.wanted.told)
+
+    def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
+        self._replicas.follower_waits(self._session, look, answer)
+
+    def leave(self) -> None:
+        self._replicas.follower_left(self._session)
+
+    def sent(self, one: Found) -> None:
+        image = one.partition.image if one.partition is not None else None
+        if image is not None and self._session.replica_id in image.adding:
+            self._replicas.metrics.reassignment_bytes_out += one.size
+
+
+class ThrottledReader(FollowerReader):
+    """Reads for a follower while leader.replication.throttled.rate is set.
+
+    The listed partitions in which it is catching up share one transfer, or get no records until the throttle allows the next.
+    """
+
+    def __init__(
+        self, asked: FetchContext, replicas: ReplicaManager, replica_id: int, request: FetchRequest, *, by_id: bool
+    ) -> None:
+        super().__init__(asked, replicas, replica_id, request, by_id=by_id)
+        self._throttle = replicas.leader_throttle
+        # What is left of this transfer, and how much of it each throttled partition has taken.
+        self._left = 0
+        self._taken: dict[Partition, int] = {}
+        self._timer: Timer | None = None
+
+    def due(self) -> Iterable[tuple[PartitionKey, Wanted]]:
+        self._left, self._taken = self._throttle.allowance(self._session.replica_id), {}
+        return super().due()
+
+    def read(
+        self, partition: Partition, wanted: Wanted, max_bytes: int, *, at_least_one: bool
+    ) -> Batches | DivergingEpoch | None:
+        # A read is repeated if it had to wait for the disk.
+        self._left += self._taken.pop(partition, 0)
+        if not self._is_throttled(partition):
+            return super().read(partition, wanted, max_bytes, at_least_one=at_least_one)
+        batches = super().read(partition, wanted, min(max_bytes, self._left), at_least_one=at_least_one and self._left > 0)
+        self._taken[partition] = 0 if batches is None or isinstance(batches, DivergingEpoch) else len(batches)
+        self._left -= self._taken[partition]
+        return batches
+
+    def _is_throttled(self, partition: Partition) -> bool:
+        if not (partition.is_leader_throttled and self._throttle.is_on) or partition.leader is None:
+            return False
+        now_ms = self._throttle.clock.monotonic_ms()
+        return partition.leader.is_catching_up(self._session.replica_id, partition.log.log_end_offset, now_ms)
+
+    def wait(self, found: Sequence[Found], lacking: int, look: Callable[[], None], answer: Callable[[], None]) -> None:
+        """No partition changes when a ticket is paid, so a timer ends the wait: for more records, or to join the ISR."""
+        super().wait(found, lacking, look, answer)
+        clock = self._throttle.clock
+        if self._left <= 0 and self._throttle.is_on:
+            self._timer = clock.call_at(clock.monotonic_ms() + self._throttle.wait_ms(self._session.replica_id), answer)
+
+    def leave(self) -> None:
+        super().leave()
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def sent(self, one: Found) -> None:
+        super().sent(one)
+        partition, replica_id = one.partition, self._session.replica_id
+        if partition is None or partition.leader is None or not (partition.is_leader_throttled and self._throttle.is_on):
+            return
+        if partition in self._taken:
+            partition.leader.followers[replica_id].ticket = self._throttle.record(replica_id, one.size)
+        else:
+            self._throttle.record_in_sync(one.size)

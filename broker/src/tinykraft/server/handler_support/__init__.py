@@ -1,0 +1,1 @@
+"""Code that several API handlers in `tinykraft.server.handlers` share."""

@@ -1,0 +1,1 @@
+"""A listener's TLS certificates, the mapping from certificates to users, and the operations that a client may perform."""

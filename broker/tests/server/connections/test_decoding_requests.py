@@ -1,0 +1,170 @@
+"""Requests that decode many records take turns with other clients, and keep the order of their own connection."""
+
+from typing import Any
+
+import pytest
+from tinykraft.clock.slices import STEPS_PER_TURN
+from tinykraft.log.decoding import DECODING_REQUESTS_MAX, RECORDS_PER_STEP
+from tinykraft.log.validation import RECORD_ERRORS_MAX
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
+from tinykraft_wire.protocol.messages.produce import ProduceResponse
+from tinykraft_wire.record.batch import TimestampType, read_header, stamp
+from tinykraft_wire.record.builder import build_batch
+from tinykraft_wire.record.compression import ZSTD
+from tinykraft_wire.record.records import HEADERS_MAX, Record
+
+from ..handlers.test_list_offsets import found
+from ..handlers.test_list_offsets import request as list_offsets
+from ..wire import Client, frame
+from ..world import Node, batch, produce_request, running
+
+# Records for three turns of the loop.
+MANY = 3 * STEPS_PER_TURN * RECORDS_PER_STEP
+LARGE = batch(*[b"v"] * MANY)
+WITHOUT_KEYS = build_batch([Record(0, 1000, None, b"v")] * MANY, codec=ZSTD)
+
+
+@pytest.fixture(autouse=True)
+def topics(node: Node) -> None:
+    node.topic("compacted", cleanup_policy="compact")
+    node.topic("t")
+
+
+def producer(node: Node, *batches: bytes, topic: str = "compacted", acks: int = -1) -> Client:
+    """A client that has sent one request for each batch."""
+    client = Client(node)
+    client.feed(b"".join(frame(produce_request(topic, one, acks=acks), 9) for one in batches))
+    return client
+
+
+def answers(client: Client, count: int = 1) -> list[Any]:
+    client.node.until(lambda: len(client.correlation_ids) == count)
+    return [one.responses[0].partition_responses[0] for one in client.answers(*[(ProduceResponse, 9)] * count)]
+
+
+def test_others_are_served_while_records_are_checked(node: Node) -> None:
+    slow = producer(node, LARGE)
+    # This one also overwrites the buffer that the first request was read into.
+    other = producer(node, batch(bytes(len(LARGE))), topic="t")
+    assert (slow.correlation_ids, other.correlation_ids) == ([], [1])
+    assert node.broker.acceptor.budget.used_bytes > len(LARGE)
+    assert answers(slow)[0].error_code == ErrorCode.NONE
+    assert node.partition("compacted").log.log_end_offset == MANY
+    assert node.broker.acceptor.budget.used_bytes == 0
+
+
+def test_a_small_batch_overtakes_that_of_another_connection_but_not_of_its_own(node: Node) -> None:
+    first, second = producer(node, LARGE, batch(b"behind")), producer(node, batch(b"other", codec=ZSTD))
+    assert [one.base_offset for one in answers(second) + answers(first, 2)] == [0, 1, MANY + 1]
+
+
+def test_only_a_few_requests_decode_at_a_time(node: Node) -> None:
+    slow = [producer(node, LARGE) for _ in range(DECODING_REQUESTS_MAX)]
+    assert answers(producer(node, batch(b"waits", codec=ZSTD)))[0].base_offset >= MANY
+    assert all(answers(client)[0].error_code == ErrorCode.NONE for client in slow)
+
+
+def test_the_end_of_the_stream_is_not_read_before_the_append(node: Node) -> None:
+    """A producer with acks=0 closes its socket right after its last request."""
+    client = producer(node, LARGE, acks=0)
+    node.until(client.transport.is_reading)
+    assert node.partition("compacted").log.log_end_offset == MANY
+
+
+def test_a_refusal_counts_all_records_and_names_the_first(node: Node) -> None:
+    refused, following = answers(producer(node, WITHOUT_KEYS, batch(b"v")), 2)
+    assert (refused.error_code, len(refused.record_errors)) == (ErrorCode.INVALID_RECORD, RECORD_ERRORS_MAX)
+    assert refused.error_message.startswith(f"{MANY} records were rejected")
+    assert following.base_offset == 0
+
+
+def test_a_refusal_without_acknowledgements_closes_the_connection(node: Node) -> None:
+    client = producer(node, WITHOUT_KEYS, acks=0)
+    node.until(lambda: client.transport.aborted)
+    assert node.broker.acceptor.budget.used_bytes == 0
+
+
+def test_a_closed_connection_appends_nothing(node: Node) -> None:
+    producer(node, LARGE, batch(b"behind")).connection.close()
+    node.pass_time(1)
+    assert (node.partition("compacted").log.log_end_offset, node.broker.acceptor.budget.used_bytes) == (0, 0)
+
+
+def test_record_headers_count_as_work_and_are_bounded(node: Node) -> None:
+    client = producer(node, build_batch([Record(0, 1000, b"k", b"v", [("h", None)] * RECORDS_PER_STEP)] * 2 * STEPS_PER_TURN))
+    assert client.correlation_ids == []
+    refused = node.produce_batch("compacted", build_batch([Record(0, 1000, b"k", b"v", [("h", None)] * (HEADERS_MAX + 1))]))
+    assert f"at most {HEADERS_MAX}" in refused.error_message
+
+
+def test_a_search_by_time_takes_turns(node: Node) -> None:
+    node.produce_batch("t", LARGE)
+    asked: Any = node.send(list_offsets(1000 + MANY - 1))
+    assert asked.answers == []
+    node.until(lambda: bool(asked.answers))
+    assert asked.answers[0].topics[0].partitions[0].offset == MANY - 1
+
+
+def test_one_request_may_search_thousands_of_partitions(node: Node) -> None:
+    node.produce("t", b"v")
+    partitions = node.ask(list_offsets(*[0] * 3000)).topics[0].partitions
+    assert [one.error_code for one in partitions] == [ErrorCode.NONE] + [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION] * 2999
+
+
+def test_a_search_ends_at_a_batch_that_overstates_its_max_timestamp(node: Node) -> None:
+    honest = batch(b"a", b"b")
+    _, parts = stamp(honest, read_header(honest), timestamp_type=TimestampType.CREATE_TIME, max_timestamp=5000)
+    node.produce_batch("t", b"".join(parts))
+    node.produce("t", b"c", timestamp=4000)
+    assert found(node, 3000) == (5000, 1, 0)
+
+
+def test_requests_that_are_being_checked_keep_their_share_of_the_budget() -> None:
+    large = batch(*[bytes(40)] * MANY)
+    with running(queued_max_request_bytes=str(len(large) // 2)) as node:
+        node.topic("compacted", cleanup_policy="compact")
+        data = frame(produce_request("compacted", large), 9)
+        for client in [Client(node) for _ in range(5)]:
+            client.feed(data[:100])
+            client.feed(data[100:])
+        assert len(large) < node.broker.acceptor.budget.used_bytes < 2 * len(large)
+
+
+def test_searches_end_when_their_clients_leave(node: Node) -> None:
+    node.produce_batch("t", LARGE)
+    for client in [Client(node) for _ in range(2 * DECODING_REQUESTS_MAX)]:
+        client.send(list_offsets(1000 + MANY - 1), 9)
+        client.go()
+    asked = node.send(list_offsets(0))
+    responded: list[object] = []
+    node.clock.call_soon(lambda: responded.extend(asked.answers))
+    node.pass_time(1)
+    assert len(responded) == 1, "in the next turn"
+
+
+def test_a_bug_in_a_search_fails_only_its_request(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    node.produce("t", b"v")
+    with monkeypatch.context() as patched:
+        patched.setattr("tinykraft.log.reader.decoded", None)
+        for _ in range(DECODING_REQUESTS_MAX):
+            assert node.ask(list_offsets(0)).topics[0].partitions[0].error_code == ErrorCode.UNKNOWN_SERVER_ERROR
+    assert found(node, 0) == (1000, 0, 0)
+
+
+def test_a_search_waits_for_a_cold_disk(node: Node) -> None:
+    node.produce_batch("t", LARGE)
+    node.partition("t").log.flush_soon(lambda error: None)
+    node.pass_time(1000)
+    node.broker.world.storage.drop_caches()  # type: ignore[attr-defined]
+    asked: Any = node.send(list_offsets(1001))
+    assert asked.answers == []
+    node.until(lambda: bool(asked.answers))
+    assert asked.answers[0].topics[0].partitions[0].offset == 1
+
+
+def test_a_request_for_many_partitions_does_not_wait_for_the_decoders(node: Node) -> None:
+    slow = [producer(node, LARGE) for _ in range(DECODING_REQUESTS_MAX)]
+    asked = node.send(MetadataRequest(topics=[MetadataRequestTopic(name="t")] * 1000), 9)
+    node.until(lambda: bool(asked.answers))
+    assert [client.correlation_ids for client in slow] == [[]] * DECODING_REQUESTS_MAX

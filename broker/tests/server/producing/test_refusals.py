@@ -1,0 +1,59 @@
+"""A gap that the broker made by refusing a batch is answered like that batch; any other gap is out of order."""
+
+import pytest
+from tinykraft.replication.partition import Partition
+from tinykraft.server.producing.refusals import ENTRIES_MAX, PASSING, Refusals
+from tinykraft_wire.protocol.errors import ErrorCode, KafkaError
+
+from ..world import Node, batch
+
+OUT_OF_ORDER = ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
+
+
+def send(node: Node, sequence: int, producer_id: int = 7) -> ErrorCode:
+    records = batch(b"v", producer_id=producer_id, producer_epoch=0, base_sequence=sequence)
+    return ErrorCode(node.produce_batch("t", records).error_code)
+
+
+def send_refused(node: Node, code: ErrorCode, *sequences: int) -> None:
+    def refuse(*_: object) -> None:
+        raise KafkaError(code, "for now")
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Partition, "append", refuse)
+        assert [send(node, one) for one in sequences] == [code] * len(sequences)
+
+
+@pytest.mark.parametrize("code", sorted(PASSING))
+def test_the_rest_of_a_pipeline_is_refused_like_its_head_and_all_is_written_once(node: Node, code: ErrorCode) -> None:
+    node.topic("t")
+    assert send(node, 0) is ErrorCode.NONE
+    send_refused(node, code, 0, 1)
+    assert [send(node, 2), send(node, 3)] == [code, code]
+    assert [send(node, one) for one in range(4)] == [ErrorCode.NONE] * 4
+    assert node.partition("t").log.log_end_offset == 4
+
+
+def test_a_real_gap_shows_when_the_batches_are_sent_again(node: Node) -> None:
+    node.topic("t")
+    assert send(node, 0) is ErrorCode.NONE
+    send_refused(node, ErrorCode.NOT_LEADER_OR_FOLLOWER, 5)
+    assert send(node, 6) is ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert [send(node, 5), send(node, 6)] == [OUT_OF_ORDER] * 2
+
+
+def test_another_producer_and_another_gap_are_out_of_order(node: Node) -> None:
+    node.topic("t")
+    assert [send(node, 0), send(node, 0, producer_id=8)] == [ErrorCode.NONE] * 2
+    send_refused(node, ErrorCode.NOT_ENOUGH_REPLICAS, 1)
+    assert [send(node, 2, producer_id=8), send(node, 3)] == [OUT_OF_ORDER] * 2
+
+
+def test_only_batches_of_idempotent_producers_are_remembered_and_only_so_many() -> None:
+    refusals, error = Refusals(), KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "not yet")
+    assert [refusals.error_to_report("t", 0, one, error) for one in (b"short", batch(b"v"))] == [error, error]
+    assert len(refusals) == 0
+    records = batch(b"v", producer_id=1, producer_epoch=0, base_sequence=0)
+    for index in range(ENTRIES_MAX + 1):
+        refusals.error_to_report("t", index, records, error)
+    assert len(refusals) == ENTRIES_MAX

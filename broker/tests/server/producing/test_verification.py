@@ -1,0 +1,291 @@
+"""Produce in a transaction, on a connection, with a coordinator that answers what and when a test says."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from tinykraft.log.transactions import TxnMarker
+from tinykraft.metadata.topic_names import TRANSACTION_STATE
+from tinykraft_wire.client.exchange import ConnectionFailed
+from tinykraft_wire.protocol.errors import ErrorCode
+from tinykraft_wire.protocol.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnPartitionResult,
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse,
+    AddPartitionsToTxnResult,
+    AddPartitionsToTxnTopicResult,
+)
+from tinykraft_wire.protocol.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
+from tinykraft_wire.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+
+from ..wire import Client, frame
+from ..world import Node, batch, codes, produce_request
+
+VERIFYING, ADDING = 11, 12
+
+
+class Coordinator:
+    """Stands in for `Peers.send`."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self.asked: list[Any] = []
+        self.waiting: list[Callable[[Any], None]] = []
+
+    def __call__(self, node_id: int, request: AddPartitionsToTxnRequest, on_done: Callable[[Any], None]) -> None:
+        self.asked += request.transactions
+        self.waiting.append(on_done)
+
+    def say(self, outcome: object) -> None:
+        self.waiting.pop(0)(outcome)
+        self._node.pass_time(1)
+
+    def answer(self, *names: str) -> None:
+        """An error code for each partition of `t` that was asked about."""
+        results = [
+            AddPartitionsToTxnPartitionResult(partition_index=index, partition_error_code=ErrorCode[name])
+            for index, name in zip(self.asked[-1].topics[0].partitions, names, strict=True)
+        ]
+        topic = AddPartitionsToTxnTopicResult(name="t", results_by_partition=results)
+        self.say(AddPartitionsToTxnResponse(results_by_transaction=[AddPartitionsToTxnResult(topic_results=[topic])]))
+
+
+@pytest.fixture
+def coordinator(node: Node, monkeypatch: pytest.MonkeyPatch) -> Coordinator:
+    node.topic("t", 2)
+    node.topic(TRANSACTION_STATE)
+    monkeypatch.setattr(node.broker.peers, "send", made := Coordinator(node))
+    return made
+
+
+@pytest.fixture
+def client(node: Node) -> Client:
+    return Client(node)
+
+
+def records(sequence: int = 0, epoch: int = 0, value: bytes = b"v", producer_id: int = 7, **options: Any) -> bytes:
+    return batch(value, transactional=True, producer_id=producer_id, producer_epoch=epoch, base_sequence=sequence, **options)
+
+
+def request(*batches: bytes, topic: str = "t", transactional_id: str | None = "tx", acks: int = -1) -> ProduceRequest:
+    """The first batch is for partition 0, the second for partition 1."""
+    data = [PartitionProduceData(index=index, records=one) for index, one in enumerate(batches)]
+    topics = [TopicProduceData(name=topic, partition_data=data)]
+    return ProduceRequest(transactional_id=transactional_id, acks=acks, timeout_ms=1000, topic_data=topics)
+
+
+def told(client: Client, version: int = VERIFYING) -> list[str]:
+    """The error codes of all responses so far."""
+    responses = client.answers(*[(ProduceResponse, version)] * len(client.correlation_ids))
+    return codes([one for response in responses for one in response.responses[0].partition_responses])
+
+
+def end(node: Node, epoch: int, transaction_version: int = 0) -> None:
+    node.services.replicas.append_marker(node.partition("t"), TxnMarker(7, epoch, 0, False, transaction_version))
+
+
+@pytest.mark.parametrize(("version", "verify_only"), [(3, True), (VERIFYING, True), (ADDING, False)])
+def test_only_the_first_batch_waits(
+    node: Node, client: Client, coordinator: Coordinator, version: int, *, verify_only: bool
+) -> None:
+    client.send(request(records(epoch=4)), version)
+    (asked,) = coordinator.asked
+    assert (asked.transactional_id, asked.producer_id, asked.producer_epoch, asked.verify_only) == ("tx", 7, 4, verify_only)
+    assert (told(client), node.partition("t").log.log_end_offset) == ([], 0)
+    coordinator.answer("NONE")
+    client.send(request(records(1, epoch=4)), version)
+    node.pass_time(1)
+    assert (told(client, version), len(coordinator.asked)) == (["NONE", "NONE"], 1)
+    assert (node.partition("t").high_watermark, node.partition("t").last_stable_offset) == (2, 0)
+
+
+def test_later_requests_stay_behind_and_other_connections_do_not(node: Node, client: Client, coordinator: Coordinator) -> None:
+    """The other connection also overwrites the buffer in which the waiting batch arrived."""
+    client.feed(frame(request(records()), VERIFYING, 1) + frame(request(records(1)), VERIFYING, 2))
+    assert not client.transport.reading
+    other = Client(node)
+    other.send(produce_request("t", batch(b"x" * 1000)), VERIFYING)
+    node.pass_time(1)
+    assert (told(other), told(client)) == (["NONE"], [])
+    coordinator.answer("NONE")
+    responses = client.answers((ProduceResponse, VERIFYING), (ProduceResponse, VERIFYING))
+    assert [one.responses[0].partition_responses[0].base_offset for one in responses] == [1, 2]
+    assert client.transport.reading
+
+
+def test_waiting_takes_no_decoder(node: Node, coordinator: Coordinator) -> None:
+    node.topic("compacted", cleanup_policy="compact")
+    for producer_id in range(10):
+        Client(node).send(request(records(producer_id=producer_id), topic="compacted"), VERIFYING)
+    other = Client(node)
+    other.send(produce_request("compacted", batch(b"v")), VERIFYING)
+    node.pass_time(1)
+    assert (told(other), len(coordinator.waiting)) == (["NONE"], 10)
+
+
+@pytest.mark.parametrize("leaves", [False, True])
+def test_a_waiting_request_counts_as_held_memory(node: Node, client: Client, coordinator: Coordinator, *, leaves: bool) -> None:
+    client.send(request(records(value=bytes(200_000))), VERIFYING)
+    assert node.broker.acceptor.budget.used_bytes > 200_000
+    if leaves:
+        client.go()
+    coordinator.answer("NONE")
+    assert node.broker.acceptor.budget.used_bytes == 0
+    assert node.partition("t").log.log_end_offset == (0 if leaves else 1)
+
+
+def test_a_marker_during_the_wait_refuses_the_batch(node: Node, client: Client, coordinator: Coordinator) -> None:
+    client.send(request(records()), VERIFYING)
+    end(node, epoch=0)
+    coordinator.answer("NONE")
+    assert (told(client), node.partition("t").log.log_end_offset) == (["INVALID_TXN_STATE"], 1)
+
+
+def test_so_does_one_in_a_partition_that_needed_no_request(node: Node, client: Client, coordinator: Coordinator) -> None:
+    client.send(request(records()), VERIFYING)
+    coordinator.answer("NONE")
+    client.send(request(records(1), records()), VERIFYING)
+    assert coordinator.asked[-1].topics[0].partitions == [1]
+    end(node, epoch=0)
+    coordinator.answer("NONE")
+    assert told(client) == ["NONE", "INVALID_TXN_STATE", "NONE"]
+
+
+def test_the_marker_of_the_previous_transaction_does_not(node: Node, client: Client, coordinator: Coordinator) -> None:
+    client.send(request(records()), ADDING)
+    coordinator.answer("NONE")
+    client.send(request(records(epoch=1)), ADDING)
+    end(node, epoch=1, transaction_version=2)
+    coordinator.answer("NONE")
+    assert told(client, ADDING) == ["NONE", "NONE"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("said", "version", "expected"),
+    [
+        ("NOT_COORDINATOR", ADDING, "NOT_ENOUGH_REPLICAS"),
+        ("COORDINATOR_LOAD_IN_PROGRESS", ADDING, "NOT_ENOUGH_REPLICAS"),
+        ("COORDINATOR_NOT_AVAILABLE", VERIFYING, "NOT_ENOUGH_REPLICAS"),
+        ("OPERATION_NOT_ATTEMPTED", VERIFYING, "NOT_ENOUGH_REPLICAS"),
+        ("CONCURRENT_TRANSACTIONS", VERIFYING, "NOT_ENOUGH_REPLICAS"),
+        ("PRODUCER_FENCED", ADDING, "INVALID_PRODUCER_EPOCH"),
+        ("INVALID_PRODUCER_ID_MAPPING", ADDING, "INVALID_PRODUCER_ID_MAPPING"),
+        ("TRANSACTION_ABORTABLE", 10, "INVALID_TXN_STATE"),
+        ("TRANSACTION_ABORTABLE", 11, "TRANSACTION_ABORTABLE"),
+    ],
+)
+def test_what_the_producer_is_told(
+    node: Node, client: Client, coordinator: Coordinator, said: str, version: int, expected: str
+) -> None:
+    client.send(request(records(), records()), version)
+    coordinator.answer(said, "NONE")
+    assert told(client, version) == [expected, "NONE"]
+    assert [node.partition("t", index).log.log_end_offset for index in (0, 1)] == [0, 1]
+
+
+@pytest.mark.parametrize(
+    ("outcome", "expected"),
+    [
+        (ConnectionFailed("gone"), "NOT_ENOUGH_REPLICAS"),
+        (AddPartitionsToTxnResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED), "INVALID_TXN_STATE"),
+        (AddPartitionsToTxnResponse(error_code=ErrorCode.NOT_COORDINATOR), "NOT_ENOUGH_REPLICAS"),
+        (AddPartitionsToTxnResponse(), "UNKNOWN_SERVER_ERROR"),
+    ],
+)
+def test_without_a_word_on_the_partition(client: Client, coordinator: Coordinator, outcome: object, expected: str) -> None:
+    client.send(request(records()), VERIFYING)
+    coordinator.say(outcome)
+    assert told(client) == [expected]
+
+
+def test_without_a_coordinator(node: Node, client: Client) -> None:
+    node.topic("t")
+    client.send(request(records()), VERIFYING)
+    assert told(client) == ["NOT_ENOUGH_REPLICAS"]
+
+
+def test_no_batch_overtakes_one_that_was_not_verified(node: Node, client: Client, coordinator: Coordinator) -> None:
+    client.feed(frame(request(records(0)), VERIFYING, 1) + frame(request(records(1)), VERIFYING, 2))
+    coordinator.answer("COORDINATOR_LOAD_IN_PROGRESS")
+    coordinator.answer("NONE")
+    assert (told(client), node.partition("t").log.log_end_offset) == (["NOT_ENOUGH_REPLICAS"] * 2, 0)
+
+
+def test_adding_is_tried_again_while_the_previous_transaction_ends(node: Node, client: Client, coordinator: Coordinator) -> None:
+    client.send(request(records()), ADDING)
+    coordinator.answer("CONCURRENT_TRANSACTIONS")
+    assert (told(client), coordinator.waiting) == ([], [])
+    node.pass_time(node.config.add_partitions_to_txn_retry_backoff_ms)
+    coordinator.answer("NONE")
+    assert told(client, ADDING) == ["NONE"]
+
+
+def test_but_not_for_ever(node: Node, client: Client, coordinator: Coordinator) -> None:
+    client.send(request(records()), ADDING)
+    for _ in range(6):
+        assert told(client) == []
+        coordinator.answer("CONCURRENT_TRANSACTIONS")
+        node.pass_time(19)
+    assert told(client, ADDING) == ["CONCURRENT_TRANSACTIONS"]
+
+
+def test_a_partition_that_appears_during_the_wait_takes_nothing_unverified(
+    node: Node, client: Client, coordinator: Coordinator
+) -> None:
+    both = request(records())
+    both.topic_data += request(records(), topic="late").topic_data
+    client.send(both, VERIFYING)
+    node.topic("late")
+    coordinator.answer("NONE")
+    (response,) = client.answers((ProduceResponse, VERIFYING))
+    assert codes([topic.partition_responses[0] for topic in response.responses]) == ["NONE", "UNKNOWN_TOPIC_OR_PARTITION"]
+
+
+@pytest.mark.parametrize(
+    ("sent", "expected"),
+    [
+        (request(batch(b"v"), records(), transactional_id=None), ["TRANSACTIONAL_ID_AUTHORIZATION_FAILED"] * 2),
+        (request(records(), records(producer_id=8)), ["INVALID_PRODUCER_ID_MAPPING"] * 2),
+        (request(records(), records(epoch=1)), ["INVALID_PRODUCER_ID_MAPPING"] * 2),
+        (request(records(), topic=TRANSACTION_STATE), ["INVALID_TOPIC_EXCEPTION"]),
+        (request(records(), acks=2), ["INVALID_REQUIRED_ACKS"]),
+        (request(records()[:40]), ["INVALID_RECORD"]),
+        (request(records()[:-1]), ["INVALID_RECORD"]),
+        (request(records() + records(1)), ["INVALID_RECORD"]),
+        # In a message of magic 1, the byte with the flag is part of the timestamp.
+        (request(records()[:16] + b"\1" + records()[17:], transactional_id=None), ["INVALID_RECORD"]),
+    ],
+)
+def test_what_is_refused_without_a_request(
+    node: Node, client: Client, coordinator: Coordinator, sent: ProduceRequest, expected: list[str]
+) -> None:
+    client.send(sent, ADDING)
+    assert (told(client, ADDING), coordinator.asked, node.partition("t").log.log_end_offset) == (expected, [], 0)
+
+
+def test_an_old_epoch_is_refused_without_a_request(node: Node, client: Client, coordinator: Coordinator) -> None:
+    end(node, epoch=1)
+    client.send(request(records()), ADDING)
+    assert (told(client, ADDING), coordinator.asked) == (["INVALID_PRODUCER_EPOCH"], [])
+
+
+def test_a_client_writes_no_marker(client: Client, coordinator: Coordinator) -> None:
+    client.send(request(records(control=True)), VERIFYING)
+    coordinator.answer("NONE")
+    assert told(client) == ["INVALID_RECORD"]
+
+
+def test_verification_is_switched_off_at_run_time_and_adding_is_not(node: Node, client: Client, coordinator: Coordinator) -> None:
+    off = AlterableConfig(name="transaction.partition.verification.enable", value="false")
+    altered = node.ask(IncrementalAlterConfigsRequest(resources=[AlterConfigsResource(resource_type=4, configs=[off])]))
+    assert codes(altered.responses) == ["NONE"]
+    client.send(request(records()), VERIFYING)
+    node.pass_time(1)
+    assert (told(client), coordinator.asked) == (["NONE"], [])
+    Client(node).send(request(records(producer_id=8)), ADDING)
+    assert [one.producer_id for one in coordinator.asked] == [8]

@@ -1,0 +1,81 @@
+"""The memory of large requests: it is bounded, and whatever is asked for is granted in the end."""
+
+import random
+
+import pytest
+from tinykraft.server.quotas.request_budget import Budget, Share
+
+
+class Request:
+    """One that grows until it is whole."""
+
+    def __init__(self, budget: Budget, size: int) -> None:
+        self.size = size
+        self.share = Share(budget, self._on_room)
+        self.granted = 0
+
+    def _on_room(self) -> None:
+        self.granted += 1
+
+
+def test_there_is_room_until_the_limit_and_then_for_one() -> None:
+    budget = Budget(100)
+    first, second, third, fourth = (Request(budget, 0) for _ in range(4))
+    assert first.share.grow(60)
+    assert second.share.grow(40)
+    assert not budget.is_contended
+    assert third.share.grow(500), "one may be larger than the budget: else it could never come"
+    assert not fourth.share.grow(1)
+    assert (budget.is_contended, fourth.share.is_waiting, fourth.granted) == (True, True, 0)
+    third.share.give_back()
+    assert (budget.is_contended, fourth.share.is_waiting, fourth.granted) == (False, False, 1)
+    for request in (first, second, fourth):
+        request.share.give_back()
+    assert budget.used_bytes == 0
+
+
+def test_nobody_overtakes() -> None:
+    """A small request that would fit waits behind a large one, which would else wait for ever."""
+    budget = Budget(100)
+    holders = [Request(budget, 0) for _ in range(3)]
+    assert [request.share.grow(size) for request, size in zip(holders, (50, 40, 100), strict=True)] == [True] * 3
+    large, small = Request(budget, 0), Request(budget, 0)
+    assert not large.share.grow(90)
+    assert not small.share.grow(5)
+    holders[2].share.give_back()
+    assert (large.granted, small.granted) == (1, 0)
+    large.share.give_back()
+    assert small.granted == 1
+
+
+def test_who_goes_while_it_waits_is_forgotten() -> None:
+    budget = Budget(10)
+    holder, beyond, gone, last = (Request(budget, 0) for _ in range(4))
+    assert holder.share.grow(10)
+    assert beyond.share.grow(10)
+    for request in (gone, last):
+        assert not request.share.grow(10)
+    gone.share.give_back()
+    beyond.share.give_back()
+    assert (gone.granted, last.granted, budget.used_bytes) == (0, 1, 20)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(50))
+def test_whatever_the_order_all_are_finished_within_the_bound(seed: int) -> None:
+    """Half of them hold what others wait for; some go before they are whole."""
+    rng = random.Random(seed)
+    budget = Budget(1000)
+    requests = [Request(budget, rng.randint(1, 700)) for _ in range(60)]
+    left = list(requests)
+    while left:
+        able = [request for request in left if not request.share.is_waiting]
+        assert able, "all of them wait for each other"
+        request = rng.choice(able)
+        if request.share.held_bytes == request.size or rng.randrange(20) == 0:
+            request.share.give_back()
+            left.remove(request)
+        else:
+            request.share.grow(min(request.size, request.share.held_bytes + rng.randint(1, 300)))
+        assert budget.used_bytes <= 1000 + 700
+    assert budget.used_bytes == 0

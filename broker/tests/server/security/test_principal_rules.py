@@ -1,0 +1,32 @@
+"""From the subject of a certificate to the name of a user."""
+
+import pytest
+from tinykraft.config import ConfigError
+from tinykraft.server.security.principal_rules import PrincipalRules
+
+SUBJECT = "CN=Alice,OU=shop/web,O=Example"
+
+
+@pytest.mark.parametrize(
+    ("rules", "name"),
+    [
+        ("", SUBJECT),
+        ("DEFAULT,RULE:.*/never/", SUBJECT),
+        ("RULE:^CN=(.*?),.*$/$1/", "Alice"),
+        ("RULE:^CN=(.*?),OU=bank.*$/$1/U , RULE:^CN=(.*?),OU=(.*?),.*$/$1@$2/L,\n DEFAULT", "alice@shop/web"),
+        (r"RULE:^CN=(\w{1,9}),OU=shop\/web,.*/web\/$1/U,", "WEB/ALICE"),
+        ("RULE:CN=(?<user>[^,]+)(?<=e),.*/${user}/", "Alice"),
+        (r"RULE:CN=([^,]+)(x)?,.*/$10$2$3\$1/", "Alice0$3$1"),
+        ("RULE:CN=([^,]+)/$1/", None),
+    ],
+)
+def test_the_first_rule_that_matches_the_whole_subject_applies(rules: str, name: str | None) -> None:
+    assert PrincipalRules(rules).name_of(SUBJECT) == name
+
+
+@pytest.mark.parametrize(
+    "rules", ["default", "DEFAULT,RULE:a/b", "RULE:a/b/X", "RULE:(/b/", r"RULE:\p{L}/b/", "RULE:[a-z&&[^b]]/b/", "RULE:a/${b}/"]
+)
+def test_a_rule_that_cannot_be_read(rules: str) -> None:
+    with pytest.raises(ConfigError, match=r"^ssl\.principal\.mapping\.rules "):
+        PrincipalRules(rules)
