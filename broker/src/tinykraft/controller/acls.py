@@ -78,9 +78,9 @@ def delete_acls(request: DeleteAclsRequest, context: DecisionContext) -> Result[
     return Result(DeleteAclsResponse(filter_results=results), [RemoveAccessControlEntryRecord(id=one) for one in removed])
 
 
-def filter_of(one: DeleteAclsFilter | DescribeAclsRequest) -> AclFilter:
-    pattern = (one.resource_type_filter, one.resource_name_filter, one.pattern_type_filter)
-    return AclFilter(*pattern, one.principal_filter, one.host_filter, one.operation, one.permission_type)
+def filter_of(message: DeleteAclsFilter | DescribeAclsRequest) -> AclFilter:
+    pattern = (message.resource_type_filter, message.resource_name_filter, message.pattern_type_filter)
+    return AclFilter(*pattern, message.principal_filter, message.host_filter, message.operation, message.permission_type)
 
 
 def exact_name(wanted: AclFilter) -> str | None:

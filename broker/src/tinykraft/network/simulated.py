@@ -129,13 +129,15 @@ class Wires:
     def passes(self, source: str, target: str) -> bool:
         return (source, target) not in self._parted
 
-    def is_cut_off(self, one: Address, other: Address) -> bool:
+    def is_cut_off(self, local: Address, other: Address) -> bool:
         """Whether `cut_off` blocks a connection with these ends."""
-        return bool(self._cut_off) and any((end[0], port) in self._cut_off for end in (one, other) for port in (one[1], other[1]))
+        return bool(self._cut_off) and any(
+            (end[0], port) in self._cut_off for end in (local, other) for port in (local[1], other[1])
+        )
 
-    def cut_connections(self, one: str, other: str) -> int:
+    def cut_connections(self, host: str, other: str) -> int:
         """Reset all connections between two nodes; how many."""
-        found = [t for t in self.transports.values() if (t.local[0], t.remote[0]) == (one, other)]
+        found = [t for t in self.transports.values() if (t.local[0], t.remote[0]) == (host, other)]
         for transport in found:
             transport.cut()
         return len(found)
