@@ -26,12 +26,8 @@ REAL_WORLD = (
     *("cli/", "testing/", "clock/real.py", "network/real.py", "node/runtime.py"),
     *("storage/real.py", "storage/worker.py", "storage/page_cache.py"),
     *("node/monitor.py", "node/metrics_page.py", "node/process.py", "server/metrics_listener.py"),
-    *(
-        "network/tls.py",
-        "server/connections/tls_listener.py",
-        "server/security/certificates.py",
-        "server/security/principal_rules.py",
-    ),
+    *("network/tls.py", "server/connections/tls_listener.py"),
+    *("server/security/certificates.py", "server/security/principal_rules.py"),
 )
 # Directories with sources, and what a browser has no use for.
 SOURCES = (

@@ -135,10 +135,8 @@ def test_every_module_says_what_it_owns() -> None:
 def test_no_files_import_each_other() -> None:
     imports = import_graph(sources(), ROOT)
     # Imports are followed within a member, between members, and in a Django project.
-    assert (
-        ROOT / "broker/src/tinykraft/server/connections/connection.py"
-        in imports[ROOT / "broker/src/tinykraft/server/connections/acceptor.py"]
-    )
+    connections = ROOT / "broker/src/tinykraft/server/connections"
+    assert connections / "connection.py" in imports[connections / "acceptor.py"]
     assert ROOT / "libs/wire/src/tinykraft_wire/protocol/errors.py" in imports[ROOT / "broker/src/tinykraft/raft/core.py"]
     assert any(path.is_relative_to(ROOT / "services") for found in imports.values() for path in found)
     cycle = " -> ".join(relative(path) for path in import_cycle(imports))
