@@ -37,10 +37,7 @@ def revocations_topic(options: Options, exchange: str) -> Topic:
 
 
 def store(producer: Producer, exchange: str, message: Mapping[str, Any]) -> None:
-    """Store the ids that a remote control message of this process revokes, if it revokes any.
-
-    Raises Unavailable if the cluster cannot be reached.
-    """
+    """Store the ids that this control message revokes, if any. Raises Unavailable if the cluster cannot be reached."""
     task_ids = _revoked_by(message)
     try:
         records = [Outgoing(task_id.encode(errors="replace"), b"") for task_id in task_ids]

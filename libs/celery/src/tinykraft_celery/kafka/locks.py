@@ -68,24 +68,22 @@ class Locks:
             self.settled[position] = Ack(position, kind, now + LINGER_S)
 
     def next_due(self, partitions: Collection[int]) -> float:
-        return min((ack.due for acks in (self.settled, self.held) for ack in _in_partitions(acks, partitions)), default=math.inf)
+        return min((ack.due for acks in (self.settled, self.held) for ack in _select(acks, partitions)), default=math.inf)
 
     def is_urgent(self, partitions: Collection[int], now: float) -> bool:
         """Return whether a renewal or a single retry is due, which cannot be piggybacked on a fetch."""
-        return any(ack.alone for ack in _in_partitions(self.settled, partitions)) or any(
-            ack.due <= now for ack in _in_partitions(self.held, partitions)
+        return any(ack.alone for ack in _select(self.settled, partitions)) or any(
+            ack.due <= now for ack in _select(self.held, partitions)
         )
 
     def take_for_fetch(self, partitions: Collection[int]) -> list[Ack]:
         """Return the acknowledgements to piggyback on a fetch. They stay queued until `stored` or `refused` is called."""
-        return _in_partitions(self.settled, partitions)
+        return _select(self.settled, partitions)
 
     def take(self, partitions: Collection[int], now: float) -> list[Ack]:
         """Return the acknowledgements for a ShareAcknowledge request, including the renewals that are due soon."""
         soon = now + self.lock_s / RENEWALS_PER_LOCK / 2
-        acks = _in_partitions(self.settled, partitions) + [
-            ack for ack in _in_partitions(self.held, partitions) if ack.due <= soon
-        ]
+        acks = _select(self.settled, partitions) + [ack for ack in _select(self.held, partitions) if ack.due <= soon]
         return [ack for ack in acks if ack.alone][:1] or acks
 
     def stored(self, acks: list[Ack], sent_at: float) -> None:
@@ -119,5 +117,5 @@ class Locks:
         self.settled = {position: ack for position, ack in self.settled.items() if position.topic_id == topic_id}
 
 
-def _in_partitions(acks: dict[Position, Ack], partitions: Collection[int]) -> list[Ack]:
+def _select(acks: dict[Position, Ack], partitions: Collection[int]) -> list[Ack]:
     return [ack for ack in acks.values() if ack.position.partition in partitions]

@@ -101,14 +101,10 @@ class Intake:
     def _has_backlog(self, queue: str) -> bool:
         """Return whether tasks may be waiting, that is, unless the last fetches from the queue were empty."""
         with self._mutex:
-            return any(
-                self._may_have_tasks(subscription) for subscription in self._subscriptions.values() if subscription.queue == queue
-            )
+            return any(self._may_have_tasks(sub) for sub in self._subscriptions.values() if sub.queue == queue)
 
-    def _may_have_tasks(self, subscription: Subscription) -> bool:
-        return subscription.member.is_starting or any(
-            session.may_have_records for session in subscription.member.sessions.values()
-        )
+    def _may_have_tasks(self, sub: Subscription) -> bool:
+        return sub.member.is_starting or any(session.may_have_records for session in sub.member.sessions.values())
 
     def cancel(self, queue: str) -> None:
         """Stop consuming a queue and give back its prefetched tasks. Tasks that `next` has returned can still be acknowledged."""
@@ -186,9 +182,7 @@ class Intake:
                 loop.join(time_left())
 
     def _is_settled(self) -> bool:
-        return not self._in_flight.moves and not any(
-            subscription.member.locks.settled for subscription in self._subscriptions.values()
-        )
+        return not self._in_flight.moves and not any(sub.member.locks.settled for sub in self._subscriptions.values())
 
     # Share sessions call these methods, with the mutex held.
 

@@ -132,9 +132,7 @@ class Scheduler:
         self._levels = {0}
         # Sent, but not deleted yet.
         self._sent: list[bytes] = []
-        self.loop = Loop(
-            topics.delayed.name, producer.cluster, self._step, self._subscribe_to_new_levels, finish=self._entries.close
-        )
+        self.loop = Loop(topics.delayed.name, producer.cluster, self._step, self._join_new_levels, finish=self._entries.close)
 
     def stop(self) -> None:
         """Ask the thread to stop after the current round."""
@@ -145,7 +143,7 @@ class Scheduler:
         """Return how many tasks all workers hold, not counting offloaded ones. Any thread may call this."""
         return sum(lease.held for lease in self._entries.leases.values() if lease.due > time.time())
 
-    def _subscribe_to_new_levels(self) -> float:
+    def _join_new_levels(self) -> float:
         for level in self._new_levels():
             self._on_level(level)
             self._levels.add(level)

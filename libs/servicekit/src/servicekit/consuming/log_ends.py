@@ -31,10 +31,7 @@ class TopicMissing(Exception):
 
 
 def log_ranges(consumer: Consumer, topics: Sequence[str], timeout_seconds: float) -> dict[Partition, range]:
-    """Return the range of offsets of every partition of these topics.
-
-    Raises TopicMissing if a topic does not exist, and KafkaException if a request fails.
-    """
+    """Return the offset range of each partition of these topics. Raises TopicMissing, or KafkaException if a request fails."""
     metadata = consumer.list_topics(timeout=timeout_seconds)
     found: dict[Partition, range] = {}
     for topic in topics:

@@ -534,10 +534,7 @@ class GroupConsumer:
             self._dead_letter(message, step, f"the effect failed {self._retries.count(partition)} times: {error!r}")
 
     def _dead_letter(self, message: Message, step: Step, reason: str) -> None:
-        """Send the record to the dead letter topic, and then advance the position.
-
-        A crash between the two repeats the dead letter, but never loses it.
-        """
+        """Send the dead letter, and then advance the position. A crash in between repeats the dead letter, but never loses it."""
         if self._dead_in_a_row >= DEAD_IN_A_ROW_MAX:
             raise TooManyDeadLetters(
                 f"{DEAD_IN_A_ROW_MAX} records in a row became dead letters, and the next would too, at "

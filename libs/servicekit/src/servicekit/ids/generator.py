@@ -36,10 +36,7 @@ def wall_ms() -> int:
 
 
 class Generator:
-    """Makes snowflake ids with a leased worker number.
-
-    `take` and `renew` are the functions of `leases`, and `clock` gives the wall time in milliseconds.
-    """
+    """Generates snowflake ids. `take` and `renew` are the functions of `leases`, and `clock` gives Unix time in milliseconds."""
 
     def __init__(
         self,
